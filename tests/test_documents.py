@@ -68,15 +68,13 @@ def test_files_that_are_named_are_there(page):
         assert (ROOT / name).exists(), name
 
 
-def test_ci_recipes_need_no_checkout_and_keep_the_baseline():
+def test_ci_recipes_need_no_checkout():
     blocks = re.findall(r"```yaml\n(.+?)```", (ROOT / "docs/ci.md").read_text(), re.S)
     github, gitlab = (yaml.safe_load(block) for block in blocks if "pip install" in block)
     steps = github["jobs"]["gate"]["steps"]
     install = gitlab["gate"]["script"][0]
     assert install.endswith('pip install -q "seatrial @ $SEATRIAL_SOURCE"')
     assert install in [step.get("run") for step in steps]
-    cached = [step["with"]["path"] for step in steps if step.get("uses", "").startswith("actions/cache")]
-    assert cached == gitlab["gate"]["cache"]["paths"] == ["runs/*/gate.json"]
 
 
 def scenarios():

@@ -7,7 +7,8 @@ interpreters can run it. ``-I -S`` saves a few milliseconds of start-up.
   records of changes that outlive the namespaces.
 - ``attach --state DIR --run ID [--owner TEXT]``: relay stdin and stdout to this host's daemon, starting the
   daemon if necessary.
-- ``heal --state DIR``: apply the undo records in DIR and print the result as JSON.
+- ``heal --state DIR [--within RUNS]``: apply the undo records in DIR and print the result as JSON; with RUNS,
+  only if they are of a run in that directory of the runner's machine.
 
 Exit codes: 0 for success, 64 for a usage error, 69 for missing kernel support or permissions (with a one-line
 remedy on stderr), 70 for an internal error.
@@ -19,7 +20,7 @@ import os
 import sys
 
 USAGE, FORBIDDEN, BROKEN = 64, 69, 70
-_USAGE = "usage: [--state DIR] | attach --state DIR --run ID [--owner TEXT] | heal --state DIR"
+_USAGE = "usage: [--state DIR] | attach --state DIR --run ID [--owner TEXT] | heal --state DIR [--within DIR]"
 _COMMANDS = {"lab": set[str](), "attach": {"--state", "--run"}, "heal": {"--state"}}
 
 
@@ -45,7 +46,7 @@ def _parse_arguments(arguments: list[str]) -> tuple[str, dict[str, str]]:
     if len(arguments) % 2:
         raise ValueError
     options = dict(zip(arguments[::2], arguments[1::2]))
-    unknown = options.keys() - {"--state", "--run", "--owner"}
+    unknown = options.keys() - {"--state", "--run", "--owner", "--within"}
     if command not in _COMMANDS or unknown or not _COMMANDS[command] <= options.keys():
         raise ValueError
     return command, options
@@ -85,14 +86,14 @@ def _lab(state: str | None) -> int:
     boot(partial(serve, folder=folder.path if folder else None), folder)
 
 
-def _heal(folder: str) -> int:
+def _heal(folder: str, within: str | None) -> int:
     import json
 
     from faults.agent.host.heal import heal
     from faults.agent.host.state_folder import FolderError
 
     try:
-        print(json.dumps(heal(folder)))
+        print(json.dumps(heal(folder, within)))
     except FolderError as problem:
         _print_error(str(problem))
         return FORBIDDEN
@@ -115,7 +116,7 @@ def main() -> None:
         sys.exit(_lab(state))
     if command == "attach":
         sys.exit(_attach(state, options["--run"], options.get("--owner", "")))
-    sys.exit(_heal(state))
+    sys.exit(_heal(state, options.get("--within")))
 
 
 if __name__ == "__main__":

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
     from runner.campaigns.trial_processes import EventCallback
 
-    PoolFactory = Callable[[EventCallback | None], TrialProcesses]
+    PoolFactory = Callable[[EventCallback | None, Path], TrialProcesses]
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -168,7 +168,9 @@ def gate(
                     len(stored.history.results) if stored else 0, quiet=quiet
                 ),
                 note=(lambda text: None) if quiet else lambda text: console.note(clean(text)),
-                trials=lambda: pods(feed) if pods else TrialProcesses(feed, side_by_side=parallel > 1),
+                trials=lambda: (
+                    pods(feed, folder.path) if pods else TrialProcesses(feed, side_by_side=parallel > 1)
+                ),
                 prepare=lambda: resume.prepare_gate(asked, folder.path, before, listed),
             )  # fmt: skip
             data = _run(asked, course, folder)
@@ -233,7 +235,7 @@ def _pod_pool_factory(
         )
     except NetworkError as error:
         console.fail(clean(str(error)), exit_codes.ABORTED)
-    return lambda heard: pod_pool.PodPool(place, heard, warn=_warn), place.image
+    return lambda heard, folder: pod_pool.PodPool(place, heard, warn=_warn, folder=folder), place.image
 
 
 def _create_folder(out: Path, gate: Gate) -> GateFolder:

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 EPILOG = (
     "\b\nExamples:\n"
     "  seatrial heal                stop orphaned agents and revert their faults\n"
+    "  seatrial heal runs/20261124-101500-launch   heal only this gate's or trial's leftovers\n"
     "  seatrial heal --out ci-runs  list this directory's unfinished runs, and heal their SSH hosts\n"
     "  seatrial heal --network testnet.yaml   also heal that network's cluster or hosts"
 )
@@ -52,25 +53,45 @@ def heal(
     ] = None,
     json: JsonFlag = False,
     param: Params = [],  # noqa: B006
+    folder: Annotated[
+        Path | None,
+        typer.Argument(
+            metavar="[FOLDER]",
+            help="Heal only the runs in this trial's, gate's or output folder. Default: all on this machine.",
+            show_default=False,
+        ),
+    ] = None,
 ) -> None:
     """Clean up the faults, agents, cgroups and deployments that earlier runs on this machine left.
 
     Running trials are not affected.
     """
+    from runner.cli.shared.run_healing import heal_runs, runs_within
     from runner.networks.agents import state_directories
     from runner.networks.deploy import records as deployments
-    from runner.networks.orphans import local_agents, remove_leftover_groups, stop_agent
+    from runner.networks.orphans import is_within, local_agents, remove_leftover_groups, stop_agent
     from runner.records.unfinished_runs import unfinished_runs
 
-    found = local_agents()
+    if folder and (network or param):
+        console.fail("the networks of the runs in FOLDER are known: omit --network and --param")
+    within = folder and folder.resolve()
+    found = [a for a in local_agents() if within is None or is_within(a, within)]
     left = [a for a in found if a.runner is None and not stop_agent(a)]
     ended = [a for a in found if a.runner is None and a not in left]
     running = [a for a in found if a.runner is not None]
-    groups = remove_leftover_groups()
-    folders = {str(folder): healed for folder, healed in state_directories.heal_all()}
-    folders |= _heal_remote(out, network, param)
-    folders |= dict(deployments.heal_all())
-    dead = unfinished_runs(out)
+    if folder is None:
+        groups = remove_leftover_groups()
+        folders = {str(state): healed for state, healed in state_directories.heal_all()}
+        folders |= _heal_remote(out, network, param)
+        folders |= dict(deployments.heal_all())
+        dead = unfinished_runs(out)
+    else:
+        runs = runs_within(folder)
+        groups, folders = {}, heal_runs(folder.resolve(), runs)
+        parents = dict.fromkeys(run.parent for run in runs)
+        dead = [run for parent in parents for run in unfinished_runs(parent) if run in runs]
+        if not (folder.is_dir() or found or folders):
+            console.fail(f"{folder}: there is no such folder; name a trial's, gate's or output folder")
     if json:
         console.out(
             jsonlib.dumps(

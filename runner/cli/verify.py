@@ -66,6 +66,7 @@ def verify(
     except (manifest.ManifestError, signatures.SignatureError) as error:
         console.fail(str(error))
     findings += verification.compare_files(known, found)
+    omitted = sorted(verification.omitted_files(known, found))
     notes: list[str] = []
     if not no_judge:
         changed = {f.file for f in findings}
@@ -76,6 +77,7 @@ def verify(
             "verified": not findings,
             "findings": [asdict(f) for f in findings],
             "uncovered": found.uncovered,
+            "omitted": omitted,
             "notes": notes,
             "signed": signer and asdict(signer),
             "judged": not no_judge,
@@ -86,7 +88,11 @@ def verify(
         how = (
             "verdicts not checked" if no_judge else "verdicts recomputed" if notes else "verdicts reproduced"
         )
-        remarks = [*(f"note: {note}" for note in notes), *_uncovered(found.uncovered)]
+        remarks = [
+            *(f"note: {note}" for note in notes),
+            *_listed("not covered by the manifest", found.uncovered),
+        ]
+        remarks += _listed("omitted from this copy, and not verified", omitted)
         for line in (*map(str, findings), *_format_result(known, signer, findings, how, remarks)):
             console.out(clean(line))
     raise typer.Exit(exit_codes.VIOLATED if findings else exit_codes.HELD)
@@ -107,10 +113,10 @@ def _signer(folder: Path, raw: bytes, signers: Path | None) -> tuple[Signer | No
         return None, [Finding(SIGNATURE, "untrue", str(error))]
 
 
-def _uncovered(names: list[str]) -> list[str]:
-    """List the files that the manifest does not hash, with one pattern for those in every trial."""
+def _listed(what: str, names: list[str]) -> list[str]:
+    """List files under a label, with one pattern for those in every trial."""
     patterns = (re.sub(r"logs/.+", "logs/", re.sub(r"^trials/[^/]+/", "trials/*/", name)) for name in names)
-    return [f"not covered by the manifest: {', '.join(dict.fromkeys(patterns))}"] if names else []
+    return [f"{what}: {', '.join(dict.fromkeys(patterns))}"] if names else []
 
 
 def _format_result(

@@ -19,6 +19,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, ClassVar
 
+from faults.agent.host.state_folder import owner_label
 from faults.agent.undo import start_ticks
 from faults.fault import NodeInfo
 from runner.networks import command_variables, fingerprints
@@ -102,7 +103,7 @@ class FoundDriver(abc.ABC):
         self._complaints.touch()
         self._lease_s = lease_s
         self._run = f"{run}.{secrets.token_hex(3)}"  # run names are not unique
-        self._owner = f"{_user()} (pid {os.getpid()} on {socket.gethostname()}, {folder.resolve()})"
+        self._owner = owner_label(_user(), os.getpid(), socket.gethostname(), str(folder.resolve()))
 
         def hear(event: Mapping[str, Any]) -> None:
             if event["event"] == "place" and "log" in event:

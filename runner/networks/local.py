@@ -68,7 +68,7 @@ class LocalDriver:
             (self._run / part).mkdir(exist_ok=True)
         self._build_topology()
         complaints = self._run / "logs" / "agent.log"
-        self._state = state_directories.lab_folder(run)
+        self._state = state_directories.lab_folder(run, folder)
         records = [] if self._state is None else ["--state", str(self._state)]
         to_agent, from_agent = os.pipe(), os.pipe()
         with complaints.open("wb") as errors:

@@ -46,6 +46,14 @@ def local_agents() -> list[LocalAgent]:
     )
 
 
+def is_within(agent: LocalAgent, folder: Path) -> bool:
+    """Return whether an agent belongs to a run in this absolute folder, which then holds the agent's log."""
+    try:
+        return Path(f"/proc/{agent.pid}/fd/2").readlink().is_relative_to(folder)
+    except OSError:
+        return False
+
+
 def stop_agent(agent: LocalAgent) -> bool:
     """Stop an agent with SIGTERM, then SIGKILL; return whether it has exited.
 

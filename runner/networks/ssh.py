@@ -210,9 +210,15 @@ class SshDriver(AttachDriver):
         return super()._unreached(error)
 
 
-def heal_recorded(path: Path, record: HostRecord) -> dict[str, state_directories.HealResult]:
-    """Heal the hosts of a dead run, and remove its record at ``path`` if all of them are clean."""
-    healed = dict(_heal_hosts(record.hosts, {"ssh_config": record.ssh_config}))
+def heal_recorded(
+    path: Path, record: HostRecord, *, only_own: bool = False
+) -> dict[str, state_directories.HealResult]:
+    """Heal the hosts of a dead run, and remove its record at ``path`` if all of them are clean.
+
+    With ``only_own``, a host that a later run has used is left alone.
+    """
+    within = Path(record.run_directory) if only_own else None
+    healed = dict(_heal_hosts(record.hosts, {"ssh_config": record.ssh_config}, within))
     if not any(one.left or one.holder for one in healed.values()):
         path.unlink(missing_ok=True)
     hint = f" (if the host no longer exists, delete {path})"
@@ -220,11 +226,13 @@ def heal_recorded(path: Path, record: HostRecord) -> dict[str, state_directories
 
 
 def _heal_hosts(
-    hosts: Sequence[tuple[Host, str]], place: Mapping[str, Any]
+    hosts: Sequence[tuple[Host, str]], place: Mapping[str, Any], within: Path | None = None
 ) -> Iterator[tuple[str, state_directories.HealResult]]:
     def heal(host: Host, key: str) -> tuple[str, state_directories.HealResult]:
         state = f"{deployment.STATE}/{key}"
-        argv = command(host, place, deployment.bootstrap_command(["heal", "--state", state]))
+        argv = command(
+            host, place, deployment.bootstrap_command(state_directories.heal_arguments(state, within))
+        )
         where = f"{host.name}:{state}"
         return where, state_directories.run_heal_command(argv, Path(where), deployment.bootstrap_payload())
 

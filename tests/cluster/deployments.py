@@ -28,13 +28,6 @@ if TYPE_CHECKING:
 
 GOOD, FAULTY = "localhost/etcd:good", "localhost/etcd:faulty"
 NETWORK = "kubernetes-network.yaml"
-_HEAL = """
-import runpy
-from runner.networks import orphans
-orphans.local_agents, orphans.remove_leftover_groups = list, dict
-runpy.run_module("runner.cli.main", run_name="__main__")
-"""
-"""Runs ``heal`` without its machine-wide search, which would remove the orphans of other tests."""
 
 
 def load_image(content: bytes) -> None:
@@ -62,7 +55,7 @@ class Project:
         own = {"KUBECONFIG": "kubeconfig", "SEATRIAL_STATE": "state", "KUBECACHEDIR": "cache"}
         env = {**os.environ, **{name: str(self.folder / path) for name, path in own.items()}}
         env["PATH"] = program_lookup.path()
-        argv = [sys.executable, *(["-c", _HEAL] if words[0] == "heal" else ["-m", "runner.cli.main"]), *words]
+        argv = [sys.executable, "-m", "runner.cli.main", *words]
         return subprocess.Popen(
             argv, cwd=self.folder, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         )

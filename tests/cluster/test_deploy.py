@@ -105,7 +105,7 @@ def test_signal_kill_leaves_the_namespace_to_heal(project: Project) -> None:
     wait_until(lambda: any(event["state"] for event in project.events("model")), run)
     run.kill()
     run.communicate()
-    assert project.remaining()[0] in project.call("heal")
+    assert project.remaining()[0] in project.call("heal", "runs")
 
 
 @pytest.mark.parametrize(
@@ -225,4 +225,4 @@ def test_in_cluster_trials_deploy_uploaded_manifests(project: Project) -> None:
     gate.kill()
     gate.communicate()
     assert project.remaining()[0].startswith("seatrial-")
-    project.call("heal")
+    project.call("heal", "runs")

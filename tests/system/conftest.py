@@ -301,7 +301,7 @@ def docker(tmp_path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     yield own.docker
     if list(tmp_path.glob("state/*.deployment")):
-        seatrial("heal", within_s=400)
+        seatrial("heal", str(tmp_path), within_s=400)
 
 
 @pytest.fixture

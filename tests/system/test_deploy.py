@@ -81,7 +81,7 @@ def test_nothing_remains_after_a_signal(docker, trial, tmp_path, phase, how):
     if how == "SIGKILL":
         assert list(tmp_path.glob("state/**/node.key"))
         assert leftovers(docker, tmp_path)
-        healed = seatrial("heal", within_s=WITHIN_S)
+        healed = seatrial("heal", str(tmp_path), within_s=WITHIN_S)
         assert f"undone: deployment {record.stem}" in healed.out, healed
     else:
         assert result.code == 4, result
@@ -98,7 +98,7 @@ def test_a_crashed_node_is_reported_and_can_be_kept(docker, trial, tmp_path):
     assert "raise 'within'" not in result.out
     assert "bad genesis" in running.events("end")[0]["detail"]
     assert leftovers(docker, tmp_path)
-    seatrial("heal", within_s=WITHIN_S)
+    seatrial("heal", str(tmp_path), within_s=WITHIN_S)
     assert leftovers(docker, tmp_path) == []
     assert (running.directory / "logs/one-1.log").read_text() == "bad genesis\n"
 
@@ -196,7 +196,7 @@ def test_ctrl_c_during_a_wipe_leaves_no_undo_record(docker, trial, tmp_path):
     running.process.send_signal(signal.SIGINT)
     result = running.end(WITHIN_S)
     assert result.code == 4, result
-    assert seatrial("heal", within_s=WITHIN_S).code == 0
+    assert seatrial("heal", str(tmp_path), within_s=WITHIN_S).code == 0
     assert leftovers(docker, tmp_path) == []
 
 

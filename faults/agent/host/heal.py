@@ -12,7 +12,16 @@ from collections.abc import Mapping
 from typing import Any
 
 from faults.agent.host.relay import connect
-from faults.agent.host.state_folder import EVENTS, LAB, SOCKET, UNDONE, FolderLocked, Lock, StateFolder
+from faults.agent.host.state_folder import (
+    EVENTS,
+    LAB,
+    SOCKET,
+    UNDONE,
+    FolderLocked,
+    Lock,
+    StateFolder,
+    is_owned_within,
+)
 from faults.agent.host.watchdog import undo_open
 from faults.agent.json_lines import encode
 from faults.agent.kernel import syscalls
@@ -27,17 +36,20 @@ _BACK_S = 4.0
 """Grace period for a client to reconnect before its daemon is terminated."""
 
 
-def heal(path: str) -> dict[str, Any]:
+def heal(path: str, within: str | None = None) -> dict[str, Any]:
     """Undo a folder's open records; return ``{"undone": [record], "left": [record], "holder": …}``.
 
     If a daemon is serving a client, nothing is changed and ``holder`` describes it; otherwise ``holder`` is
     None. ``undone`` includes records undone by a daemon that this call terminated, and by a watchdog since
-    the last clean shutdown. Raises FolderError, TimeoutError or OSError.
+    the last clean shutdown. With ``within``, a folder is left alone unless it was last used by a run in
+    that directory. Raises FolderError, TimeoutError or OSError.
     """
     result: dict[str, Any] = {"undone": [], "left": [], "holder": None}
     held: list[Record] = []
     try:
         folder = StateFolder(path, make=False)
+        if within is not None and not was_used_within(folder, within):
+            return result
         lock = _acquire_lock(folder, held)
     except FileNotFoundError:  # also raised if the holder exits meanwhile and removes the folder
         return {**result, "undone": held}
@@ -54,6 +66,17 @@ def heal(path: str) -> dict[str, Any]:
         folder.remove(FILE)
     lock.release()
     return result
+
+
+def was_used_within(folder: StateFolder, within: str) -> bool:
+    """Return whether the folder's daemon, or else its latest undo record, is of a run in this directory."""
+    records = [*folder.rows(UNDONE), *read_open(folder.path)]
+    holder = folder.holder() or {}
+    users = [
+        *(record["of"] for record in records if record.get("of")),
+        *([holder] if holder.get("since") else []),
+    ]
+    return bool(users) and is_owned_within(users[-1].get("owner"), within)
 
 
 def _acquire_lock(folder: StateFolder, held: list[Record]) -> Lock | dict[str, Any]:

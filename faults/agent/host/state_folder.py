@@ -11,6 +11,7 @@ import contextlib
 import fcntl
 import json
 import os
+import re
 import stat
 import time
 from collections.abc import Mapping
@@ -204,6 +205,17 @@ class Lock:
             _kept.discard(self._fd)
             os.close(self._fd)
             self._fd = -1
+
+
+def owner_label(user: str, pid: int, host: str, run_folder: str) -> str:
+    """Return the ``owner`` by which locks and undo records identify a runner."""
+    return f"{user} (pid {pid} on {host}, {run_folder})"
+
+
+def is_owned_within(owner: object, folder: str) -> bool:
+    """Return whether an ``owner_label`` names a run folder that is ``folder`` or lies in it."""
+    found = re.search(r"\(pid \d+ on [^,]*, (/.*)\)\Z", str(owner), re.DOTALL)
+    return found is not None and f"{found[1]}/".startswith(f"{folder.rstrip('/')}/")
 
 
 def utc_timestamp() -> str:

@@ -133,7 +133,8 @@ class Nodes:
         elif node.spec.back:
             seen, crashed = (partial(then, why, tell, node) for then in (self._ready, self._exited_unseen))
             self._emit("awaited", node=name, why=why)  # first, because the command may fail at once
-            delegate, overdue = start_delegate(self._emit, node), partial(self._start_overdue, node)
+            delegate = start_delegate(self._emit, node)  # its hooks may rightly take minutes
+            overdue = None if delegate else partial(self._start_overdue, node)
             run_restart_command(self._loop, node, seen, crashed, delegate=delegate, overdue=overdue)
         else:
             self._stop_timer(node)

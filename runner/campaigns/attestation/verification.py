@@ -7,12 +7,20 @@ compared with those derived from the trials.
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal
 
-from runner.campaigns.attestation.manifest import FILE, FolderContent, Manifest, ManifestError, read_bounded
+from runner.campaigns.attestation.manifest import (
+    FILE,
+    RUN_FILES,
+    FolderContent,
+    Manifest,
+    ManifestError,
+    read_bounded,
+)
 from runner.campaigns.gate import folder as gates
 from runner.campaigns.gate import state
 from runner.campaigns.gate.never_rule import stored_scenario
@@ -22,6 +30,9 @@ from runner.judge.judge import judge
 from runner.records.blind_spots import covered
 from runner.records.journal import JournalError, Reader
 from runner.records.verdict import Verdict, VerdictError
+
+_RESULTS = (*RUN_FILES, "inputs.json", "report.html", "junit.xml", "picture.svg", "chaostoolkit-journal.json")
+"""The files that Seatrial writes directly into a run's folder."""
 
 
 @dataclass(frozen=True)
@@ -36,9 +47,27 @@ class Finding:
         return f"{self.file}: {self.text}"
 
 
+def omitted_files(evidence: Manifest, found: FolderContent) -> set[str]:
+    """Return the listed files that a copy without secrets lacks, and on which no result depends.
+
+    These are a run's whole ``logs`` folder, and the files that other programs wrote into its folder.
+    """
+    runs = set(found.runs)
+
+    def is_optional(name: str) -> bool:
+        run = _run_of(name) or "."
+        first, _, rest = name.removeprefix(f"{run}/").partition("/")
+        if first == "logs":
+            return run in runs and not os.path.lexists(found.path / run / first)
+        return run in runs and not rest and first not in _RESULTS
+
+    return set(filter(is_optional, evidence.files.keys() - found.files.keys()))
+
+
 def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]:
     """Yield changed, missing and added files; a whole missing or added run is one finding."""
-    before, now = evidence.files, found.files
+    omitted = omitted_files(evidence, found)
+    before, now = {name: one for name, one in evidence.files.items() if name not in omitted}, found.files
     for name, sha256 in before.items():
         if name in now and now[name] != sha256:
             yield Finding(

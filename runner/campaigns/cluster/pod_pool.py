@@ -133,11 +133,13 @@ class PodPool(TrialProcesses):
         heard: EventCallback | None = None,
         *,
         warn: Callable[[str], None] = lambda text: None,
+        folder: Path | None = None,
     ) -> None:
         """Create the pool. ``heard`` receives each trial's verdict and exit, but no live events."""
         super().__init__(heard, side_by_side=True)
         self._place = place
         self._warn = warn
+        self._folder = folder
         self._job = ""
         self._record: DeploymentRecord | None = None
         """The undo record of a Job that creates namespaces; a pod's own records are lost with the pod."""
@@ -173,7 +175,9 @@ class PodPool(TrialProcesses):
                 undo = removal.undo_record(
                     place.cluster, place.namespace, deploy.within.seconds(), is_job=True
                 )
-                self._record = DeploymentRecord(job.name, deploy.kind, undo, run="'gate --in-cluster'")
+                self._record = DeploymentRecord(
+                    job.name, deploy.kind, undo, run="'gate --in-cluster'", owner_folder=self._folder
+                )
         except BaseException:
             job.delete()
             raise

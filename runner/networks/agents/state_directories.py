@@ -16,10 +16,12 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from faults.agent.host.heal import was_used_within
 from faults.agent.host.state_folder import FILES, FolderError, FolderLocked, StateFolder
 from faults.agent.undo import read_open
 from runner.networks.base import NetworkError
@@ -89,13 +91,14 @@ def key_for(sought: Iterable[tuple[str, str]]) -> str:
     return hashlib.sha256(json.dumps(sorted(sought)).encode()).hexdigest()[:16]
 
 
-def lab_folder(run: str) -> Path | None:
+def lab_folder(run: str, directory: Path | None = None) -> Path | None:
     """Return a unique state directory path for an agent of the ``local`` driver.
 
     Return None if the user has no state root. Such a user also lacks the privileges for changes that outlive
-    the agent.
+    the agent. The run's ``directory`` determines the name, so that ``heal_within`` can find it.
     """
-    return roots()[0] / f"{LAB}{run}-{secrets.token_hex(3)}" if roots() else None
+    key = hashlib.sha256(bytes(directory.resolve())).hexdigest()[:6] if directory else secrets.token_hex(3)
+    return roots()[0] / f"{LAB}{run}-{key}" if roots() else None
 
 
 def folders() -> list[Path]:
@@ -155,9 +158,16 @@ def run_keeping_down(way: str, what: str) -> str:
     return ""
 
 
-def heal(folder: Path) -> HealResult:
+def heal(folder: Path, within: Path | None = None) -> HealResult:
     """Apply a directory's undo records, or report the holder if a live agent has locked it."""
-    return run_heal_command([sys.executable, "-E", "-s", str(AGENT), "heal", "--state", str(folder)], folder)
+    return run_heal_command(
+        [sys.executable, "-E", "-s", str(AGENT), *heal_arguments(str(folder), within)], folder
+    )
+
+
+def heal_arguments(state: str, within: Path | None) -> list[str]:
+    """Return the agent's arguments for healing a directory; only for the runs in ``within``, if given."""
+    return ["heal", "--state", state, *(["--within", str(within)] if within else [])]
 
 
 def run_heal_command(
@@ -190,13 +200,34 @@ def heal_all() -> Iterator[tuple[Path, HealResult]]:
     for folder in folders():
         if not folder.name.startswith(LAB):
             yield folder, heal(folder)
-        elif (folder / RECORDS).exists():
-            healed = heal(folder)
-            if healed.holder is None:
-                _remove(folder)
-                yield folder, healed
         else:
-            _remove(folder)
+            yield from _heal_lab(folder)
+
+
+def heal_within(within: Path, runs: Iterable[Path]) -> Iterator[tuple[Path, HealResult]]:
+    """Heal only the state directories of the runs in the absolute folder ``within``, which are ``runs``."""
+    labs = {lab.name for run in runs if (lab := lab_folder(run.name, run))}
+    for folder in folders():
+        if folder.name in labs:
+            yield from _heal_lab(folder)
+        elif not folder.name.startswith(LAB) and _was_used_within(folder, within):
+            yield folder, heal(folder, within)
+
+
+def _was_used_within(folder: Path, within: Path) -> bool:
+    try:
+        with closing(StateFolder(str(folder), make=False)) as found:
+            return was_used_within(found, str(within))
+    except (FolderError, OSError):
+        return False
+
+
+def _heal_lab(folder: Path) -> Iterator[tuple[Path, HealResult]]:
+    healed = heal(folder) if (folder / RECORDS).exists() else None
+    if healed is None or healed.holder is None:
+        _remove(folder)
+        if healed:
+            yield folder, healed
 
 
 def _remove(folder: Path) -> None:

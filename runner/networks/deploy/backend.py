@@ -182,18 +182,6 @@ def backend_of(network: Network, *, name: str, folder: str) -> Backend:
     return backend_class(network.deploy.kind)(with_name(network, name), name=name, folder=Path(folder))
 
 
-def exclusive_resources(network: Network, *, folder: str) -> tuple[str, ...]:
-    """Describe what makes a network's trials run in turn, such as a fixed subnet."""
-    try:
-        return (
-            backend_of(network, name=PLACEHOLDER, folder=folder).exclusive_resources()
-            if network.deploy
-            else ()
-        )
-    except NetworkError:
-        return ()  # planning reports it
-
-
 def predict_nodes(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...]]:
     """Return the nodes that a deployment will have. Raises NetworkError, Missing."""
     listed = {g.name: tuple(NodeInfo(n, g.name, 0) for n in g.members) for g in network.groups if g.members}

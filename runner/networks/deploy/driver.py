@@ -6,7 +6,7 @@ import secrets
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, ClassVar
@@ -20,6 +20,7 @@ from runner.networks.command_variables import UnknownVariable
 from runner.networks.deploy.backend import backend_of
 from runner.networks.deploy.records import DeploymentRecord
 from runner.networks.deploy.setup_steps import DeployedSetup
+from runner.networks.deploy.turns import wait_for_turn
 from runner.networks.description import Network
 from runner.networks.existing_base import FoundDriver
 
@@ -40,15 +41,21 @@ class DeployedDriver:
         self.defer_removal = False
         """Whether ``close`` leaves the deployment to a later call of ``remove`` or ``keep``."""
         self._record: DeploymentRecord | None = None
+        self._turn = ExitStack()
         self._logs: Path | None = None
         """The folder for logs, while they remain to be collected."""
         self._replacements = ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="replace")
 
     def deploy(self, folder: Path, report: Report, meanwhile: Meanwhile) -> None:
         """Write the undo record, then create the network. Raises NetworkError; call ``close`` even then."""
-        backend, began, self._run = self._backend, time.monotonic(), folder.resolve()
+        backend, self._run = self._backend, folder.resolve()
+        try:
+            self._turn = wait_for_turn(backend.exclusive_resources(), self._run.parent, report, meanwhile)
+        except OSError as error:
+            raise _failure(error) from None
+        began = time.monotonic()
         self._record = DeploymentRecord(
-            self.name, backend.deploy.kind, backend.undo_record(), run=folder.name
+            self.name, backend.deploy.kind, backend.undo_record(), run=folder.name, owner_folder=folder
         )
         self._logs = folder.resolve() / "logs"
         self._logs.mkdir(exist_ok=True)
@@ -120,11 +127,12 @@ class DeployedDriver:
     def remove(self) -> list[str]:
         """Remove the deployment, and describe any leftovers."""
         record, self._record = self._record, None
-        if record is None:
-            return []
-        with suppress(NetworkError, OSError):
-            self._backend.uninstall(self._run / "logs")
-        return record.remove_deployment()
+        with self._turn:
+            if record is None:
+                return []
+            with suppress(NetworkError, OSError):
+                self._backend.uninstall(self._run / "logs")
+            return record.remove_deployment()
 
     def keep(self) -> str:
         """Leave the deployment running; return a message for the user, or "" if nothing was deployed."""
@@ -132,6 +140,7 @@ class DeployedDriver:
         if record is None:
             return ""
         record.release()
+        self._turn.close()
         return f"kept the deployment {self.name}: remove it with 'seatrial heal'"
 
     def saved(self, name: str) -> Mapping[str, str]:

@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, Any
 
+from runner.input_files import read_json
 from runner.networks.agents.state_directories import HealResult
 from runner.networks.base import NetworkError
 from runner.networks.deploy.backend import backend_class
@@ -27,11 +28,17 @@ def folder() -> Path:
 
 
 class DeploymentRecord:
-    """A stored and locked undo record. The constructor raises NetworkError."""
+    """A stored and locked undo record. The constructor raises NetworkError.
 
-    def __init__(self, name: str, kind: str, undo: Mapping[str, Any], *, run: str) -> None:
+    ``owner_folder`` is the run's or gate's folder, by which ``heal_all`` can select the record.
+    """
+
+    def __init__(
+        self, name: str, kind: str, undo: Mapping[str, Any], *, run: str, owner_folder: Path | None = None
+    ) -> None:
         since = datetime.now(UTC).isoformat(timespec="seconds")
         holder = {"run": run, "owner": f"process {os.getpid()}", "since": since}
+        holder |= {"folder": str(owner_folder.resolve())} if owner_folder else {}
         self._content = {"kind": kind, "undo": undo, "holder": holder}
         self._path = folder() / f"{name}{SUFFIX}"
         draft = self._path.with_suffix(".draft")
@@ -57,9 +64,14 @@ class DeploymentRecord:
         self._file.close()
 
 
-def heal_all() -> Iterator[tuple[str, HealResult]]:
-    """Remove every deployment whose runner has exited; yield each deployment and the result."""
+def heal_all(within: Path | None = None) -> Iterator[tuple[str, HealResult]]:
+    """Remove every deployment whose runner has exited; yield each deployment and the result.
+
+    ``within`` is an absolute folder that limits this to the runs in it.
+    """
     for path in sorted(folder().glob(f"*{SUFFIX}")):
+        if within and not _belongs_to(path, within):
+            continue
         try:
             with os.fdopen(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)) as file:
                 result = _heal(path, file)
@@ -68,6 +80,13 @@ def heal_all() -> Iterator[tuple[str, HealResult]]:
         except (OSError, ValueError, KeyError, TypeError) as error:
             result = HealResult(left=(f"the record {path} is unusable ({error})",))
         yield f"deployment {path.stem}", result
+
+
+def _belongs_to(path: Path, within: Path) -> bool:
+    try:
+        return Path(read_json(path)["holder"]["folder"]).is_relative_to(within)
+    except (OSError, ValueError, KeyError, TypeError):
+        return False
 
 
 def _heal(path: Path, file: IO[str]) -> HealResult:

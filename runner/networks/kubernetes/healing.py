@@ -9,6 +9,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from faults.agent.host.state_folder import is_owned_within
 from runner.networks.agents import state_directories
 from runner.networks.base import NetworkError
 from runner.networks.description import Network
@@ -18,10 +19,10 @@ from runner.networks.kubernetes.api_client import LEASES, PODS, Cluster
 from runner.networks.kubernetes.namespace_lock import NAME, holder_is_alive
 
 
-def heal(network: Network) -> Iterator[tuple[str, state_directories.HealResult]]:
+def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, state_directories.HealResult]]:
     """Yield the healing result for each host with an agent, then for the namespace.
 
-    Raises NetworkError.
+    With ``within``, do nothing unless the namespace is locked by a run in that folder. Raises NetworkError.
     """
     if network.deploy and "namespace" not in network.place:
         return  # undo records identify deployed namespaces
@@ -29,6 +30,8 @@ def heal(network: Network) -> Iterator[tuple[str, state_directories.HealResult]]
     place = f"namespace {namespace}"
     lease = cluster.find(LEASES, NAME, namespace)
     spec = (lease or {}).get("spec") or {}
+    if within and not is_owned_within(spec.get("holderIdentity"), str(within)):
+        return
     if spec.get("holderIdentity") and holder_is_alive(cluster, namespace, spec):
         run, _, owner = str(spec["holderIdentity"]).removeprefix("run ").partition(" of ")
         yield (

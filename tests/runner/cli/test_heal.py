@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from faults.agent.host.state_folder import owner_label
 from runner.networks import orphans
 from runner.networks.agents import state_directories
 
@@ -23,7 +24,7 @@ def agent(folder, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(folder / "state"))
     started = []
 
-    def start(*, orphan):
+    def start(*, orphan, log=None):
         """The pid of an agent whose parent is this program, or is gone."""
         if not orphan:
             child = subprocess.Popen([sys.executable, str(mark)], stdout=subprocess.PIPE, text=True)
@@ -32,7 +33,7 @@ def agent(folder, monkeypatch):
             return child.pid
         code = "import subprocess as s, sys; print(s.Popen([sys.executable, sys.argv[1]], stdout=-3).pid)"
         pipe = subprocess.run(
-            [sys.executable, "-c", code, str(mark)], stdout=subprocess.PIPE, text=True, check=True
+            [sys.executable, "-c", code, str(mark)], stdout=subprocess.PIPE, stderr=log, text=True, check=True
         )
         started.append(int(pipe.stdout.split()[0]))
         return started[-1]
@@ -96,6 +97,37 @@ def test_heal_leaves_an_agent_that_keeps_a_folder_to_its_folder(call, agent, fol
     finally:
         child.kill()
         child.communicate()
+
+
+def test_heal_of_one_run_leaves_the_agent_and_records_of_another(call, agent, folder, monkeypatch):
+    monkeypatch.setattr(orphans, "_is_runner", lambda pid: False)
+    pids, labs = [], []
+    for run in (folder / "runs/gate/trials/one", folder / "runs/gate-2/trials/one"):
+        run.mkdir(parents=True)
+        (run / "plan.json").touch()
+        with (run / "agent.log").open("w") as log:
+            pids.append(agent(orphan=True, log=log))
+        labs.append(state_directories.lab_folder(run.name, run))
+        labs[-1].mkdir(mode=0o700, parents=True)
+    found = json.loads(call("heal", "runs/gate", "--json").stdout)
+    assert [a["pid"] for a in found["ended"]] == pids[:1]
+    assert [orphans._stat(pid) is not None for pid in pids] == [lab.exists() for lab in labs] == [False, True]
+
+
+def test_heal_of_one_run_leaves_a_later_run_on_the_same_network(call, agent, folder):
+    state = folder / "state" / "0123456789abcdef"
+    state.mkdir(mode=0o700, parents=True)
+    of = {"run": "one.a1b2c3", "owner": owner_label("ci", 1, "host", str(folder / "runs/one-2"))}
+    (state / "undo.jsonl").write_text(json.dumps({"n": 1, "what": "enchanted", "of": of}) + "\n")
+    for name, code in (("one", 0), ("one-2", 5)):
+        (folder / "runs" / name).mkdir(parents=True)
+        assert call("heal", f"runs/{name}").exit_code == code
+        assert bool(state_directories.heal(state, folder / "runs" / name).left) == bool(code)
+
+
+@pytest.mark.parametrize("words", [["missing"], [".", "--network", "net.yaml"]])
+def test_heal_of_one_run_refuses_bad_input(call, agent, words):
+    assert call("heal", *words).exit_code == 2
 
 
 def stat_of(pid):

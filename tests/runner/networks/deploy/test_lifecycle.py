@@ -116,6 +116,37 @@ def test_heal_removes_only_abandoned_deployments(read, tmp_path):
     assert list(records.heal_all()) == []
 
 
+def test_heal_can_be_limited_to_the_deployments_of_one_folder(read, tmp_path):
+    names = []
+    for folder in (tmp_path / "gate/trials/one", tmp_path / "gate-2/trials/one"):
+        folder.mkdir(parents=True)
+        names.append((driver := deployed(read().scenario, folder)).name)
+        driver.keep()
+    assert list(dict(records.heal_all(tmp_path / "gate"))) == [f"deployment {names[0]}"]
+    assert [file.stem for file in tmp_path.glob("*.v1")] == names[1:]
+
+
+@pytest.mark.parametrize(("resource", "out"), [("a", "other"), ("b", "runs")], ids=["resource", "folder"])
+def test_deployments_with_exclusive_resources_take_turns(read, tmp_path, monkeypatch, resource, out):
+    def deploy(resource, folder, meanwhile):
+        driver = drivers.driver_of(read().scenario.network, folder=str(tmp_path))
+        monkeypatch.setattr(driver._backend, "exclusive_resources", lambda: [f"{tmp_path}{resource}"])
+        folder.mkdir(parents=True)
+        driver.deploy(folder, print, meanwhile)
+        return driver
+
+    first, waits = deploy("a", tmp_path / "runs/first", nothing), []
+
+    def end_the_first():
+        if not waits:
+            waits.append([file.stem for file in tmp_path.glob("*.v1")])
+            first.close()
+
+    monkeypatch.setattr("runner.networks.deploy.tools.POLL_S", 600)  # only the wait for the turn calls back
+    second = deploy(resource, tmp_path / out / "second", end_the_first)
+    assert (waits, second.close()) == ([[first.name]], [])
+
+
 def test_a_failed_removal_is_retried_by_heal(read, tmp_path):
     driver = deployed(read(deploy={**COMMANDS, "down": ["rm", "token"]}).scenario, tmp_path)
     assert "seatrial heal" in driver.close()[0]

@@ -1,0 +1,46 @@
+"""Turns for deployments that cannot exist at the same time, such as those with a fixed subnet.
+
+A lock is a bound abstract socket: it is shared by all users of the machine, and ends with its process.
+"""
+
+from __future__ import annotations
+
+import errno
+import hashlib
+import socket
+import time
+from collections.abc import Sequence
+from contextlib import ExitStack
+from pathlib import Path
+
+from runner.networks.base import Meanwhile, Report
+
+RETRY_S = 0.2
+
+
+def wait_for_turn(resources: Sequence[str], out: Path, report: Report, meanwhile: Meanwhile) -> ExitStack:
+    """Lock a deployment's exclusive resources; close the result after its removal. Raises OSError.
+
+    The output folder ``out`` is locked too, because the subnets of one gate's scenarios may overlap.
+    """
+    is_reported = False
+    with ExitStack() as locks:
+        for name in (str(out), *sorted(set(resources))) if resources else ():
+            lock = locks.enter_context(socket.socket(socket.AF_UNIX))
+            while not _acquire(lock, name):
+                if not is_reported:
+                    report(f"waiting for another trial to end, because of {resources[0]}")
+                is_reported = True
+                meanwhile()
+                time.sleep(RETRY_S)
+        return locks.pop_all()
+
+
+def _acquire(lock: socket.socket, name: str) -> bool:
+    try:
+        lock.bind(f"\0seatrial-turn-{hashlib.sha256(name.encode(errors='replace')).hexdigest()}")
+    except OSError as error:
+        if error.errno != errno.EADDRINUSE:
+            raise
+        return False
+    return True

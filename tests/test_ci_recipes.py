@@ -1,0 +1,79 @@
+"""The shell steps of the CI recipes, run against a local repository and a stand-in for Seatrial."""
+
+import os
+import subprocess
+
+import pytest
+
+from tests.builders.ci_recipes import PROGRAM, recipes
+
+STAND_IN = """#!/bin/sh
+[ "$1" = heal ] && { echo "$*" > healed; exit; }
+if [ "$4" = none ]; then echo none; else cat "$4"; fi > compared
+mkdir -p runs/gate; git log -1 --format=%s > runs/gate/gate.json
+! grep -q bad runs/gate/gate.json
+"""
+
+
+class Project:
+    def __init__(self, folder, recipe):
+        self.folder, self.recipe, self.jobs = folder, recipe, 0
+        self.env = {"PATH": os.environ["PATH"], "HOME": str(folder), "GIT_CONFIG_NOSYSTEM": "1"}
+        (folder / "seatrial").write_text(STAND_IN)
+        (folder / "seatrial").chmod(0o755)
+        self.git("init", "-q", "-b", "main", "origin")
+
+    def git(self, *words):
+        identity = ["-c", "user.name=test", "-c", "user.email=test@localhost"]
+        subprocess.run(
+            ["git", *identity, *words], cwd=self.folder, env=self.env, check=True, capture_output=True
+        )
+
+    def push(self, subject="", tag=""):
+        """Commit, tag, and run the job; return the subject of the commit that it compared with."""
+        if subject:
+            self.git("-C", "origin", "commit", "--allow-empty", "-m", subject)
+        if tag:
+            self.git("-C", "origin", "tag", "-a", "-m", tag, tag)
+        return self.job(tag or "main")
+
+    def job(self, ref, *, is_offline=False):
+        self.jobs += 1
+        workspace, tag, self.failed = self.folder / f"job{self.jobs}", "" if ref == "main" else ref, False
+        self.git("clone", "-b", ref, "origin", workspace.name)
+        if is_offline:
+            self.git("-C", workspace.name, "remote", "set-url", "origin", "missing")
+        env = {**self.env, "CI_COMMIT_TAG": tag, "GITHUB_STEP_SUMMARY": "summary"}
+        for condition, script in self.recipe.steps:
+            applies = {
+                "": not self.failed,
+                "always()": True,
+                "github.ref_type == 'tag'": tag and not self.failed,
+            }
+            if applies[condition]:
+                argv = ["bash", "-ec", script.replace(PROGRAM, str(self.folder / "seatrial"))]
+                self.failed |= bool(
+                    subprocess.run(argv, cwd=workspace, env=env, capture_output=True).returncode
+                )
+        assert (workspace / "healed").read_text() == "heal runs\n"
+        return (workspace / "compared").read_text().strip() if (workspace / "compared").exists() else None
+
+
+@pytest.fixture(params=["github", "gitlab"])
+def project(request, tmp_path):
+    return Project(tmp_path, recipes()[request.param])
+
+
+def test_a_release_is_compared_with_the_previous_release(project):
+    assert (project.push("nine", "v1.9"), project.failed) == ("none", False)
+    assert [project.push("work"), project.push("candidate", "v1.10-rc1")] == ["nine", "nine"]
+    assert [project.push("ten"), project.push(tag="v1.10"), project.job("v1.10")] == ["nine"] * 3
+    assert (project.push("bad", "v1.11"), project.failed) == ("ten", True)
+    assert (project.push("twelve", "v1.12"), project.failed) == ("ten", False)
+    project.git("-C", "origin", "checkout", "-b", "maintenance", "v1.9")
+    assert project.push("backport", "v1.9.1") == "nine"
+
+
+def test_a_baseline_that_cannot_be_fetched_fails_the_job(project):
+    project.push("first", "v1")
+    assert (project.job("main", is_offline=True), project.failed) == (None, True)
