@@ -85,7 +85,7 @@ FULL_ONLY = (
     ),
     *(
         f"cluster/test_helm.py::test_{name}_"
-        for name in ("a_failed_delete", "a_resumed", "a_deleted", "nothing")
+        for name in ("a_failed_delete", "a_resumed", "a_deleted", "nothing", "in_cluster")
     ),
     "cluster/test_helm.py::*[post-install]",
     *variants(

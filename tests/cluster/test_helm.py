@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import base64
+import io
 import json
+import shutil
 import signal
 import tempfile
 from pathlib import Path
@@ -11,11 +13,14 @@ from typing import Any
 
 import pytest
 
+from runner.campaigns.cluster import image
+from runner.devnet.image import write_image
 from runner.networks.kubernetes import api_client as api
 from tests.builders import chart_repository
-from tests.cluster.deployments import GOOD, NETWORK, Project, wait_until
+from tests.cluster.deployments import GOOD, NETWORK, Project, load_image, wait_until
 from tests.cluster.test_deploy import RUN, etcd_images, project  # noqa: F401 - fixtures
 from tests.cluster.test_deploy import pytestmark as deploy_marks
+from tests.networks import program_installer
 from tests.networks.conftest import needs
 
 pytestmark = [*deploy_marks, needs("helm")]
@@ -116,6 +121,15 @@ def test_a_resumed_gate_installs_the_pinned_chart(
     programs = json.loads((folder / "evidence.json").read_text())["programs"]
     assert [len(one["sha256"]) for one in programs if one["name"] == "hooks-1.4.0.tgz"] == [64]
     chart.call("verify", str(folder))
+
+
+def test_in_cluster_trials_install_an_uploaded_chart(chart: Project) -> None:
+    archive, name = io.BytesIO(), "localhost/seatrial-helm:1"
+    tools = ["kubectl", str(program_installer.find("helm"))]
+    write_image(archive, name, fill=lambda layer: image.write_layer(layer, tools))
+    load_image(archive.getvalue())
+    shutil.copytree(CHART, chart.folder / "chart")
+    chart.call(*RUN, "--set", "network.deploy.helm=./chart", "--in-cluster", "--image", name)
 
 
 @pytest.mark.parametrize(("code", "exit_code"), [(0, 0), (3, 4)])

@@ -1,6 +1,8 @@
 """Rendering and pinning of charts with the real Helm client; tests/cluster covers installation."""
 
 import json
+import os
+import sys
 from types import SimpleNamespace
 
 import pytest
@@ -55,7 +57,9 @@ def chart(tmp_path, monkeypatch):
     return write
 
 
-def test_helm_reads_the_edited_objects_as_it_read_the_originals(chart, tmp_path):
+def test_helm_reads_the_edited_objects_as_it_read_the_originals(chart, tmp_path, monkeypatch):
+    (tmp_path / "my python").symlink_to(os.path.realpath(sys.executable))
+    monkeypatch.setattr(sys, "executable", str(tmp_path / "my python"))
     fields = "{mode: 0o755, size: 1e+06, day: 2024-01-01, flag: 'y', text: '1e+06', name: 'é 😀', 80: x}"
     chart(f"{yaml.safe_dump(hook('ConfigMap', 'pre-install'))}data: {fields}\n---\n{NODES}")
     seen = []

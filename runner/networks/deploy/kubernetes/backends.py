@@ -273,7 +273,8 @@ class HelmBackend(NamespaceBackend):
 
     def uninstall(self, logs: Path) -> None:
         """Run ``helm uninstall``, with the chart's delete hooks."""
-        if failure := helm.uninstall(self._namespace, self.deploy.release, self.deploy.within.seconds()):
+        within_s = self.deploy.within.seconds()
+        if failure := helm.uninstall(self._namespace, self.deploy.release, within_s, self._errors):
             with (logs / "deploy.log").open("a", encoding="utf-8") as file:
                 file.write(f"seatrial: {failure}\n")
 
@@ -283,7 +284,7 @@ class HelmBackend(NamespaceBackend):
 
     @cached_property
     def _chart(self) -> Chart:
-        return Chart(self)
+        return Chart(self, self._errors)
 
     def _install(
         self, own: list[Json], resources: ApiResources, rollout: Rollout, logs: Path, meanwhile: Meanwhile

@@ -17,6 +17,7 @@ from runner.networks.base import Meanwhile, NetworkError
 from runner.networks.deploy.backend import Backend
 from runner.networks.deploy.kubernetes import objects
 from runner.networks.deploy.kubernetes.helm import Helm, is_local
+from runner.networks.deploy.kubernetes.tool_errors import ToolErrors
 from runner.networks.kubernetes.api_client import Json
 
 POST_RENDERS_HOOKS = 4
@@ -26,7 +27,7 @@ POST_RENDERS_HOOKS = 4
 class Chart:
     """A back end's chart with its values. Methods raise NetworkError."""
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: Backend, errors: ToolErrors) -> None:
         deploy, expand = backend.deploy, backend.expand
         self._release, self._version = deploy.release, deploy.chart_version
         self._within_s = deploy.within.seconds()
@@ -35,7 +36,7 @@ class Chart:
         self._source = str(backend.folder / self._name) if self._is_local else self._name
         self._values = [backend.folder / expand(file) for file in deploy.values or ()]
         self._set = {key: expand(value) for key, value in deploy.set.items()}
-        self._helm = Helm(self._within_s, {"context": str(backend.network.place.get("context", ""))})
+        self._helm = Helm(self._within_s, {"context": str(backend.network.place.get("context", ""))}, errors)
         self._helm.errors.hide(self._set)
         for file in self._values:
             with suppress(OSError, yaml.YAMLError, RecursionError):  # Helm reports an invalid file
@@ -60,6 +61,8 @@ class Chart:
     def dry_run(self, namespace: str, meanwhile: Meanwhile) -> list[Json]:
         """Render the chart with read access to the cluster. Return no objects if that fails."""
         rendered: list[Json] = []
+        if self._helm.major_version() < POST_RENDERS_HOOKS:
+            return rendered
 
         def capture(text: str) -> str:
             rendered.extend(self._parse(text))

@@ -42,9 +42,11 @@ def workspace_of(deployment: str) -> Path:
 class Helm:
     """The ``helm`` in ``PATH``. ``origin`` is a ``Cluster.origin``. Methods raise NetworkError."""
 
-    def __init__(self, within_s: float, origin: Mapping[str, str] | None = None) -> None:
+    def __init__(
+        self, within_s: float, origin: Mapping[str, str] | None = None, errors: ToolErrors | None = None
+    ) -> None:
         self._within_s, self._origin = within_s, origin or {}
-        self.errors = ToolErrors()
+        self.errors = errors or ToolErrors()
 
     def run(
         self,
@@ -60,7 +62,7 @@ class Helm:
         Only errors and warnings go to ``log``, because a chart's notes often include passwords.
         """
         context, files = self._origin.get("context"), self._origin.get("kubeconfig")
-        env = {**_ENVIRONMENT, **({"HELM_PLUGINS": str(plugins)} if plugins else {})}
+        env = {**_ENVIRONMENT, **(post_renderer.environment(plugins) if plugins else {})}
         env |= {"KUBECONFIG": files} if context and files else {}
         argv = ["helm", command, *([f"--kube-context={context}"] if context else []), *arguments]
         result = run_tool(argv, within_s=self._within_s * waits, env=env, meanwhile=meanwhile)
@@ -122,7 +124,7 @@ def private_folder(path: Path) -> Iterator[Path]:
         shutil.rmtree(path, ignore_errors=True)
 
 
-def uninstall(namespace: Namespace, release: str, within_s: float) -> str:
+def uninstall(namespace: Namespace, release: str, within_s: float, errors: ToolErrors | None = None) -> str:
     """Uninstall a release if its namespace is Seatrial's; return the cause of a failure, or "".
 
     A failure leaves nothing that the deletion of the namespace does not remove.
@@ -135,7 +137,7 @@ def uninstall(namespace: Namespace, release: str, within_s: float) -> str:
             return ""
         # The hooks of an incomplete release would wait for objects that were never created.
         is_deployed = any(one["metadata"]["labels"].get("status") == "deployed" for one in records)
-        helm = Helm(min(within_s, UNINSTALL_WITHIN_S), namespace.cluster.origin)
+        helm = Helm(min(within_s, UNINSTALL_WITHIN_S), namespace.cluster.origin, errors)
         options = [f"--namespace={namespace.name}", *([] if is_deployed else ["--no-hooks"])]
         helm.run("uninstall", *options, "--", release)
     except NetworkError as error:

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from runner.networks.base import Meanwhile
 
-NAME = "seatrial"
+NAME = "seatrial-post-renderer"
 _TIMEOUT_S = 60.0
 _RELAY = """\
 import os, socket, sys
@@ -28,6 +28,11 @@ sys.stdout.buffer.write(link.makefile("rb").read())
 """
 
 
+def environment(plugins: Path) -> dict[str, str]:
+    """Return Helm's variables for the plug-in. Helm would split a literal command at its spaces."""
+    return {"HELM_PLUGINS": str(plugins), "SEATRIAL_PYTHON": sys.executable}
+
+
 @contextmanager
 def serving(plugins: Path, edit: Callable[[str], str]) -> Iterator[Meanwhile]:
     """Write the plug-in into a private folder, and yield a function to call often while Helm runs.
@@ -37,7 +42,7 @@ def serving(plugins: Path, edit: Callable[[str], str]) -> Iterator[Meanwhile]:
     folder = plugins / NAME
     folder.mkdir(parents=True)
     (folder / "relay.py").write_text(_RELAY)
-    command = {"command": sys.executable, "args": ["-I", "-S", "${HELM_PLUGIN_DIR}/relay.py"]}
+    command = {"command": "${SEATRIAL_PYTHON}", "args": ["-I", "-S", "${HELM_PLUGIN_DIR}/relay.py"]}
     plugin = {"apiVersion": "v1", "type": "postrenderer/v1", "name": NAME, "version": "1.0.0"}
     plugin_runtime = {"runtime": "subprocess", "runtimeConfig": {"platformCommand": [command]}}
     (folder / "plugin.yaml").write_text(json.dumps({**plugin, **plugin_runtime}))
