@@ -94,9 +94,9 @@ class Snapshot:
     """An earlier host loss or failed command, which may affect the network; empty if none."""
     reported: Mapping[str, ReportedGraph] = field(default_factory=dict)
     """The graphs from the nodes' own peer lists, by name."""
-    lost_remedy: str = "restore the host and repeat the run"
     udp: Mapping[str, Any] | None = None
     """The journal's ``UdpStatus``, if UDP traffic is part of ``overlay`` and ``sockets``."""
+    lost_remedy: str = "restore the host and repeat the run"
 
     @cached_property
     def away(self) -> bool:
