@@ -109,7 +109,8 @@ def test_the_control_launches(docker, tmp_path):
 @pytest.mark.parametrize(("victim", "phase"), CASES)
 def test_a_failure_prevents_the_launch(docker, tmp_path, victim, phase):
     result, verdict, journal = gate(tmp_path, victim, phase)
-    assert result.code in (1, 3), result
+    never_back = (victim, phase) == ("pre_start", "fault")  # the kill is not healed
+    assert result.code in ((5,) if never_back else (1, 3)), result
     if expected := VICTIMS[victim]:
         is_peer = victim.endswith("_start") and phase == "fault"
         found = {(one["name"], one["kind"]) for one in verdict["containers"] if not one["excuse"]}

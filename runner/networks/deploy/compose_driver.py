@@ -102,17 +102,14 @@ class ComposeDriver(DockerDriver):
         except NetworkError as error:
             self._check_open()
             failure = str(error)
-        has_run = not failure or any(
-            one.started_ns > before.started_ns for one in self._engine.inspect([before.id])
-        )
-        reply = self.link.request("start_ended", node=node, error=None if has_run else failure)
+        reply = self.link.request("start_ended", node=node, error=failure or None)
         if failure and not reply["interrupted"]:
             self._starter.ledger.failed(start_of(before), code=None, text=failure)
 
     def _await_tracking(self, node: str) -> Container:
         """Return a node's container once the agent tracks it, so that faults follow it from its start."""
         name = self._containers[node].name
-        (container,) = self._engine.inspect([name]) or [None]
+        container = next(iter(self._engine.inspect([name])), None)
         if container is None:
             raise NetworkError(f"another process removed the container {name}")
         with self._progress:
