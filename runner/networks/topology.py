@@ -6,7 +6,7 @@ import random
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Annotated, Literal
 
-from pydantic import Field, model_validator
+from pydantic import Field, PrivateAttr, model_validator
 
 from faults.fault import ChoiceError, NodeInfo, Pool
 from faults.fields import NamesField, Targets, Values
@@ -34,7 +34,7 @@ class Topology(Values):
     rewire: Annotated[float, Field(ge=0, le=1)] | None = None
     """Probability of rewiring each edge of ``small_world``. Default: 0.1."""
     file: Annotated[str, Field(min_length=1)] | None = None
-    """Path of a GraphML file or an edge list."""
+    """Path of an edge list, an adjacency list, or a GraphML, GML or node-link JSON file."""
     edges: dict[str, list[str]] | None = None
     """Undirected edges by node, such as ``{n1: [n2, n3]}``."""
     of: NamesField | None = None
@@ -43,6 +43,18 @@ class Topology(Values):
     """Template of one item of the comma-separated ``$neighbours``. Its variables refer to the neighbour."""
     dial: Literal["both", "earlier"] = "both"
     """With ``earlier``, a node receives only the neighbours declared before it: each edge is dialled once."""
+    _vertex_of: Mapping[str, str] = PrivateAttr(default_factory=dict)
+
+    def with_edges(self, edges: dict[str, list[str]], vertex_of: Mapping[str, str]) -> Topology:
+        """Return a copy with the edges of its ``file``, and the label that each node had there."""
+        copy = self.model_copy(update={"file": None, "edges": edges})
+        copy._vertex_of = vertex_of
+        return copy
+
+    @property
+    def vertex_of(self) -> Mapping[str, str]:
+        """The label of each node in the topology file; empty without a file."""
+        return self._vertex_of
 
     @model_validator(mode="after")
     def _one_source(self) -> Topology:

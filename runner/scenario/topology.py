@@ -1,16 +1,20 @@
-"""Parsing of ``network.topology`` and of the GraphML or edge-list file that it names."""
+"""Parsing of ``network.topology`` and the assignment of a topology file's vertices to nodes."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
+from runner import input_files
 from runner.networks.base import describe_nodes
 from runner.networks.description import Network
 from runner.networks.drivers import driver_keys
 from runner.networks.topology import VARIABLE, Topology, vertices
+from runner.scenario.graph_files import GraphFile, parse_graph
+from runner.scenario.graph_tables import NUMBER
+from runner.scenario.graph_tables import Edges as Edges
 from runner.scenario.hosts import resolve_path
 from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc, spelling_hint
@@ -19,8 +23,6 @@ from runner.scenario.pydantic_errors import validate_model
 MAX_FILE_BYTES = 4 << 20
 MAX_FILE_EDGES = 20_000
 """The edges are copied into the stored scenario, which has its own size limit."""
-
-Edges = dict[str, list[str]]
 
 
 def read_topology(
@@ -42,9 +44,11 @@ def read_topology(
         names = vertices(topology, describe_nodes(network))
         if topology.file is not None:
             loc = (*loc, "file")
-            edges = _assign_nodes(_read_file(resolve_path(topology.file, loc, context)), names)
-            raw["topology"] = {k: v for k, v in written.items() if k != "file"} | {"edges": edges}
-            return topology.model_copy(update={"file": None, "edges": edges})
+            topology = _with_file(
+                topology, _read_file(resolve_path(topology.file, loc, context), names), names
+            )
+            raw["topology"] = {k: v for k, v in written.items() if k != "file"} | {"edges": topology.edges}
+            return topology
         _check_names((n for a, peers in (topology.edges or {}).items() for n in (a, *peers)), names)
     except ValueError as error:
         context.report.add(loc, f"topology: {error}")
@@ -66,62 +70,75 @@ def _check_names(labels: Iterable[str], names: Sequence[str]) -> None:
             raise ValueError(f"{label[:60]!r} is not one of its nodes{spelling_hint(label, names)}")
 
 
-def _read_file(path: Path) -> Edges:
-    """Return a file's edges, with every vertex as a key. Raises ValueError."""
+def _read_file(path: Path, names: Sequence[str]) -> GraphFile:
+    """Read a topology file for these nodes. Raises ValueError."""
     try:
         if not path.is_file() or path.stat().st_size > MAX_FILE_BYTES:
             raise ValueError(f"'{path}' must be an existing file of at most {MAX_FILE_BYTES >> 20} MiB")
-        text = path.read_text(encoding="utf-8-sig")
-    except (OSError, UnicodeError) as error:
-        raise ValueError(f"cannot read '{path}' as UTF-8 text: {error}") from None
-    edges = _parse_graphml(text) if text.lstrip().startswith("<") else _parse_edge_list(text)
-    if not 0 < (count := sum(map(len, edges.values()))) <= MAX_FILE_EDGES:
+        text = input_files.read_text(path)
+    except OSError as error:
+        raise ValueError(f"cannot read '{path}': {error.strerror}") from None
+    graph = parse_graph(text, frozenset(names))
+    if not 0 < (count := sum(map(len, graph.edges.values()))) <= MAX_FILE_EDGES:
         raise ValueError(f"the file must have 1 to {MAX_FILE_EDGES:,} edges, not {count:,}")
-    return edges
+    return graph
 
 
-def _parse_graphml(text: str) -> Edges:
-    import networkx as nx
-
-    if "<!ENTITY" in text:
-        raise ValueError("XML entities are not allowed in a GraphML file: remove the declarations")
-    try:
-        graph = nx.parse_graphml(text)
-    except Exception as error:  # networkx passes on arbitrary errors from malformed attributes
-        raise ValueError(f"the file is not valid GraphML: {str(error)[:200]}") from None
-    edges: Edges = {label: [] for label in graph}
-    for a, b in graph.edges():
-        edges[a].append(b)
-    return edges
-
-
-def _parse_edge_list(text: str) -> Edges:
-    """Parse one edge per line. Unlike networkx, reject a line with one vertex instead of skipping it."""
-    edges: Edges = {}
-    for number, line in enumerate(text.splitlines(), 1):
-        labels = line.partition("#")[0].replace(",", " ").split()
-        if len(labels) == 1:
-            raise ValueError(f"line {number} of the file is not an edge: write two nodes, such as 'n1 n2'")
-        if labels:
-            edges.setdefault(labels[0], []).append(labels[1])
-            edges.setdefault(labels[1], [])
-    return edges
+def _vertex_labels(graph: GraphFile, names: Sequence[str]) -> Mapping[str, str]:
+    """Return the label that identifies each vertex: a node name if it has one, else a number or its ID."""
+    ids = {vertex: vertex for vertex in graph.edges}
+    named = {key: of for key, of in graph.labels.items() if _has_names(of.values(), names)}
+    for key, labels in named.items():
+        if not _identifies(labels, graph):
+            raise ValueError(f"the attribute '{key}' has node names, so every vertex needs a different one")
+        if labels != next(iter(named.values())):
+            raise ValueError(
+                f"the attributes {' and '.join(map(repr, named))} name different nodes: keep one"
+            )
+    if named or _has_names(ids, names):
+        return next(iter(named.values()), ids)
+    ordered = (of for of in graph.labels.values() if _identifies(of, graph) and _sorted(of.values()))
+    return next(ordered, ids)
 
 
-def _assign_nodes(edges: Edges, names: Sequence[str]) -> Edges:
-    """Replace a file's vertex labels with node names, unless they are node names already."""
-    labels, from_zero = list(edges), [f"n{i}" for i in range(len(edges))]
-    if set(labels) == set(from_zero):  # the IDs that igraph and yEd write
-        labels = from_zero
-    elif not edges.keys().isdisjoint(names):
-        _check_names(labels, names)
-        return edges
-    elif all(re.fullmatch(r"[0-9]{1,18}", label) for label in labels):
-        labels.sort(key=int)
+def _identifies(labels: Mapping[str, str], graph: GraphFile) -> bool:
+    return len(set(labels.values())) == len(graph.edges)
+
+
+def _has_names(labels: Collection[str], names: Sequence[str]) -> bool:
+    return not set(labels).isdisjoint(names) and set(labels) != set(_generated_ids(len(labels)))
+
+
+def _generated_ids(count: int) -> list[str]:
+    """Return the IDs that igraph and yEd write."""
+    return [f"n{index}" for index in range(count)]
+
+
+def _sorted(labels: Collection[str]) -> list[str] | None:
+    """Return numbers or generated IDs in ascending order; None for other labels."""
+    if set(labels) == set(generated := _generated_ids(len(labels))):
+        return generated
+    is_numeric = all(map(NUMBER.fullmatch, labels))
+    return sorted(labels, key=lambda label: Decimal(label.replace(",", "."))) if is_numeric else None
+
+
+def _assign_nodes(graph: GraphFile, names: Sequence[str]) -> dict[str, str]:
+    """Return the node that each vertex becomes."""
+    labels = _vertex_labels(graph, names)
+    if _has_names(labels.values(), names):
+        _check_names(labels.values(), names)
+        return dict(labels)
     if len(labels) != len(names):
         raise ValueError(
             f"the file has {len(labels)} vertices for {len(names)} nodes: change 'count', or label the "
             "vertices with node names"
         )
-    name_of = dict(zip(labels, names, strict=True))
-    return {name_of[a]: [name_of[b] for b in peers] for a, peers in edges.items()}
+    node_of = dict(zip(_sorted(labels.values()) or labels.values(), names, strict=True))
+    return {vertex: node_of[label] for vertex, label in labels.items()}
+
+
+def _with_file(topology: Topology, graph: GraphFile, names: Sequence[str]) -> Topology:
+    node_of = _assign_nodes(graph, names)
+    edges = {node_of[a]: [node_of[b] for b in peers] for a, peers in graph.edges.items()}
+    shown = next((of for of in graph.labels.values() if _identifies(of, graph)), {})
+    return topology.with_edges(edges, {node: shown.get(vertex, vertex) for vertex, node in node_of.items()})

@@ -13,6 +13,7 @@ from faults.select import describe
 from runner.plan import descriptions, planner, ports, shaping
 from runner.plan.changes import changes, phases
 from runner.plan.model import Plan, PlannedPhase, PlannedTrial
+from runner.plan.render import topology
 from runner.plan.render.estimate import Estimate, estimate
 from runner.plan.render.svg_timeline import svg
 from runner.plan.validate.unchecked_faults import all_warnings
@@ -29,6 +30,7 @@ def text(plan: Plan, width: int = 100) -> str:
     width, estimated = max(width, MIN_WIDTH), estimate(plan)
     parts = [
         f"{plan.scenario.name}: {_size(plan)}, seed {plan.seed}",
+        *_section("topology", [line for one in topology.lines(plan) for line in _wrapped(one, "  ", width)]),
         *_section("baseline link conditions", list(_links(plan, width))),
         *_section("faults and targets", list(_fault_lines(plan, estimated, width))),
         *_section("workloads", list(_workload_lines(plan, width))),
@@ -314,6 +316,7 @@ def as_json(plan: Plan) -> dict[str, Any]:
         "scenario": plan.scenario.name,
         "seed": plan.seed,
         "nodes": [n.name for n in plan.nodes],
+        **({"topology": topology.as_json(plan)} if plan.scenario.network.topology else {}),
         "trials": [_trial(t) for t in plan.trials],
         "workload": [{"load": load.name, "about": load.about} for load in plan.scenario.workload],
         "open": [{"step": s, "waits_for": planner.why_open(plan, s)} for s in plan.open_steps],

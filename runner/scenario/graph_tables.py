@@ -1,0 +1,153 @@
+"""Graphs in lines of text: edge lists, with or without a header, and adjacency lists. Pure.
+
+The readers of networkx skip or misread what they do not expect, such as a header, so lines are split here.
+Errors are ``ValueError``.
+"""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Collection, Iterator, Sequence
+from typing import NamedTuple
+
+Edges = dict[str, list[str]]
+
+NUMBER = re.compile(r"[-+]?(\d{1,40}([.,]\d{0,40})?|\.\d{1,40})([eE][-+]?\d{1,3})?", re.ASCII)
+_SOURCE = re.compile(r"(source|src|from|start|head)(node|vertex)?(id)?|(node|vertex|peer|id|v)[1a]|u")
+_TARGET = re.compile(
+    r"(target|dst|dest|destination|to|end|tail)(node|vertex)?(id)?|(node|vertex|peer|id|v)[2b]|v"
+)
+_QUOTED = re.compile(r'"[^"]*"')
+_ARROWS = frozenset({"--", "->", "<->", "-"})
+_NAME_COLUMNS = "begin the file with a header that has the columns 'source' and 'target'"
+
+
+class _Row(NamedTuple):
+    line: int
+    cells: list[str]
+    has_colon: bool
+
+
+def parse_table(text: str, names: Collection[str]) -> Edges:
+    """Return the edges, with every vertex as a key. ``names`` are the nodes that the graph is for."""
+    rows = list(_rows(text, names))
+    if any(row.has_colon for row in rows):
+        return _edges(rows)
+    if rows and (columns := _header_columns(rows, names)):
+        return _edges([_ends(row, columns) for row in rows[1:]])
+    if _is_adjacency_list(rows, names):
+        return _edges(rows)
+    return _edges([_ends(row, (0, 1)) for row in rows])
+
+
+def _rows(text: str, names: Collection[str]) -> Iterator[_Row]:
+    for number, line in enumerate(text.split("\n"), 1):
+        bare = _QUOTED.sub(lambda quoted: "_" * len(quoted[0]), line)
+        bare = re.split("[#{]", bare, maxsplit=1)[0].rstrip()  # networkx writes attributes in braces
+        if bare.lstrip().startswith(("%", "//")) or re.fullmatch("sep=.?", bare):
+            continue
+        colon = re.match(r"\s*[^\s,;]+ ?:(?=\s|$)", bare)
+        start = colon.end() if colon else 0
+        try:
+            cells = _split(line[start : len(bare)], bare[start:], names)
+        except csv.Error:
+            raise ValueError(f"line {number} of the file has an unclosed or misplaced quote") from None
+        if colon:
+            cells = [line[: start - 1].strip().strip('"'), *cells]
+        while cells and not cells[-1]:
+            cells.pop()
+        if cells:
+            yield _Row(number, [cell for cell in cells if cell not in _ARROWS], bool(colon))
+
+
+def _split(line: str, bare: str, names: Collection[str]) -> list[str]:
+    """Split a line at its delimiter. ``bare`` is the line with its quoted text masked."""
+    delimiter = next((one for one in ";\t," if one in bare), " ")
+    words = bare.partition(delimiter)[0].split()
+    if len(words) > 1 and all(word in names or word in _ARROWS or NUMBER.fullmatch(word) for word in words):
+        line, delimiter = re.sub(r"[;\t]|,(?!\d)", " ", line), " "
+    reader = csv.reader([line.strip(" ")], delimiter=delimiter, skipinitialspace=True, strict=True)
+    return [cell.strip().strip("'") for cell in next(reader, [])]
+
+
+def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, int] | None:
+    """Return the columns of the two ends if the first row is a header."""
+    header, body = rows[0].cells, [row.cells for row in rows[1:]]
+    if _is_matrix([header, *body]) or _is_matrix([cells[1:] for cells in body]):
+        raise ValueError(f"the file looks like an adjacency matrix: export an edge list, or {_NAME_COLUMNS}")
+    ends = {cell for cells in body for cell in cells[:2]}
+    titles = ["" if cell in ends or cell in names else re.sub(r"[\W_]", "", cell.lower()) for cell in header]
+    source, target = (
+        next((index for index, title in enumerate(titles) if pattern.fullmatch(title)), None)
+        for pattern in (_SOURCE, _TARGET)
+    )
+    if source is not None and target is not None:
+        has_row_names = bool(body) and all(len(cells) == len(header) + 1 for cells in body)  # as R writes
+        return source + has_row_names, target + has_row_names
+    if not header[0] and len(header) == 3:  # the index column of pandas and R
+        return 1, 2
+    others = {cell for cells in body for cell in cells}
+    if not body or any(cell in others or cell in names for cell in header[:2]):
+        return None
+    kinds = {_kind(cell, names) for cell in header[:2]}
+    is_alike = not kinds.isdisjoint(_kind(cell, names) for cell in ends)
+    if is_alike and kinds != {"text"}:
+        return None
+    if is_alike or len(header) != 2:
+        raise ValueError(f"cannot tell whether line {rows[0].line} of the file is an edge: {_NAME_COLUMNS}")
+    return 0, 1
+
+
+def _is_matrix(rows: Sequence[Sequence[str]]) -> bool:
+    is_square = len(rows) > 2 and all(len(cells) == len(rows) for cells in rows)
+    return is_square and all(re.fullmatch(r"0([.,]0*)?(e\+0+)?", cells[i]) for i, cells in enumerate(rows))
+
+
+def _kind(cell: str, names: Collection[str]) -> str:
+    if cell in names:
+        return "node"
+    return "integer" if cell.isdecimal() else "number" if NUMBER.fullmatch(cell) else "text"
+
+
+def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
+    """Decide whether the cells after the second of each row are neighbours, or attributes of an edge."""
+    lists = {row.cells[0]: row.cells[1:] for row in rows}
+    ends = {cell for row in rows for cell in row.cells[:2]}
+    extras = {cell for row in rows for cell in row.cells[2:]}
+    is_keyed, is_ragged = len(lists) == len(rows), len({len(row.cells) for row in rows}) > 1
+    if not extras.isdisjoint(names) or (is_keyed and is_ragged and lists.keys() >= ends | extras):
+        return True
+    if not (extras and {_kind(cell, names) for cell in extras} <= {_kind(cell, names) for cell in ends}):
+        return False
+    if extras <= ends and not any(map(NUMBER.fullmatch, extras)):
+        return True
+    if not is_keyed or any(len(set(row.cells)) < len(row.cells) for row in rows):
+        return False
+    pairs = {(a, b) for a, peers in lists.items() for b in peers}
+    if all((b, a) in pairs for a, b in pairs):
+        return True
+    fits_lists, fits_edges = len(ends | extras) == len(names), len(ends) == len(names)
+    if fits_lists == fits_edges:
+        raise ValueError(
+            f"cannot tell whether the third column of the file has neighbours or weights: {_NAME_COLUMNS}, "
+            "or write each line as 'VERTEX: NEIGHBOURS'"
+        )
+    return fits_lists
+
+
+def _ends(row: _Row, columns: tuple[int, int]) -> _Row:
+    if len(row.cells) <= max(columns):
+        raise ValueError(f"line {row.line} of the file is not an edge: write two nodes, such as 'n1 n2'")
+    return row._replace(cells=[row.cells[column] for column in columns])
+
+
+def _edges(rows: Sequence[_Row]) -> Edges:
+    edges: Edges = {}
+    for row in rows:
+        if not all(row.cells):
+            raise ValueError(f"line {row.line} of the file has an empty cell where a vertex belongs")
+        for cell in row.cells:
+            edges.setdefault(cell, [])
+        edges[row.cells[0]] += row.cells[1:]
+    return edges
