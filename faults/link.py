@@ -82,5 +82,5 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
         return frozenset() if self._at_nodes() else super().side_names()
 
     def claims(self) -> frozenset[str]:
-        """Require evidence that packets are shaped as specified."""
-        return frozenset({"shaped"})
+        """Require evidence that packets are shaped as specified, unless every setting is zero."""
+        return frozenset({"shaped" if self.condition() else "undisturbed"})

@@ -54,25 +54,19 @@ def read_quantity(text: str) -> Quantity:
 
 
 def parse_probability(value: Any) -> Quantity:
-    """Parse a per-packet probability such as ``0.1%``, strictly between 0% and 100%."""
+    """Parse a per-packet probability such as ``0.1%``, below 100%."""
     read = _single(value, PERCENT, "a percentage of packets: write 5% or 0.1%")
-    if not 0 < read.value < 100:
-        every = "it must be below 100%; to drop every packet, use the fault 'cut'"
-        raise problem(
-            "chance",
-            "{v} is out of range: {why}",
-            v=f"'{read}'",
-            why=every if read.value else "it must be above 0%",
-        )
+    if read.value >= 100:
+        why = "it must be below 100%; to drop every packet, use the fault 'cut'"
+        raise problem("chance", "{v} is out of range: {why}", v=f"'{read}'", why=why)
     return read
 
 
 def parse_duplication(value: Any) -> Quantity:
-    """Parse a duplication probability such as ``5%``, above 0% and at most 100%."""
+    """Parse a duplication probability such as ``5%``, at most 100%."""
     read = _single(value, PERCENT, "a percentage of packets: write 5% or 0.1%")
-    if not 0 < read.value <= 100:
-        why = "it must be above 0%" if read.value == 0 else "the maximum is 100%"
-        raise problem("chance", "{v} is out of range: {why}", v=f"'{read}'", why=why)
+    if read.value > 100:
+        raise problem("chance", "{v} is out of range: the maximum is 100%", v=f"'{read}'")
     return read
 
 

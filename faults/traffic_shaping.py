@@ -23,10 +23,8 @@ def _parse_delay(value: Any) -> Duration:
         raise problem(
             "delay", "'{v}' is protocol time: write link delays in ms or s, such as 40ms", v=str(read)
         )
-    if not 0 < read.seconds() <= MAX_DELAY_S:
-        raise problem(
-            "delay", "{v} is out of range: a delay must be more than 0ms and at most 60s", v=str(read)
-        )
+    if read.seconds() > MAX_DELAY_S:
+        raise problem("delay", "{v} is out of range: a delay must be at most 60s", v=str(read))
     return read
 
 
@@ -38,7 +36,10 @@ DelayField = Annotated[
 
 
 class Shape(Values):
-    """Traffic shaping for one direction of a link. At least one field must be set."""
+    """Traffic shaping for one direction of a link. At least one field must be set.
+
+    A delay or percentage of zero has no effect, and serves as the control value of a sweep.
+    """
 
     delay: DelayField | None = None
     """One-way latency added to every packet, at most 60s."""
@@ -90,5 +91,5 @@ def check_shape(shape: Shape) -> None:
                 jitter=str(shape.jitter),
                 delay=str(shape.delay),
             )
-    if shape.reorder is not None and shape.delay is None:
+    if shape.reorder is not None and shape.reorder.value and not shape.condition().delay_s:
         raise problem("reorder", "'reorder' lets some packets skip the delay: give 'delay' as well")

@@ -71,7 +71,8 @@ def early_end_options(gate: Gate, series: Series, trial: GateTrial) -> list[str]
 class CampaignScheduler:
     """One session of a campaign. ``results`` are the listed trials of an old folder without records.
 
-    ``prepare`` is called once the folder is locked and earlier trials have ended.
+    ``prepare`` is called once the folder is locked and earlier trials have ended. With ``first_seed``, trials
+    with the same number have the same seed in every series.
     """
 
     def __init__(
@@ -88,10 +89,12 @@ class CampaignScheduler:
         note: Callable[[str], None] = lambda text: None,
         trials: Callable[[], TrialProcesses] = TrialProcesses,
         prepare: Callable[[], None] = lambda: None,
+        first_seed: int | None = None,
     ) -> None:
         self._gate, self._folder, self._parallel, self._baseline = gate, folder, parallel, baseline
         self._words, self._whole, self._told, self._note = list(words), whole, told, note
         self._trials, self._listed, self._prepare = trials, results, prepare
+        self._first_seed = first_seed
         self._series = {s.name: s for s in gate.series}
         self._clock = RunClock()
         self._sources = resume.Sources(gate)
@@ -188,6 +191,8 @@ class CampaignScheduler:
     def _begin(self, trial: GateTrial, processes: TrialProcesses) -> None:
         series, attempt = self._series[trial.series], self._record(trial)
         words = [*self._words, *early_end_options(self._gate, series, trial)]
+        if self._first_seed is not None:
+            words += ["--seed", str(self._first_seed + trial.number - 1)]
         if trial.undisturbed:
             words.append("--undisturbed")
         elif self._gate.rules.covers:

@@ -115,7 +115,7 @@ def _group(records: Sequence[RunRecord], values: Mapping[str, str]) -> dict[str,
     held, violated = outcomes.count("held"), outcomes.count("violated")
     low, high = wilson_interval(held, held + violated)
     found: dict[str, list[ExpectationVerdict]] = {}
-    for record in records:
+    for record in filter(_has_figures, records):
         for expectation in record.verdict.expectations:
             if expectation.phase == "after" and expectation.verdict != "unknown":
                 found.setdefault(expectation.name, []).append(expectation)
@@ -131,6 +131,11 @@ def _group(records: Sequence[RunRecord], values: Mapping[str, str]) -> dict[str,
         "sampled_s": max((r.verdict.sampled_s or 0.0 for r in records), default=0.0),
         "recoveries": {name: _recovery(several) for name, several in found.items()},
     }
+
+
+def _has_figures(record: RunRecord) -> bool:
+    """Return whether a trial's measurements count. A fault without effect looks like an instant recovery."""
+    return record.outcome != "inconclusive"
 
 
 def _recovery(found: Sequence[ExpectationVerdict]) -> dict[str, Any]:
@@ -178,7 +183,7 @@ def _trial(record: RunRecord, values: Mapping[str, str]) -> dict[str, Any]:
                 "name": e.name,
                 "phase": e.phase,
                 "verdict": e.verdict,
-                "recovery_s": e.recovery_s if e.phase == "after" else None,
+                "recovery_s": e.recovery_s if e.phase == "after" and _has_figures(record) else None,
                 "within_s": e.within_s,
                 "reason": e.reason,
             }

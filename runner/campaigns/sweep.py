@@ -20,7 +20,7 @@ from runner.campaigns import trial_results as records
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolder, GateFolderError
 from runner.campaigns.gate.gate_file import expand_sweep
-from runner.campaigns.model import Gate, Result, Series
+from runner.campaigns.model import Gate, Result, Rules, Series
 from runner.input_files import read_json
 from runner.limits import MAX_TRIALS
 from runner.records.run_directory import RunDirectory
@@ -49,6 +49,8 @@ class Sweep:
     """The existing network that all trials use, if any."""
     brief: bool = False
     """Whether trials end as soon as all ``after`` expectations have held."""
+    first_seed: int | None = None
+    """Without another seed: the seed of each combination's first trial. Later trials count up from it."""
 
     @property
     def combinations(self) -> int:
@@ -67,7 +69,7 @@ class Sweep:
         return _sample(self.values, count, random.Random(self.seed or 0))
 
     def gate(self) -> Gate:
-        """Express the sweep as a gate with one series per combination."""
+        """Express the sweep as a gate with one series per combination, which replaces inconclusive trials."""
         one = Series(
             self.name, self.file, self.times, self.network, self.params, self.sets, shares=self.shares
         )
@@ -76,9 +78,12 @@ class Sweep:
             for cell in self.selected_combinations()
             for s in expand_sweep(one, {n: [v] for n, v in cell.items()})
         ]
+        planned = len(series) * self.times
+        replacements = min(math.ceil(planned / 2), (self.trials or MAX_TRIALS) - planned)
         return Gate(
             f"{self.name} sweep",
             tuple(series),
+            Rules(inconclusive=max(0, replacements)),
             time_s=self.time_s,
             brief=self.brief,
             file=self.file,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, NoReturn
@@ -156,6 +157,7 @@ def sweep(
             trials=lambda: TrialProcesses(event_callback(exports), side_by_side=jobs > 1),
             note=lambda text: None if quiet else console.note(clean(text)),
             prepare=lambda: require_same_inputs(gate, path, done),
+            first_seed=asked.first_seed,
         )
         try:
             course.run()
@@ -179,9 +181,11 @@ class _SweepRequest:
         from runner.campaigns.gate.gate_file import shared_network
         from runner.campaigns.sweep import Sweep
         from runner.campaigns.sweep_setup import check_size, swept_values
+        from runner.scenario.sweep import cells_to_check
 
         swept = swept_values(self.file, self.scenario, inputs.parse_pairs("--sweep", values))
         trials = int(budget) if budget and budget.isdecimal() else None
+        has_no_seed = seed is None and self.scenario.seed is None
         asked = Sweep(
             self.scenario.name,
             str(self.file.absolute()),
@@ -195,16 +199,16 @@ class _SweepRequest:
             inputs.parse_pairs("--param", self.params),
             inputs.parse_pairs("--set", self.sets),
             shared_network(self.scenario.network),
+            first_seed=random.SystemRandom().randrange(1, 2**30) if has_no_seed else None,
         )
         check_size(asked, has_budget=budget is not None)
-        for name, several in swept.items():
-            for value in several:
-                self._validate_value(name, value)
+        for cell in cells_to_check(swept):
+            self._validate(cell)
         return asked
 
-    def _validate_value(self, name: str, value: str) -> None:
-        others = [p for p in self.params if p.partition("=")[0].strip() != name]
-        given = [*others, f"{name}={value}"]
+    def _validate(self, cell: dict[str, str]) -> None:
+        others = [p for p in self.params if p.partition("=")[0].strip() not in cell]
+        given = [*others, *map("=".join, cell.items())]
         scenario = inputs.load([self.file], network=self.network, params=given, sets=self.sets)[0]
         inputs.require_plannable([(self.file, scenario)], None)
 

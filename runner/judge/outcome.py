@@ -89,8 +89,11 @@ def conclude(
     if left or stayed:
         code = NOT_HEALED
     if not reasons:
-        left_out = ", without any fault" if account.header.get("undisturbed") else ""
-        reasons = [_held_summary(expectations, faults, left_out) + _watched(account, expectations)]
+        no_ops = {name for name, one in account.trials.items() if "undisturbed" in one.claims}
+        injected = [fault for fault in faults if fault.name not in no_ops]
+        is_control = account.header.get("undisturbed") or (no_ops and not injected)
+        left_out = ", without any fault" if is_control else ""
+        reasons = [_held_summary(expectations, injected, left_out) + _watched(account, expectations)]
     return verdict, code, tuple(dict.fromkeys(reasons))
 
 

@@ -46,7 +46,7 @@ def _of_item(item: Links, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
     one, two = (select(side, pool) for side in item.between)
     condition = item.condition()
     links = links_between(one, two, pool.participants, both_ways=True)
-    return [LinkRule(sources, targets, condition) for sources, targets in links]
+    return [LinkRule(sources, targets, condition) for sources, targets in links if condition]
 
 
 def _of_regions(known: RegionSet, nodes: Sequence[NodeInfo]) -> list[LinkRule]:

@@ -33,7 +33,7 @@ def format_condition(suffered: LinkCondition) -> str:
     parts += [f"{name} {format_percent(value)}" for name in IMPAIRMENTS if (value := getattr(suffered, name))]
     if suffered.rate_bit_s is not None:
         parts.append(f"rate {format_bit_rate(suffered.rate_bit_s)}")
-    return ", ".join(parts)
+    return ", ".join(parts) or "no shaping"
 
 
 def describe_baseline_links(plan: Plan) -> Iterator[str]:
@@ -81,7 +81,7 @@ def shaping_warnings(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[
     for step in plan.scenario.timeline:
         for name, what in IMPAIRMENTS.items():
             asked = getattr(step.fault, name, None) if "shaped" in step.fault.claims() else None
-            if asked is not None and asked.base < MIN_MEASURABLE_RATE:
+            if asked is not None and 0 < asked.base < MIN_MEASURABLE_RATE:
                 few = "a few hundred probe packets may not be enough to verify it"
                 yield f"{step.name}: a {what} rate of {asked} is very low: {few}"
     for trial in plan.trials:

@@ -81,15 +81,15 @@ def _rows(
         made += [machine.get(name) for name in ("kernel", "name", "processors")]
         made += [trial[name] for name in ("started", "took_s", "sha256")]
         for found in trial["expectations"] or [None]:
-            told = _expectation(found) if found else [None] * (len(EXPECTATION) - 1)
+            told = _expectation(found, trial["verdict"]) if found else [None] * (len(EXPECTATION) - 1)
             reason = found["reason"] if found else " ".join(trial["reasons"])
             yield [trial["scenario"], *given, *of_trial, *told, trial["sampled_s"], *made, reason]
 
 
-def _expectation(found: Mapping[str, Any]) -> list[object]:
-    """Return an expectation's cells; ``recovered`` is empty if not applicable or unknown."""
+def _expectation(found: Mapping[str, Any], outcome: str) -> list[object]:
+    """Return an expectation's cells; ``recovered`` is empty unless trial and result are conclusive."""
     recovered = None
-    if found["phase"] == "after" and found["verdict"] != "unknown":
+    if found["phase"] == "after" and found["verdict"] != "unknown" and outcome != "inconclusive":
         recovered = found["verdict"] == "held"
     time = found["recovery_s"] if recovered else None
     return [found["name"], found["phase"], found["verdict"], recovered, time, found["within_s"]]

@@ -132,7 +132,7 @@ def _notes(groups: Sequence[Group]) -> list[str]:
     """Return the sentences of the caption."""
     found = [r for g in groups for r in g["recoveries"].values()]
     several = [r["confidence"] for r in found if r["trials"] > 1]
-    trials = sorted({g["trials"] for g in groups})
+    trials = sorted({g["held"] + g["violated"] for g in groups})
     out = [
         "Rings: trials; filled marks: medians" if found else "Filled marks: percentage of trials that held"
     ]

@@ -17,7 +17,8 @@ def render_text(summary: Mapping[str, Any], *, width: int = 80, paint: Paint | N
     """Format the table as text, followed by notes and unreadable runs."""
     paint = paint or Paint()
     table = rows(summary)
-    room = width - 56
+    held_width = max(8, *(len(row[1]) for row in [HEADING, *table]))
+    room = width - 48 - held_width
     sizes = [
         min(max(len(r[i]) for r in [HEADING, *table]), most) for i, most in ((0, room * 3 // 5), (3, room))
     ]
@@ -26,7 +27,7 @@ def render_text(summary: Mapping[str, Any], *, width: int = 80, paint: Paint | N
     def line(row: Sequence[str]) -> str:
         name, held, holds, of, recovered, never = row
         return (
-            f"  {truncate(name, sizes[0]):<{sizes[0]}}  {held:>8}  {holds:>9}  "
+            f"  {truncate(name, sizes[0]):<{sizes[0]}}  {held:>{held_width}}  {holds:>9}  "
             f"{truncate(of, expected):<{expected}}  {recovered:>21}  {never:>5}"
         ).rstrip()
 
@@ -67,7 +68,8 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:
     for group in groups:
         told = group["held"] + group["violated"]
         holds = f"{group['holds']['low']:.0%}–{group['holds']['high']:.0%}" if told else "–"
-        first = (label(group, shown, alone=alone), f"{group['held']} of {told}", holds)
+        left_out = f" +{group['inconclusive']}" if group["inconclusive"] else ""
+        first = (label(group, shown, alone=alone), f"{group['held']} of {told}{left_out}", holds)
         found = [
             (clean(name), _median_with_interval(r), str(r["never"] or "–"))
             for name, r in group["recoveries"].items()
@@ -106,5 +108,5 @@ def notes(summary: Mapping[str, Any]) -> list[str]:
     if sampled:
         out.append(f"recovery times are accurate to the sampling interval, {format_duration(sampled)}")
     if silent:
-        out.append(f"inconclusive: {count(silent, 'trial')}")
+        out.append(f"inconclusive: {count(silent, 'trial')}, shown as +N and left out of all figures")
     return out

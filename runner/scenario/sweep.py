@@ -2,12 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import itertools
+import math
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from faults.fields import format_value
 from runner.scenario.parameters import ensure_list, format_scalar
 from runner.scenario.problems import Loc, Report, nearest_or_all
+
+MAX_CHECKED_COMBINATIONS = 100
+
+
+def cells_to_check(values: Mapping[str, Sequence[str]]) -> list[dict[str, str]]:
+    """Return the parameter values to validate: every combination or, in a large grid, each value alone."""
+    if values and math.prod(map(len, values.values())) <= MAX_CHECKED_COMBINATIONS:
+        return [dict(zip(values, cell, strict=True)) for cell in itertools.product(*values.values())]
+    return [{name: value} for name, several in values.items() for value in several]
 
 
 def read_sweep(

@@ -280,10 +280,7 @@ class _Builder:
             return int(text, 0) if text[:2] in ("0o", "0x") else int(text)
         if _FLOAT.match(text):
             number = float(text)
-            if math.isinf(number):
-                self.problem(mark, "the number is too large")
-                return 0.0
-            return number
+            return text if math.isinf(number) else number  # text, such as the commit hash 12e3456
         return text
 
 

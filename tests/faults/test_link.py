@@ -90,7 +90,7 @@ def test_shaped_links_still_reach():
         ({"jitter": "5ms"}, "give 'delay' as well"),
         ({"delay": "20ms", "jitter": "30ms"}, "a jitter of 30ms is more than the delay of 20ms"),
         ({"reorder": "5%"}, "give 'delay' as well"),
-        ({"delay": "0ms"}, "out of range"),
+        ({"delay": "0ms", "reorder": "5%"}, "give 'delay' as well"),
         ({"delay": "2m"}, "at most 60s"),
         ({"delay": 40}, "did you mean 40s"),
         ({"delay": "1 layer"}, "protocol time"),

@@ -24,7 +24,7 @@ Times = dict[tuple[float, str], list[str]]
 def render_gate_report(gate: Mapping[str, Any]) -> str:
     """Render a gate's report from the content of ``gate.json``."""
     found: dict[str, Times] = {}
-    for trial in gate["trials"]:
+    for trial in (t for t in gate["trials"] if t["verdict"] != "inconclusive" or t.get("left_unwell")):
         for name, recovery in trial["recoveries"].items():
             times = found.setdefault(f"{trial['series']}: {name}", {})
             _add_recovery(times, recovery["recovery_s"], recovery["within_s"], f"trial {trial['number']}")

@@ -41,6 +41,11 @@ def test_a_run_and_its_replay_record_the_spelling(tmp_path, tag):
     assert not differences(of_run(run.path), of_scenario(scenario))
 
 
+def test_a_commit_hash_that_resembles_a_huge_number_is_text(tmp_path):
+    scenario, run = stored(tmp_path, tag="12e3456")
+    assert recorded(run)["tag"] == scenario.network.groups[0].env["TAG"] == "12e3456"
+
+
 def test_a_run_that_recorded_only_the_number_has_the_same_identity(tmp_path):
     scenario, run = stored(tmp_path)
     assert recorded(run)["tag"] == "1.50"

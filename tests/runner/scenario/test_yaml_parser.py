@@ -37,7 +37,6 @@ def said(text, **options):
         ("a: [x #, y]\nb: 1\n", "x.yaml:2:1: invalid YAML"),
         ("a: \0\n", "x.yaml:1:4: the file contains a non-printable character (U+0000)"),
         ("seed: 99999999999999999999\n", "x.yaml:1:7: the number is too large"),
-        ("seed: 1e999\n", "x.yaml:1:7: the number is too large"),
         ("? [a]\n: b\n", "x.yaml:1:3: a key must be plain text"),
     ],
 )
