@@ -85,7 +85,7 @@ class ExitRecorder:
             self._changed.wait_for(lambda: not any(map(self._is_behind, others)), within_s)
             for one in others:
                 if one.state == "created" and one.code:
-                    self._ledger.failed(self._entry(one.labels, one.name), code=None, text="it cannot start")
+                    self._ledger.failed(self._entry(one.labels, one.id), code=None, text="it cannot start")
                 elif self._is_behind(one) and one.state != "running":
                     self._record(_Exit(one.id, one.labels, one.name, one.code, 0))
                 if self._is_behind(one):
@@ -138,7 +138,7 @@ class ExitRecorder:
         return any(key == owner and abs(at - ended.at_ns) < _TOGETHER_NS for key, at in self._node_exits)
 
     def _report(self, ended: _Exit) -> None:
-        entry = self._entry(ended.labels, ended.name)
+        entry = self._entry(ended.labels, ended.container)
         if ended.code == 0:
             self._ledger.succeeded(entry)
             return
@@ -147,7 +147,8 @@ class ExitRecorder:
         may_retry = entry.kind == "one_shot" and restart_policy(self._services.get(entry.name, {})) != "no"
         self._ledger.failed(entry, code=ended.code, text=self._causes[ended.container], may_retry=may_retry)
 
-    def _entry(self, labels: Mapping[str, str], name: str) -> ledger.Container:
+    def _entry(self, labels: Mapping[str, str], container: str) -> ledger.Container:
+        """Describe a container, given its ID: the success of its replacement is no retry."""
         key = service_of(labels)
         service = self._services.get(key, {})
         kind: ContainerKind = "one_shot"
@@ -156,9 +157,8 @@ class ExitRecorder:
         elif restart_policy(service) in ("always", "unless-stopped"):
             kind = "service"
         if kind != "init" and service.get("network_mode", "").startswith("service:"):
-            # A replacement repeats a sidecar, which is no retry: only its own policy can excuse a failure.
             kind = kind if restart_policy(service) == "on-failure" else "sidecar"
-        return ledger.Container(key, kind, name)
+        return ledger.Container(key, kind, container)
 
 
 class ProjectEvents:

@@ -24,7 +24,7 @@ class Project:
         self.ledger = ContainerLedger()
         self.recorder = ExitRecorder({"services": SERVICES}, {"node"}, self.ledger, lambda _: "last line")
 
-    def die(self, name, code, at_s=1, **labels):
+    def die(self, name, code, /, at_s=1, **labels):
         attributes = {"name": name, SERVICE: name, "exitCode": str(code), **labels}
         event = {"Action": "die", "timeNano": at_s * 10**9, "Actor": {"ID": name, "Attributes": attributes}}
         self.recorder.read(json.dumps(event).encode())
@@ -65,6 +65,12 @@ def test_a_retry_is_recorded(project):
     project.die("seed", 0, at_s=2)
     failure, success = project.ledger.drain()
     assert (failure["may_retry"], failure["text"], success["failed"]) == (True, "last line", False)
+
+
+def test_the_success_of_a_replacement_is_no_retry(project):
+    project.die("tracer", 1)
+    project.die("new", 0, **{"name": "tracer", SERVICE: "tracer"})
+    assert project.finish() == [("tracer", "one_shot", 1)]
 
 
 def test_hooks_and_recreated_replicas_are_named_after_their_service(project):
