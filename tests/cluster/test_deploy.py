@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import io
+import json
 import os
 import re
 import shutil
@@ -21,6 +22,7 @@ from runner.networks.base import NetworkError
 from runner.networks.deploy.kubernetes import removal
 from runner.networks.kubernetes import api_client as api
 from tests.builders import etcd_image
+from tests.builders.ci_recipes import CANARY, uploaded_gates
 from tests.cluster import deployments, layout, lifecycle
 from tests.cluster.deployments import FAULTY, GOOD, NETWORK, Project, wait_until
 from tests.networks.conftest import needs
@@ -67,6 +69,18 @@ def test_one_trial(project: Project) -> None:
     (event,) = project.events("programs")
     assert [(one["program"], len(one["sha256"])) for one in event["programs"]] == [(GOOD, 64)]
     assert "raft" in next(project.folder.glob("runs/*/logs/etcd-2.log")).read_text()
+
+
+@pytest.mark.parametrize(("field", "code"), [("stringData", 0), ("data", 3)], ids=["valid", "rejected"])
+def test_no_secret_is_uploaded(project: Project, field: str, code: int) -> None:
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "key"}, field: {"key": CANARY}}
+    with (project.folder / "statefulset.yaml").open("a") as manifest:
+        manifest.write(f"---\n{json.dumps(secret)}\n")
+    timeline = [{"at": "1s", "for": "2s", "pause": "etcd-0"}]
+    project.edit("leader.yaml", timeline=timeline, expect=[{"always": "no_crash"}], workload=None)
+    project.call(*project.gate(GOOD, 1), code=code)
+    for copy in uploaded_gates(project.folder):
+        project.call("verify", str(copy))
 
 
 def test_foreign_namespaces_and_clusters_are_left_alone(

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -139,3 +139,27 @@ def test_heal_leaves_a_trial_that_is_running_alone(cluster: Cluster, tmp_path: P
     namespace = yaml.safe_load(text)["namespace"]
     assert f"namespace {namespace} is held by run {run}" in healed.stdout, healed
     assert (healed.returncode, trial.returncode) == (0, 0), said
+
+
+def test_heal_of_one_dead_run_leaves_the_namespace_of_another(cluster: Cluster, tmp_path: Path) -> None:
+    def heal(folder: Path) -> list[str]:
+        argv = [sys.executable, "-m", "runner.cli.main", "heal", str(folder / "runs"), "--json"]
+        env = {**os.environ, "KUBECONFIG": str(cluster.kubeconfig)}
+        done = subprocess.run(argv, env=env, capture_output=True, text=True, check=True)
+        return [text for place in json.loads(done.stdout)["folders"].values() for text in place["undone"]]
+
+    folders = [tmp_path / "first", tmp_path / "second"]
+    with ExitStack() as stack:
+        for folder in folders:
+            folder.mkdir()
+            file = stack.enter_context(network(cluster, folder, count=4))
+            trial = begin(cluster, file, SCENARIOS / "halves.yaml")
+            while not [e for e in events(folder / "runs", "model") if e["state"]]:
+                assert trial.poll() is None, trial.communicate()[0]
+                time.sleep(0.2)
+            trial.kill()
+            trial.communicate()
+        for folder in folders:  # the second lock is there to remove only if the first call left it
+            (run,) = (folder / "runs").iterdir()
+            locks = [text for text in heal(folder) if text.startswith("the namespace lock")]
+            assert [run.name in text for text in locks] == [True]

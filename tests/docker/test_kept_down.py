@@ -48,7 +48,7 @@ def test_the_next_run_names_it_and_heal_brings_the_container_back(tmp_path: Path
         assert f"{nodes[0]} is kept down by run {trial.directory.name}" in refused.err, refused
         assert "'seatrial heal'" in refused.err
 
-        healed = seatrial("heal", "--out", str(tmp_path / "next"))
+        healed = seatrial("heal", str(trial.directory))
         assert healed.code == 0, healed
         assert f"a node kept down of {nodes[0]}" in healed.out, healed
         assert docker.docker("inspect", "--format", "{{.State.Running}}", nodes[0]) == "true"

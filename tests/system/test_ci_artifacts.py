@@ -8,9 +8,10 @@ from runner.campaigns.gate import baselines
 from tests.builders.ci_recipes import CANARY, files_with_canary, uploaded_gates
 from tests.system.conftest import seatrial
 
-pytestmark = [pytest.mark.system, pytest.mark.lab]
+pytestmark = pytest.mark.system
 
 
+@pytest.mark.lab
 def test_a_local_gate(tmp_path):
     (tmp_path / "key").write_text(CANARY)
     keygen = {

@@ -346,8 +346,19 @@ def test_a_command_that_fails_is_told_and_what_is_left_too(agent: FoundAgent, er
         agent.change(1, DOWN)
         agent.event("down", node="n1")
         agent.change(2)
-        assert agent.event("problem")["text"].endswith(f"exit 1: {error}")
+        problem = agent.event("problem", command="start")
+        assert problem["text"].endswith(f"exit 1: {error}")
         assert [error in text for text in agent.ask("bye")["left"]] == [True] * is_left
+
+
+@pytest.mark.root
+def test_a_stop_command_that_fails_is_reported(agent: FoundAgent) -> None:
+    with FakeContainers(1) as network:
+        agent.ask("attach", nodes=described(network, "n1", down=["false"], back=network.back("n1")))
+        agent.change(1, DOWN)
+        agent.event("problem", node="n1", command="stop")
+        agent.change(2)
+        agent.event("started", node="n1")
 
 
 @pytest.mark.root
