@@ -171,6 +171,8 @@ class Result:
     """The unexcused failures of the deployment's containers that are not nodes."""
     is_unreadable: bool = field(default=False, compare=False)
     """Whether an inconclusive trial's journal is damaged or was lost, so that it may hide a violation."""
+    crashed_at_start: bool = field(default=False, compare=False)
+    """Whether a node of an inconclusive trial exited during the start-up or deployment."""
 
     @property
     def counts(self) -> bool:

@@ -72,11 +72,18 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         incidents=verdict.incidents,
         containers=unexcused(verdict.containers),
         is_unreadable=verdict.verdict == "inconclusive" and (is_truncated or _is_damaged(directory)),
+        crashed_at_start=verdict.verdict == "inconclusive" and _crashed_at_start(directory, cause),
         failed_start=is_down and not began and verdict.verdict == "inconclusive",
         may_have_crashed=verdict.verdict == "inconclusive"
         and "no_crash" in unchecked
         and (is_truncated or _may_have_crashed(directory, cause)),
     )
+
+
+def _crashed_at_start(directory: RunDirectory, cause: str) -> bool:
+    with suppress(JournalError):
+        return cause == "node_exited" or any(e.get("in_deployment") for e in Reader(directory.journal))
+    return False
 
 
 def _has_events(directory: RunDirectory) -> bool:

@@ -45,7 +45,7 @@ def run_restart_command(
     If the node exits before any of its processes is seen, ``crashed`` receives the exit code instead.
     ``overdue`` is called if the commands still hold up the start after several seconds.
     """
-    before, patience = SupervisorState(), now() + _POLICY_S
+    before, exit_count, patience = SupervisorState(), 0, now() + _POLICY_S
 
     def over(why: str, kind: type[str] = str) -> None:
         if node.awaited is awaited:
@@ -54,6 +54,8 @@ def run_restart_command(
 
     def await_process() -> None:
         timer.cancel()
+        if node.restart_offset is not None:  # ``back`` has reset the counter; a pending restart may follow
+            node.restart_offset = int(before.status != "exited") - exit_count
         loop.after(_SEEN_WITHIN_S, partial(over, "none of its processes appeared"))
         if node.spec.state and crashed:
             _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), _POLL_S)
@@ -76,12 +78,10 @@ def run_restart_command(
 
     def start_if_stopped(state: SupervisorState) -> bool:
         """Leave the node to its restart policy, if any: ``back`` would kill the policy's instance."""
-        nonlocal before
+        nonlocal before, exit_count
         if state.status in ("running", "restarting") and now() < patience:
             return False
-        before = state
-        if node.restart_offset is not None:  # ``back`` resets the counter; a pending restart may follow
-            node.restart_offset = int(state.status != "exited") - node.exit_count
+        before, exit_count = state, node.exit_count
         _enqueue(loop, node, back)
         return True
 

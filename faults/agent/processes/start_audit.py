@@ -166,8 +166,8 @@ class StartAudit:
         for pid, child in restart.children.items():
             if child.code is None or pid in self._explained or (is_supervised and child.parent != supervisor):
                 continue
-            # Without a supervisor, the former parent may have started the same command as another node.
-            if is_supervised and commands.intersection(child.commands):
+            # Without a supervisor, the command may be another node's. A daemon's launcher exits with code 0.
+            if is_supervised and child.code and commands.intersection(child.commands):
                 self._report(node, child.code, certain=True)
                 return
             if restart.command in child.commands or (is_supervised and _may_be_node(child)):

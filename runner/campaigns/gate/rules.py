@@ -58,7 +58,12 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
         rule.caveats.append(f"'brief' ended {count(brief, 'trial')} early: {BRIEF}")
     for t in tallies:
         name, conclusive, may = t.series.name, t.held + t.violated, gate.rules.allowed_failures(t.wanted)
-        if t.passes is None:
+        crashed = [r for r in results if r.trial.series == name and r.crashed_at_start and not r.counts]
+        if crashed and t.passes is not False and t.violated + len(crashed) > may:
+            # Replacing such trials would hide a release that starts only most of the time.
+            first = f"{crashed[0].trial}: {'; '.join(crashed[0].reasons[:1])}"
+            rule.gaps.append(f"{name}: a node crashed at start-up in {count(len(crashed), 'trial')}; {first}")
+        elif t.passes is None:
             rule.gaps.append(_incomplete(t))
         elif t.passes:
             rule.support.append(f"{name}: {t.held} of {conclusive} trials held, {t.wanted - may} required")

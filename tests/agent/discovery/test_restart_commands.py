@@ -18,7 +18,13 @@ def test_what_a_late_command_still_ends_is_not_the_node_that_came_back(tmp_path)
         state=(),
     )
     node = SimpleNamespace(
-        name="n1", spec=spec, orders=[], awaited=None, replacement=None, want=SimpleNamespace(status=DOWN)
+        name="n1",
+        spec=spec,
+        orders=[],
+        restart_offset=None,
+        awaited=None,
+        replacement=None,
+        want=SimpleNamespace(status=DOWN),
     )
     loop, problems, seen = Loop(), [], []
     run_stop_command(loop, node, problems.append)

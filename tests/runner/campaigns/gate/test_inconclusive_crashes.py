@@ -89,6 +89,21 @@ def test_the_journal_of_a_killed_runner_must_be_readable_up_to_its_last_line(tmp
     assert answer_with(tmp_path) == answer
 
 
+@pytest.mark.parametrize(
+    ("events", "held", "answer"),
+    [
+        ([{**FAILED, "cause": "node_exited"}], "1", "cannot tell"),
+        (JOURNALS["restarted"][0], "1", "cannot tell"),
+        ([{**FAILED, "cause": "node_exited"}], "1/2", "launch"),
+        ([{**FAILED, "cause": ""}], "1", "launch"),
+    ],
+)
+def test_a_crash_at_start_up_must_fit_the_allowed_failures(tmp_path, events, held, answer):
+    store(tmp_path, [RUN, *events])
+    found = [read_result(GateTrial("s", 1), tmp_path), *results("s", "++", first=2)]
+    assert decide(gate(("s", 2), held=held, inconclusive=1), found).answer == answer
+
+
 def test_a_killed_runner_without_a_crash_is_excused(tmp_path):
     (tmp_path / "journal.jsonl").write_text('{"t": 0, "event": "run"}\n{"t": 1, "ev')
     assert gaps_of(tmp_path) == 0
