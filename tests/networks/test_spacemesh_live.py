@@ -1,13 +1,15 @@
-"""The scenarios for real Spacemesh nodes. CI has no go-spacemesh, so they are planned but not run."""
+"""The scenarios for real Spacemesh nodes. CI has no go-spacemesh, so it plans them and judges a journal."""
 
 import base64
 import json
 import runpy
+import tarfile
 from pathlib import Path
 
 import pytest
 
 from runner.campaigns.gate.gate_file import read_gate
+from runner.cli.main import main
 from runner.networks.base import describe_nodes
 from runner.plan import planner
 from runner.scenario import load
@@ -24,6 +26,8 @@ EXPECTED = {
     "failed-nodes": ([2], 15, 8),
 }
 """The sizes of the sides or targets, the first layer, and the number of layers."""
+POLLER_RECOVERY_S, LAYER_19_HASH = 47.6, "21f37326"
+"""What an independent poller saw during the recorded run."""
 
 
 @pytest.mark.parametrize("name", EXPECTED)
@@ -35,6 +39,40 @@ def test_plan(name):
     first, layers = (trial.start_s + STEADY_AT_S) / LAYER_S, (trial.end_s - trial.start_s) / LAYER_S
     assert (sorted(map(len, sides)), first, layers) == EXPECTED[name]
     assert not set(HELPERS) & {node for side in sides for node in side}
+
+
+@pytest.fixture
+def failed_nodes(tmp_path):
+    """A real run, in which the survivors stall at layer 14 and then apply five layers 0.5 s apart."""
+    with tarfile.open(Path(__file__).with_name("spacemesh_runs.tar.xz")) as archive:
+        archive.extractall(tmp_path, filter="data")
+    return tmp_path / "failed-nodes"
+
+
+def judge(run, capsys):
+    with pytest.raises(SystemExit) as ended:
+        main(["judge", str(run), "--json", "--scenario", str(LIVE / "failed-nodes.yaml")])
+    return ended.value.code, {one["name"]: one for one in json.loads(capsys.readouterr().out)["expectations"]}
+
+
+@pytest.mark.timeout(300)
+def test_survivors_that_catch_up_in_turn_agree(failed_nodes, capsys):
+    code, expectations = judge(failed_nodes, capsys)
+    assert code == 0
+    assert expectations["after failure"]["recovery_s"] == pytest.approx(POLLER_RECOVERY_S, abs=1)
+
+
+@pytest.mark.timeout(300)
+def test_survivors_that_catch_up_on_different_chains_do_not_agree(failed_nodes, capsys):
+    journal = failed_nodes / "journal.jsonl"
+    events = [json.loads(line) for line in journal.read_text().splitlines()]
+    for nodes in (event["nodes"] for event in events if event["event"] == "sample"):
+        if "n1" in nodes:
+            nodes["n1"] = json.loads(json.dumps(nodes["n1"]).replace(LAYER_19_HASH, "f" * 8))
+    journal.write_text("".join(json.dumps(event) + "\n" for event in events))
+    during = judge(failed_nodes, capsys)[1]["during failure"]
+    assert during["verdict"] == "violated"
+    assert [cause["kind"] for cause in during["causes"]] == ["fork"]
 
 
 def test_the_gate_runs_each_scenario_twice():
