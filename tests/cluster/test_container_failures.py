@@ -29,6 +29,8 @@ CONTAINERS = {
     "seed": ("seed", "job"),
 }
 """Container → its workload, and its kind in the verdict."""
+MIN_FAULT_S = 2.0
+"""A shorter fault could not be verified."""
 SERVE = "trap 'exit 3' USR1; trap 'exit 1' TERM; sleep 9999 & wait"
 """Fails on SIGUSR1. Like many programs, it also exits with an error code when it is stopped."""
 FAIL_ONCE = "[ -f /state/$NAME ] || { : > /state/$NAME; echo broken; exit 3; }"
@@ -78,7 +80,7 @@ def manifests(failing: str) -> list[Json]:
             "metadata": {"name": "failing"},
             "data": {"FAILING": failing},
         },
-        workload("StatefulSet", "validator", validator),
+        workload("StatefulSet", "validator", validator, replicas=2, podManagementPolicy="Parallel"),
         workload("Deployment", "indexer", indexer),
         workload("Job", "seed", seed, backoffLimit=0, ttlSecondsAfterFinished=0),
         workload("Job", "genesis", genesis, ttlSecondsAfterFinished=0),
@@ -155,6 +157,8 @@ class Gate:
     def finish(self) -> tuple[int, Json]:
         """End the trial, and return the gate's exit code and the trial's verdict."""
         self.wait("container", lambda event: event["name"] == "genesis" and not event["failed"])
+        began = self._project.events("model")[-1]["t"]
+        self.wait("sample", lambda event: event["t"] > began + MIN_FAULT_S)
         self._execute("validator", "echo finish > /proc/1/fd/1")
         output, _ = self._process.communicate()
         print(output)
@@ -162,15 +166,15 @@ class Gate:
         return self._process.returncode, json.loads(verdict.read_text())
 
 
-def unexcused(verdict: Json) -> list[tuple[str, str, int | None]]:
-    return [(one["name"], one["kind"], one["code"]) for one in verdict["containers"] if not one["excuse"]]
+def unexcused(verdict: Json) -> set[tuple[str, str, int | None]]:
+    return {(one["name"], one["kind"], one["code"]) for one in verdict["containers"] if not one["excuse"]}
 
 
 FAULTS = {
-    "deployment": {"until": {"log": "finish"}, "for": "10m", "isolate": "nodes"},
-    "fault": {"until": {"log": "finish"}, "for": "10m", "isolate": "nodes"},
-    "upgrade": {"upgrade": {"of": "nodes", "to": "v2"}},
-    "restart": {"restart": "nodes"},
+    "deployment": {"until": {"log": "finish"}, "for": "10m", "pause": "validator-1"},
+    "fault": {"until": {"log": "finish"}, "for": "10m", "pause": "validator-1"},
+    "upgrade": {"upgrade": {"of": "validator-0", "to": "v2"}},
+    "restart": {"restart": "validator-0"},
 }
 
 
@@ -204,7 +208,7 @@ def test_a_failure_prevents_the_launch(project: Project, cluster: Cluster, phase
             gate.wait("container", lambda event: event["name"] == name)
         code, verdict = gate.finish()
     assert code == (1 if kind is None and phase != "deployment" else 3), verdict["reasons"]
-    assert unexcused(verdict) == ([(name, kind, 3)] if kind else [])
+    assert unexcused(verdict) == ({(name, kind, 3)} if kind else set())
 
 
 def test_an_allowed_sidecar_is_no_crash(project: Project, cluster: Cluster) -> None:  # noqa: F811
