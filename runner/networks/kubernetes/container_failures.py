@@ -116,13 +116,17 @@ class ContainerFailures:
             if pods.read(item).leaving:
                 continue
             is_node = self._group_of(pods.read(item)) is not None
-            for container, _, status in self._containers(item):
+            for container, spec, status in self._containers(item):
                 conditions = () if is_node else item.get("status", {}).get("conditions", ())
-                own = {"conditions": conditions, "containerStatuses": [status] if status else []}
-                if (found := obstacle({"status": own})) and not found.crashed:
+                state = status.get("state", {})
+                is_waiting = state.get("waiting", {}).get("reason") not in (None, pods.CRASH_LOOP_BACKOFF)
+                own = [{"name": container.name, "image": spec["image"], "state": state}] if is_waiting else []
+                if found := obstacle({"status": {"conditions": conditions, "containerStatuses": own}}):
                     self._fail(container, None, found.text)
 
     def _group_of(self, pod: pods.Pod) -> Group | None:
+        if pod.workload[0] == "Job":  # charts often give their Jobs the nodes' labels
+            return None
         return next((group for group in self._groups if pods.matching([pod], group.find)), None)
 
     def _containers(self, item: Json) -> Iterator[tuple[Container, Json, Json]]:

@@ -140,7 +140,9 @@ def exits_of(container: Mapping[str, Any]) -> tuple[int, int | None]:
     ``restartCount`` is the number of the latest instance, also while the next one waits to start.
     """
     last = _last_exit(container)
-    has_exited = bool(last) and "running" not in container.get("state", {})
+    identities = {container.get("containerID"), last.get("containerID")} - {None}
+    has_successor = "running" in container.get("state", {}) or len(identities) > 1  # it may not have started
+    has_exited = bool(last) and not has_successor
     return container.get("restartCount", 0) + has_exited, last.get("exitCode")
 
 

@@ -126,6 +126,15 @@ HISTORIES = {
     "job's deadline": ([attempt(exited(137), meta=DELETED), job("FailureTarget")], [("job", None, "")]),
     "finished job's sidecar": ([attempt(exited(143), where="native", main=exited(0))], []),
     "running job's sidecar": ([attempt(exited(143), where="native")], [("sidecar", 143, "")]),
+    "created after a clean exit": ([node({**running(1, last=0), **waiting("ContainerCreating")})], []),
+    "cannot restart": (
+        ["id0", node({**exited(137), "lastState": ended(0, 137), **waiting("CreateContainerConfigError")})],
+        [("sidecar", None, "")],
+    ),
+    "back-off after a fault": (
+        ["id0", node({**exited(137), "lastState": ended(0, 137), **waiting("CrashLoopBackOff")})],
+        [],
+    ),
     "no image": ([attempt(waiting("ImagePullBackOff"))], [("job", None, "")]),
     "image arrives": ([attempt(waiting("ErrImagePull")), attempt(running())], []),
     "starting": ([attempt(waiting("ContainerCreating"))], []),
@@ -149,6 +158,13 @@ def test_status_histories(history, expected):
             (failures.update_job if "template" in step["spec"] else failures.update_pod)(step, False)
     failures.record_stuck_containers()
     assert [(one.kind, one.code, one.excuse) for one in judged(ledger)] == expected
+
+
+def test_a_job_with_the_labels_of_the_nodes_is_no_node():
+    ledger, group = ContainerLedger(), Group("nodes", (), find={"labels": {"app": "chain"}})
+    failures = ContainerFailures(ledger, [group], flush=list, output=lambda *_: "")
+    failures.update_pod(attempt(exited(1), meta={"labels": {"app": "chain"}}), False)
+    assert [one.kind for one in judged(ledger)] == ["job"]
 
 
 def test_each_job_of_a_cron_job_counts():
