@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import queue
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from math import inf
 from pathlib import Path
@@ -238,8 +239,17 @@ class LiveRun:
         self.write("run", **header)
 
     def _journal_containers(self, *, final: bool = False) -> None:
-        for event in self.deployment.container_events(final=final) if self.deployment else ():
+        if self.deployment is None:
+            return
+        for event in self.deployment.container_events(final=final, is_abandoned=self._poll_during_sync):
             self._write(event.pop("event"), t=self.clock.from_monotonic(event.pop("at")), **event)
+
+    def _poll_during_sync(self) -> bool:
+        """Keep the lease while a back end waits for its containers; return whether it should give up."""
+        if self.lease.is_active and not self.agent_lost:
+            with suppress(LinkError):
+                self.if_reachable(self.lease.renew_if_due)
+        return self.is_abandoned
 
     def announce(self, text: str) -> None:
         """Show progress that precedes the journal's header or follows its end."""

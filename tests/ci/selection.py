@@ -100,6 +100,7 @@ FULL_ONLY = (
         "upgrade-exporter upgrade-proxy upgrade-indexer upgrade-schema upgrade-seed",
     ),
     "cluster/test_container_failures.py::test_an_",
+    "cluster/test_container_failures.py::test_a_pod_that_never",
     "cluster/test_incluster.py::test_a_gate_runs_in_many_pods",
     "cluster/test_kubernetes_gate.py::test_a_pod_that_keeps_its_data",
     "cluster/test_kubernetes_gate.py::test_a_rollout_resets",

@@ -234,3 +234,16 @@ def test_an_ambiguous_pod_asks_for_the_container(project: Project) -> None:  # n
     )
     assert "find.container" in project.call(*RUN, code=3)
     assert [event for event in project.events("container") if event["kind"] != "init"] == []
+
+
+def test_a_pod_that_never_starts_prevents_held(project: Project) -> None:  # noqa: F811
+    settings, validator, indexer, seed, _ = manifests("none")
+    indexer["spec"]["template"]["spec"]["volumes"] = [{"name": "state", "secret": {"secretName": "absent"}}]
+    seed["spec"]["template"]["spec"]["serviceAccountName"] = "absent"
+    (project.folder / "all.yaml").write_text(yaml.safe_dump_all([settings, validator, indexer, seed]))
+    nodes = {"find": {"statefulset": "validator"}}
+    project.edit(NETWORK, deploy={"manifests": "all.yaml"}, nodes=nodes, observe=None)
+    project.edit("leader.yaml", timeline=[], expect=[{"always": "no_crash"}], workload=None)
+    project.call(*RUN, code=3)
+    (verdict,) = project.folder.rglob("verdict.json")
+    assert unexcused(json.loads(verdict.read_text())) == {("indexer", "service", None), ("seed", "job", None)}

@@ -47,6 +47,8 @@ class Backend(abc.ABC):
         self.network, self.deploy, self.name, self.folder = network, network.deploy, name, folder.absolute()
         self.ledger = ContainerLedger()
         """Receives the failures of the containers that are not nodes, from ``create`` to ``sync_ledger``."""
+        self.is_abandoned: Callable[[], bool] = bool
+        """Returns whether the run is ending early. ``sync_ledger`` must call it while it waits for long."""
 
     def expand(self, text: str) -> str:
         """Expand ``$deployment`` and ``$$`` in a value of ``deploy``, or in a version's image."""

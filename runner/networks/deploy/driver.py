@@ -101,9 +101,12 @@ class DeployedDriver:
         except UnknownVariable as error:
             raise NetworkError(str(error)) from None
 
-    def container_events(self, *, final: bool = False) -> list[dict[str, Any]]:
+    def container_events(
+        self, *, final: bool = False, is_abandoned: Callable[[], bool] = bool
+    ) -> list[dict[str, Any]]:
         """Return the new events about containers that are not nodes; ``final`` waits for the last ones."""
         if final and self._record is not None:
+            self._backend.is_abandoned = is_abandoned
             try:
                 self._backend.sync_ledger()
             except (NetworkError, OSError) as error:

@@ -59,6 +59,8 @@ class ContainerFailures:
         self._signalled: defaultdict[tuple[str, str], frozenset[str]] = defaultdict(frozenset)
         """(Pod UID, container) → the IDs of the instances that a fault has signalled."""
         self._disrupted: set[str] = set()
+        self._last_created: dict[str, str] = {}
+        """A controller's UID → the creation time of its newest pod or Job."""
         self._failed: defaultdict[str, set[Container]] = defaultdict(set)
         """Instance → its containers that have failed."""
         self._finished_jobs: dict[str, bool] = {}
@@ -74,6 +76,7 @@ class ContainerFailures:
         if pod.name.startswith(PULL_POD_PREFIX):
             return
         self._pods[pod.uid] = item
+        self._record_creation(item["metadata"])
         others = list(self._containers(item))
         for container, spec, status in others:
             history = self._histories.setdefault((pod.uid, container.name), _History(spec["image"]))
@@ -94,6 +97,7 @@ class ContainerFailures:
     def update_job(self, item: Json, is_deleted: bool) -> None:
         """Examine a new version of a Job. Its result may arrive before the statuses of its pods."""
         uid = item["metadata"]["uid"]
+        self._record_creation(item["metadata"])
         conditions = {
             c["type"]: c for c in item.get("status", {}).get("conditions", ()) if c["status"] == "True"
         }
@@ -110,19 +114,39 @@ class ContainerFailures:
             self._finished_jobs[uid] = True
             self._complete(uid)
 
-    def record_stuck_containers(self) -> None:
-        """Record the containers that cannot start, such as those without an image. Call this at the end."""
-        for item in self._pods.values():
-            if pods.read(item).leaving:
+    def unstarted(self, events: Sequence[Json]) -> Iterator[tuple[Container, str]]:
+        """Yield the containers that should run but have not started, each with the cause.
+
+        ``events`` are the namespace's. Only they show that a controller cannot create a pod.
+        """
+        warnings = sorted((e for e in events if e.get("type") == "Warning"), key=_last_seen)
+        latest = {event["involvedObject"].get("uid"): event for event in warnings}
+        for uid, item in self._pods.items():
+            pod = pods.read(item)
+            if pod.leaving or pod.is_held:
                 continue
-            is_node = self._group_of(pods.read(item)) is not None
+            is_idle = not (pod.containers or pod.init_images or self._group_of(pod))
             for container, spec, status in self._containers(item):
-                conditions = () if is_node else item.get("status", {}).get("conditions", ())
-                state = status.get("state", {})
-                is_waiting = state.get("waiting", {}).get("reason") not in (None, pods.CRASH_LOOP_BACKOFF)
-                own = [{"name": container.name, "image": spec["image"], "state": state}] if is_waiting else []
-                if found := obstacle({"status": {"conditions": conditions, "containerStatuses": own}}):
-                    self._fail(container, None, found.text)
+                if cause := _start_error(spec, status):
+                    yield container, cause
+                elif is_idle and spec["name"] in pod.declared_images:
+                    yield container, f"it has not started: {latest.get(uid, {}).get('message', pod.wrong)}"
+        refused = {e["involvedObject"].get("uid"): e for e in warnings if e.get("reason") == "FailedCreate"}
+        for uid, event in refused.items():
+            if _last_seen(event) > self._last_created.get(uid, ""):
+                kind, name = event["involvedObject"]["kind"], event["involvedObject"]["name"]
+                name = (
+                    name.rpartition("-")[0] or name
+                    if kind == "ReplicaSet"
+                    else _SCHEDULE_SUFFIX.sub("", name)
+                )
+                container = Container(name, "job" if kind.endswith("Job") else "service", uid)
+                yield container, f"its pod was not created: {event.get('message', '')}"
+
+    def _record_creation(self, metadata: Json) -> None:
+        for owner in metadata.get("ownerReferences", ()):
+            before = self._last_created.get(owner["uid"], "")
+            self._last_created[owner["uid"]] = max(before, metadata["creationTimestamp"])
 
     def _group_of(self, pod: pods.Pod) -> Group | None:
         if pod.workload[0] == "Job":  # charts often give their Jobs the nodes' labels
@@ -233,6 +257,19 @@ def _id(record: Json) -> str:
 def _job_uid(item: Json) -> str:
     owners = item["metadata"].get("ownerReferences", ())
     return next((str(owner["uid"]) for owner in owners if owner["kind"] == "Job"), "")
+
+
+def _last_seen(event: Json) -> str:
+    return str(event.get("lastTimestamp") or event["metadata"]["creationTimestamp"])
+
+
+def _start_error(spec: Json, status: Json) -> str:
+    """Describe why the kubelet cannot start a container, apart from the back-off after an exit."""
+    state = status.get("state", {})
+    if state.get("waiting", {}).get("reason") == pods.CRASH_LOOP_BACKOFF or "terminated" in state:
+        return ""
+    found = obstacle({"status": {"containerStatuses": [{**spec, "state": state}]}})
+    return found.text if found else ""
 
 
 def _has_succeeded(status: Json) -> bool:

@@ -137,7 +137,7 @@ HISTORIES = {
     ),
     "no image": ([attempt(waiting("ImagePullBackOff"))], [("job", None, "")]),
     "image arrives": ([attempt(waiting("ErrImagePull")), attempt(running())], []),
-    "starting": ([attempt(waiting("ContainerCreating"))], []),
+    "missing volume": ([attempt(waiting("ContainerCreating"))], [("job", None, "")]),
     "image probe": ([attempt(exited(128), name="seatrial-pull-x")], []),
 }
 
@@ -156,7 +156,8 @@ def test_status_histories(history, expected):
             late.append(step)
         else:
             (failures.update_job if "template" in step["spec"] else failures.update_pod)(step, False)
-    failures.record_stuck_containers()
+    for container, _ in failures.unstarted([]):
+        ledger.failed(container, code=None)
     assert [(one.kind, one.code, one.excuse) for one in judged(ledger)] == expected
 
 
@@ -165,6 +166,16 @@ def test_a_job_with_the_labels_of_the_nodes_is_no_node():
     failures = ContainerFailures(ledger, [group], flush=list, output=lambda *_: "")
     failures.update_pod(attempt(exited(1), meta={"labels": {"app": "chain"}}), False)
     assert [one.kind for one in judged(ledger)] == ["job"]
+
+
+@pytest.mark.parametrize(("created", "names"), [(None, ["db"]), ("00:01", ["db"]), ("00:02", [])])
+def test_a_controller_that_cannot_create_its_pod(created, names):
+    failures = ContainerFailures(ContainerLedger(), [GROUP], flush=list, output=lambda *_: "")
+    if created:
+        failures.update_pod(pod("ReplicaSet/db-5f7", running(), meta={"creationTimestamp": created}), False)
+    subject = {"kind": "ReplicaSet", "name": "db-5f7", "uid": "db-5f7"}
+    event = {"type": "Warning", "reason": "FailedCreate", "lastTimestamp": "00:02", "involvedObject": subject}
+    assert [container.name for container, _ in failures.unstarted([event])] == names
 
 
 def test_each_job_of_a_cron_job_counts():

@@ -90,7 +90,7 @@ class NamespaceBackend(Backend):
 
     def sync_ledger(self) -> None:
         """Wait for the last changes of the namespace's pods and Jobs."""
-        self._driver.finish_watch()
+        self._driver.finish_watch(self.is_abandoned)
 
     def version_digests(self) -> Mapping[str, str]:
         """Return the digests that ``create`` obtained by pulling the images."""

@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from runner.networks.base import NetworkError
 from runner.networks.deploy.kubernetes.namespace import Namespace
-from runner.networks.deploy.ledger import ContainerLedger
+from runner.networks.deploy.ledger import Container, ContainerLedger
 from runner.networks.deploy.tools import last_line
 from runner.networks.description import Group
-from runner.networks.kubernetes.api_client import JOBS, PODS, ApiError, Json, Kind
+from runner.networks.kubernetes.api_client import EVENTS, JOBS, PODS, ApiError, Json, Kind
 from runner.networks.kubernetes.container_failures import ContainerFailures
 from runner.networks.kubernetes.object_watch import ObjectWatch
 
+START_WITHIN_S = 60.0
+"""How long the end of a run waits for pods that have not started, so that a slow pull is no failure."""
+_POLL_S = 1.0
 _FORBIDDEN = 403
 
 
@@ -45,12 +49,24 @@ class ContainerWatch:
             self.stop()
             raise
 
-    def finish(self, *, is_deployed: bool) -> None:
+    def finish(self, *, is_deployed: bool, is_abandoned: Callable[[], bool] = bool) -> None:
         """Record the last changes. Only after a complete deployment is a container that waits a failure."""
-        with ThreadPoolExecutor(len(self._watches)) as pool:
-            list(pool.map(ObjectWatch.finish, self._watches))
-        if is_deployed:
-            self.failures.record_stuck_containers()
+        until = time.monotonic() + START_WITHIN_S
+        try:
+            while (late := self._unstarted() if is_deployed else []) and time.monotonic() < until:
+                if is_abandoned():
+                    break
+                time.sleep(_POLL_S)
+        finally:
+            with ThreadPoolExecutor(len(self._watches)) as pool:
+                list(pool.map(ObjectWatch.finish, self._watches))
+        for container, cause in late:
+            self._ledger.failed(container, code=None, text=cause, may_retry=is_abandoned())
+
+    def _unstarted(self) -> list[tuple[Container, str]]:
+        events = self._namespace.cluster.list(EVENTS, self._namespace.name)[0]
+        with self._lock:
+            return list(self.failures.unstarted(events))
 
     def stop(self) -> None:
         """Stop watching."""

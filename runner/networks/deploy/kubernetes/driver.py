@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -59,10 +59,10 @@ class DeployedPods(KubernetesDriver):
         """Record the failures of all other containers in a new namespace. Raises NetworkError."""
         self._container_watch = ContainerWatch(namespace, self.network.groups, ledger, self._flush_agents)
 
-    def finish_watch(self) -> None:
+    def finish_watch(self, is_abandoned: Callable[[], bool]) -> None:
         """Wait until the ledger has every failure so far, and stop watching."""
         if self._container_watch:
-            self._container_watch.finish(is_deployed=self._follower is not None)
+            self._container_watch.finish(is_deployed=self._follower is not None, is_abandoned=is_abandoned)
 
     def _flush_agents(self) -> None:
         """Wait for the events that the agents have yet to send."""
