@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, TypeGuard, cast
 
 from faults.fields import Targets
-from runner.predicates import layer_split, soundness
+from runner.predicates import earlier_predicates, layer_split, soundness
 from runner.predicates.bounds import examine_bound, needs_of
 from runner.predicates.chain_safety import NoConflict
 from runner.predicates.evidence import Evidence, Needs
@@ -66,7 +66,9 @@ def _decide(leaf: Is | Named, view: View) -> Finding:
         needs = needs_of(leaf.bound, leaf.graph)
         found, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
         return soundness.decide(found, view, needs)
-    if _is_per_layer(check := leaf.predicate):
+    if earlier_predicates.uses_judge(type(check := leaf.predicate)):
+        return soundness.decide(earlier_predicates.examine(check, view), view, check.needs())
+    if _is_per_layer(check):
         found, needs = layer_split.examine(_parts(view, check, check.needs()), check, _examine)
         return soundness.decide(found, view, needs)
     evidence, needs = leaf.predicate.examine(view), leaf.predicate.needs()

@@ -92,6 +92,8 @@ class Predicate(Values):
     """Whether ``fact`` stands for its blocks, so that a fact with the same blocks at the heights of ``head``
     is examined instead.
     """
+    idle: ClassVar[frozenset[Answer]] = frozenset({Answer.VIOLATED})
+    """The released form of ``Needs.when_idle``: the results that nodes produce by doing nothing."""
 
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
         """Collect the evidence at the view's instant. Several pieces of evidence must all hold."""
@@ -100,7 +102,10 @@ class Predicate(Values):
     def needs(self) -> Needs:
         """Return the observations that the evidence depends on: by default, those of the ``fact`` field."""
         facts = tuple(fact for name in ("fact", "per") if (fact := vars(self).get(name)))
-        return Needs(facts, "history", "neither") if facts and self.cumulative else Needs(facts)
+        if facts and self.cumulative:
+            return Needs(facts, "history", "neither")
+        idle = type(self).idle
+        return Needs(facts, "current", "holds" if Answer.HELD in idle else "fails" if idle else "neither")
 
     def declared_facts(self) -> tuple[str, ...]:
         """Return the facts that an observer must provide, although no field names them."""

@@ -27,4 +27,12 @@ KINDS = _discover_kinds()
 
 def make_reconcilers(host: Host) -> list[Reconciler]:
     """Create an agent's reconcilers, in the order of ``KINDS``."""
-    return [kind.make(host) for kind in KINDS]
+    return [_with_current_methods(kind.make(host)) for kind in KINDS]
+
+
+def _with_current_methods(reconciler: Reconciler) -> Reconciler:
+    """Let a reconciler that was written for commit 655a1e8 provide the renamed methods."""
+    for released, current in (("look", "find_drift"), ("can", "capabilities")):
+        if callable(method := getattr(reconciler, released, None)):
+            setattr(reconciler, current, method)
+    return reconciler
