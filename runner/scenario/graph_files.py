@@ -71,7 +71,7 @@ def _graphml(text: str) -> nx.Graph[Any]:
         raise ValueError("XML entities are not allowed: remove the declarations")
     if len(re.findall(r"<graph[\s>]", text)) > 1:
         raise ValueError("it has several or nested graphs: export one graph without groups")
-    return nx.parse_graphml(text.lstrip())  # type: ignore[no-any-return]
+    return nx.parse_graphml(text.lstrip())
 
 
 def _gml(text: str) -> nx.Graph[Any]:
@@ -79,7 +79,7 @@ def _gml(text: str) -> nx.Graph[Any]:
 
     # networkx rejects parallel edges and non-ASCII labels, and published graphs have both.
     escaped = text.encode("ascii", "xmlcharrefreplace").decode()
-    return nx.parse_gml(_GML.sub("graph [ multigraph 1 ", escaped, count=1), label="id")  # type: ignore[no-any-return]
+    return nx.parse_gml(_GML.sub("graph [ multigraph 1 ", escaped, count=1), label="id")
 
 
 def _node_link(text: str) -> nx.Graph[Any]:

@@ -34,6 +34,8 @@ def parse_table(text: str, names: Collection[str]) -> Edges:
     rows = list(_rows(text, names))
     if any(row.has_colon for row in rows):
         return _edges(rows)
+    if cause := _other_layout([row.cells for row in rows], names):
+        raise ValueError(f"{cause}, {_NAME_COLUMNS}")
     if rows and (columns := _header_columns(rows, names)):
         return _edges([_ends(row, columns) for row in rows[1:]])
     if _is_adjacency_list(rows, names):
@@ -74,8 +76,6 @@ def _split(line: str, bare: str, names: Collection[str]) -> list[str]:
 def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, int] | None:
     """Return the columns of the two ends if the first row is a header."""
     header, body = rows[0].cells, [row.cells for row in rows[1:]]
-    if _is_matrix([header, *body]) or _is_matrix([cells[1:] for cells in body]):
-        raise ValueError(f"the file looks like an adjacency matrix: export an edge list, or {_NAME_COLUMNS}")
     ends = {cell for cells in body for cell in cells[:2]}
     titles = ["" if cell in ends or cell in names else re.sub(r"[\W_]", "", cell.lower()) for cell in header]
     source, target = (
@@ -97,6 +97,21 @@ def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, 
     if is_alike or len(header) != 2:
         raise ValueError(f"cannot tell whether line {rows[0].line} of the file is an edge: {_NAME_COLUMNS}")
     return 0, 1
+
+
+def _other_layout(rows: Sequence[Sequence[str]], names: Collection[str]) -> str:
+    """Describe a layout that would be misread as edges, or return an empty string."""
+    if _is_matrix(rows) or _is_matrix([cells[1:] for cells in rows[1:]]):
+        return "the file looks like an adjacency matrix; if it is an edge list"
+    vertices = {cell for cells in rows[1:] for cell in cells[:2]}
+    if len(rows) > 2 and list(rows[0]) == [str(len(vertices)), str(len(rows) - 1)]:
+        return "the first line may count the vertices and edges; remove it or, if it is an edge"
+    if rows and all(len(cells) > 2 for cells in rows):
+        first, middle, last = ({cells[column] for cells in rows} for column in range(3))
+        is_relation = middle.isdisjoint(first | last) and {_kind(cell, names) for cell in middle} == {"text"}
+        if is_relation and len(middle) < len(rows) and not first.isdisjoint(last):
+            return "the second column looks like a relation, as in SIF; to name the columns"
+    return ""
 
 
 def _is_matrix(rows: Sequence[Sequence[str]]) -> bool:

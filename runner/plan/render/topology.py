@@ -24,7 +24,8 @@ def as_json(plan: Plan) -> dict[str, Any]:
         peers = neighbours(topology.model_copy(update={"dial": "both"}), plan.nodes, plan.seed)
     except ChoiceError as error:
         return {"error": str(error)}
-    graph: nx.Graph[str] = nx.Graph(dict(peers))
+    graph: nx.Graph[str] = nx.empty_graph(list(peers))
+    graph.add_edges_from((node, peer) for node, of in peers.items() for peer in of)
     return {
         "edges": graph.size(),
         "components": nx.number_connected_components(graph),

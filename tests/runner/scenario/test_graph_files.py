@@ -131,6 +131,8 @@ def graphml(**attributes):
     ("content", "cause"),
     [
         ("0 1 2\n1 2 3\n2 3 0\n3 0 1\n", "neighbours or weights"),
+        ("4 3\n1 2\n2 3\n2 4\n", "count the vertices"),
+        ("a pp b\nb pp c\n", "SIF"),
         ("left right\na b\n", "line 1"),
         ("Nr,Eins,Zwei\n0,0,1\n1,1,2\n2,2,3\n", "line 1"),
         ("0 1 1 0\n1 0 1 0\n1 1 0 1\n0 0 1 0\n", "adjacency matrix"),
