@@ -102,6 +102,8 @@ class Evidence:
     """Typed details of a failure, such as the height of a fork."""
     measured_from: float | None = None
     """For a rate: the start of the period over which it was measured."""
+    confirmations: Mapping[str, float] | None = None
+    """For progress: ``confirmed`` by node, so that ``share`` can count the nodes of several layers."""
 
 
 class Needs(NamedTuple):

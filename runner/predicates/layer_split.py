@@ -8,7 +8,8 @@ from typing import NamedTuple, TypeVar
 
 from faults.fields import Targets
 from runner.predicates import observations, soundness
-from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
+from runner.predicates.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
+from runner.predicates.share import parse_share
 from runner.predicates.view import View
 
 Check = TypeVar("Check", bound=Targets)
@@ -118,25 +119,41 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
     farthest = max(parts, key=lambda part: part.distance or 0.0)
     is_one = len({layer for layer, _ in by_layer if layer}) < 2
     summaries = {part.summary for part in parts if part.summary}
+    share = next((part.share for part in parts if part.nodes), "all")
+    confirmations = {node: t for part in parts for node, t in (part.confirmations or {}).items()}
     return Evidence(
         summary=summaries.pop() + ("" if is_one else " in each layer")
         if len(summaries) == 1
         else _texts(by_layer, "summary"),
         counterexample=_texts(by_layer, "counterexample"),
-        coverage=tuple(item for part in parts for item in part.coverage),
+        coverage=_total_coverage([item for part in parts for item in part.coverage]),
         gaps=tuple(gap for part in parts for gap in part.gaps),
         nodes=nodes if nodes or _is_idle(parts) else None,
-        share=next((part.share for part in parts if part.nodes), "all"),
+        share=share,
         mismatch=_texts(failing, "mismatch") if all(part.mismatch for _, part in failing) else "",
         remedy=next((part.remedy for part in parts if part.remedy and _has(part, Observed.GAP)), ""),
         pending=next((part.pending for part in parts if part.pending), None),
         caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),
         distance=farthest.distance,
         unit=farthest.unit,
-        confirmed=min(_given(part.confirmed for part in parts), default=None),
+        confirmed=parse_share(share).latest(confirmations),
         causes=tuple(cause for part in parts for cause in part.causes),
         measured_from=max(_given(part.measured_from for part in parts), default=None),
     )
+
+
+def _total_coverage(items: Sequence[Coverage]) -> tuple[Coverage, ...]:
+    """Add up the layers' counts, unless a surplus in one layer could then hide a gap in another."""
+    if not items or soundness.coverage_gap(Evidence(coverage=tuple(items))):
+        return tuple(items)
+    totals: dict[str, Coverage] = {}
+    for item in items:
+        if known := totals.get(item.unit):
+            required = None if item.required is None else item.required + (known.required or 0)
+            totals[item.unit] = Coverage(item.unit, known.examined + item.examined, required, minimum=0)
+        else:
+            totals[item.unit] = item
+    return tuple(totals.values())
 
 
 def _is_idle(parts: Sequence[Evidence]) -> bool:

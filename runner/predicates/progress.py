@@ -154,6 +154,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         nodes = {n: outcomes[rose] if rose else self.lacks(view, n) for n, rose in rises.items()}
         if self.gain is not None:
             nodes |= self._undated_gains(view, nodes)
+        confirmations = self._confirmations(view, rises, timing)
         failed = (rose for rose, (seen, _) in outcomes.items() if seen is Observed.MISMATCH)
         return Evidence(
             summary=f"{self.fact} rises",
@@ -162,7 +163,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             remedy=_remedy(timing) if outcomes else "",
             distance=max((max(1.0, (self.gain or speed * r.seen_s - 1) - r.by) for r in failed), default=0.0),
             unit="heights",
-            confirmed=self._confirmed(view, rises, timing),
+            confirmed=parse_share(self.share).latest(confirmations),
+            confirmations=confirmations,
             measured_from=view.now.t - min(r.seen_s for r in outcomes) if speed and outcomes else None,
         )
 
@@ -317,13 +319,12 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             and view.memory.visibility.first_current(node, self.fact, base) > base + 2 * view.sample_s
         }
 
-    def _confirmed(self, view: View, rises: dict[str, Rise | None], timing: Timing) -> float | None:
-        """Return the latest time at which a recovery can start and still include enough targets' progress."""
-        needed = parse_share(self.share).least(len(rises))
-        if view.phase != "after" or self.gain is not None or not 0 < needed <= len(rises):
-            return None
-        latest = sorted((r.last if r and r.by > 0 else -inf for r in rises.values()), reverse=True)
-        return latest[needed - 1] - DUE * (timing.interval_s or MIN_STALL_S)
+    def _confirmations(self, view: View, rises: dict[str, Rise | None], timing: Timing) -> dict[str, float]:
+        """Return, by node, the latest time at which a recovery can start and still include its progress."""
+        if view.phase != "after" or self.gain is not None:
+            return {}
+        due_s = DUE * (timing.interval_s or MIN_STALL_S)
+        return {node: rose.last - due_s if rose and rose.by > 0 else -inf for node, rose in rises.items()}
 
     def _usual_speed(self, view: View, timing: Timing) -> float:
         """Return the fact's median increase per second before the first fault; 0 if it is unknown."""

@@ -34,6 +34,11 @@ class Share:
         }
         return wanted.get(self.kind, int(self.value))
 
+    def latest(self, times: Mapping[str, float]) -> float | None:
+        """Return the latest time that enough of the nodes reach; None if none, or too many, are needed."""
+        needed = self.least(len(times))
+        return sorted(times.values())[-needed] if 0 < needed <= len(times) else None
+
     @property
     def is_capped(self) -> bool:
         """Whether too many nodes can comply."""

@@ -10,6 +10,8 @@ from runner.judge.judge import judge
 from runner.networks.base import describe_nodes
 from runner.plan.planner import make
 from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
+from runner.predicates import layer_split
+from runner.predicates.evidence import Coverage
 from runner.scenario import load
 from tests.builders.ethereum import CL, EL, END, FIRST_SLOT, GROUPS, START, Devnet, slot_at
 
@@ -76,6 +78,22 @@ def test_a_share_counts_the_targets_of_all_layers():
     devnet = Devnet(head_at=stuck(["el2"]), final_at=stuck(["el2"]))
     assert devnet.result(**AFTER, that={"is": "lag <= 2", "share": "exactly 7"}) == "held"
     assert devnet.result(**AFTER, that={"is": "lag <= 2", "share": 8}) == "violated"
+
+
+@pytest.mark.parametrize(
+    ("share", "result"), [("80%", "held"), ("87%", "held"), (7, "held"), ("90%", "violated")]
+)
+def test_the_progress_that_confirms_a_recovery_counts_all_layers(share, result):
+    devnet = Devnet(head_at=stuck(["el2"]), final_at=stuck(["el2"]))
+    assert devnet.result(**AFTER, that={"progress": {"fact": "height", "share": share}}) == result
+
+
+@pytest.mark.parametrize(
+    ("examined", "expected"), [(4, ["8 of 8 nodes"]), (0, ["4 of 4 nodes", "0 of 4 nodes"])]
+)
+def test_coverage_is_added_up_unless_a_layer_has_a_gap(examined, expected):
+    layers = [Coverage("nodes", 4, 4, minimum=1), Coverage("nodes", examined, 4, minimum=1)]
+    assert list(map(str, layer_split._total_coverage(layers))) == expected
 
 
 def test_where_selects_by_the_lag_within_a_layer():
