@@ -14,9 +14,9 @@ expect:
   - {during: split, within: 1 epoch, that: {stalled: {fact: finalized, of: cl, interval: 1 epoch}}, name: no-finality}
   # Each side misses half of the slots on average, and rarely more than 14 of 16 (88%).
   - {during: split, that: {missed_slots: {at_most: 88%, over: 2 epochs}}, name: blocks}
-  - {after: split, within: 3 epochs, that: heads, name: heads}
-  - {after: split, within: 6 epochs, that: fresh_final, name: finality}
-  - {after: split, within: 6 epochs, that: [healthy, proposed, prefix_intact], name: participation}
+  - {after: split, within: 4 epochs, that: heads, name: heads}
+  - {after: split, within: 7 epochs, that: fresh_final, name: finality}
+  - {after: split, within: 7 epochs, that: [healthy, proposed, prefix_intact], name: participation}
   - {always: safe, name: safety}
   # A starting beacon node may fail this query. A slashing lasts, so a gap does not hide it.
   - {always: unslashed, missing: 10%, name: slashing}

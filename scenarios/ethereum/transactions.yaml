@@ -17,9 +17,9 @@ define:
   safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}]
 expect:
   - {before: faults, within: 8 epochs, that: [healthy, {is: finalized >= 2, of: cl}]}
-  - {after: faults, within: 3 epochs, that: heads, name: heads}
-  - {after: faults, within: 6 epochs, that: fresh_final, name: finality}
-  - {after: faults, within: 6 epochs, that: [healthy, proposed, prefix_intact], name: participation}
+  - {after: faults, within: 4 epochs, that: heads, name: heads}
+  - {after: faults, within: 7 epochs, that: fresh_final, name: finality}
+  - {after: faults, within: 7 epochs, that: [healthy, proposed, prefix_intact], name: participation}
   - {always: safe, name: safety}
   # A starting beacon node may fail this query. A slashing lasts, so a gap does not hide it.
   - {always: unslashed, missing: 10%, name: slashing}

@@ -7,6 +7,7 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
+import yaml
 from eth_keys.datatypes import PrivateKey
 
 from runner.campaigns.gate.gate_file import read_gate
@@ -30,7 +31,11 @@ FIRST_FAULTS = {
     "transactions": [[1]],
 }
 """For each side of the first fault, or for its targets: the number of clients of each participant."""
-RECORDED = {"halves": {"heads": 59.8, "finality": 128.3}, "full-restart": {"heads": 20.0, "finality": 108.0}}
+RECORDED = {
+    "halves": {"heads": 59.8, "finality": 128.3},
+    "full-restart": {"heads": 20.0, "finality": 108.0},
+    "third-offline": {"heads": 20.3, "finality": 89.3},
+}
 """Recovery times in seconds, as an independent poller measured them during the recorded runs."""
 TWO_SAMPLES_S = 2.0
 """The presets read the finalized block once a second."""
@@ -47,20 +52,34 @@ def test_plan(name):
     assert [list(Counter(node[-1] for node in side).values()) for side in sides] == FIRST_FAULTS[name]
 
 
+def judge_recording(name, scenario, folder, capsys):
+    with tarfile.open(Path(__file__).with_name("ethereum_runs.tar.xz")) as archive:
+        archive.extractall(folder, filter="data")
+    with pytest.raises(SystemExit):
+        main(["judge", str(folder / name), "--json", *(["--scenario", str(scenario)] if scenario else [])])
+    return json.loads(capsys.readouterr().out)
+
+
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("name", RECORDED)
 def test_a_recorded_run_holds_and_agrees_with_the_poller(name, tmp_path, capsys):
-    with tarfile.open(Path(__file__).with_name("ethereum_runs.tar.xz")) as archive:
-        archive.extractall(tmp_path, filter="data")
     # The recording of 'halves' is shorter than the shipped deadline.
-    shipped = [] if name == "halves" else ["--scenario", str(EXAMPLE / f"{name}.yaml")]
-    with pytest.raises(SystemExit) as ended:
-        main(["judge", str(tmp_path / name), "--json", *shipped])
-    verdict = json.loads(capsys.readouterr().out)
-    assert ended.value.code == 0, verdict["reasons"]
+    verdict = judge_recording(name, None if name == "halves" else EXAMPLE / f"{name}.yaml", tmp_path, capsys)
+    assert verdict["verdict"] == "held", verdict["reasons"]
     assert not verdict.get("incidents")
     times = {e["name"]: e["recovery_s"] for e in verdict["expectations"] if e["name"] in RECORDED[name]}
     assert times == pytest.approx(RECORDED[name], abs=TWO_SAMPLES_S)
+
+
+@pytest.mark.timeout(300)
+def test_the_rollback_of_a_killed_geth_is_seen_as_the_poller_saw_it(tmp_path, capsys):
+    scenario = yaml.safe_load((EXAMPLE / "third-offline.yaml").read_text())
+    del scenario["define"]
+    scenario["network"] = str(EXAMPLE / "network.yaml")
+    scenario["expect"] = [{"always": {"never_back": "finalized"}}]
+    (file := tmp_path / "strict.yaml").write_text(yaml.safe_dump(scenario))
+    (result,) = judge_recording("third-offline", file, tmp_path, capsys)["expectations"]
+    assert {node for node, own in result["nodes"].items() if own["verdict"] == "violated"} == {"el1", "el2"}
 
 
 def test_the_gate_runs_each_scenario_twice():
