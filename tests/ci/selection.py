@@ -48,6 +48,7 @@ FULL_ONLY = (
     "system/test_heal_one_run.py::*[ssh]",
     *variants("system/test_systemd.py::test_a_unit_that_crashes*", "never"),
     "system/test_supervised.py::test_a_start_that_fails*[kill-starts]",
+    "system/test_supervised.py::test_a_start_that_fails*[restart-crashes once]",
     *variants("system/test_python_api.py::test_the_network_is_healed*", "run killed"),
     "system/test_deploy.py::test_the_shipped_gate",
     *variants("system/test_deploy.py::test_nothing_remains_after_a_signal", "fault-SIGINT deploying-SIGKILL"),

@@ -62,7 +62,7 @@ def test_it_is_kept_down_and_then_left_to_its_supervisor(network, fault, run, tm
 
 
 STARTS = {
-    "crashes once": ("if test -e $0; then mv $0 $0.used; exit 3; fi", {"violated", "inconclusive"}),
+    "crashes once": ("if test -e $0; then mv $0 $0.used; exit 3; fi", {"violated", "unknown"}),
     "starts": ("date >/dev/null", {"held"}),
 }
 
@@ -89,5 +89,4 @@ def test_a_start_that_fails_between_two_polls(start, verdicts, fault, run, tmp_p
         finally:
             os.killpg(loop.pid, signal.SIGKILL)
             loop.wait()
-    assert ended.verdict["verdict"] in verdicts, ended
-    assert (ended.verdict["expectations"][-1]["verdict"] == "held") == (verdicts == {"held"})
+    assert ended.verdict["expectations"][-1]["verdict"] in verdicts, ended

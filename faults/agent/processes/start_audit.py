@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
 
-from faults.agent.discovery.location import NodeLocation, in_namespace
+from faults.agent.discovery.location import NodeLocation
 from faults.agent.discovery.lookup import command_line
 from faults.agent.discovery.restart_commands import is_stopping, read_state
 from faults.agent.discovery.supervisor_state import SupervisorState
@@ -32,7 +32,7 @@ _HELPERS = (UTILITIES | {"pgrep", "pidof", "pkill", "rm", "test"}) - {
 """Programs whose failure is routine in a supervising script, and that do not start other programs."""
 _UNOBSERVED = (
     "{} was restarted by a supervisor whose failed starts cannot be observed: find the node by 'unit' or by "
-    "its container's name, or run the agent in the host's PID namespace"
+    "its container's name, or run the agent in the host's namespaces"
 )
 
 
@@ -125,7 +125,7 @@ class StartAudit:
     # --- process events
 
     def _subscribe(self) -> None:
-        with contextlib.suppress(OSError), open(f"/proc/{_INIT}/ns/net") as host, in_namespace(host.fileno()):
+        with contextlib.suppress(OSError):
             self._events = ProcessEvents()
             self._loop.when_readable(self._events.socket.fileno(), partial(self._read, _EVENTS_PER_TURN))
 
