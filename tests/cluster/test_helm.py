@@ -60,10 +60,15 @@ def hook_pods(chart: Project, event: str) -> list[dict[str, Any]]:
 
 
 def test_a_gate_installs_and_uninstalls_with_all_hooks(chart: Project) -> None:
-    _, before = chart.admin.list(api.JOBS)
-    chart.call(*chart.gate(GOOD, 1))
-    changes = [change["object"] for change in chart.admin.watch(api.JOBS, "", "", before, 1)]
-    succeeded = {job["metadata"].get("name") for job in changes if job["status"].get("succeeded")}
+    _, version = chart.admin.list(api.JOBS)
+    gate, succeeded = chart.start(*chart.gate(GOOD, 1)), set()
+    while gate.poll() is None:  # the Jobs are deleted with the namespace
+        for job in (change["object"] for change in chart.admin.watch(api.JOBS, "", "", version, 2)):
+            version = job["metadata"]["resourceVersion"]
+            if job["status"].get("succeeded"):
+                succeeded.add(job["metadata"]["name"])
+    output, _ = gate.communicate()
+    assert gate.returncode == 0, output
     assert succeeded >= {"pre-install", "post-install", "pre-delete"}
     assert "chart 1.0.0 on testnet" in log_of(chart, "peer-0.log")
     assert "pre-install ran" in log_of(chart, "pre-install-*.log")
