@@ -238,6 +238,8 @@ class ManifestsBackend(NamespaceBackend):
 class HelmBackend(NamespaceBackend):
     """A chart. Helm installs and uninstalls it, and runs its hooks."""
 
+    _rendered: Sequence[Json] = ()
+
     def render(self, resources: ApiResources, meanwhile: Meanwhile) -> Iterator[Json]:
         """Render the chart for the trial's namespace, before that exists."""
         capabilities = [f"--api-versions={version},{version}/{kind}" for version, kind in resources]
@@ -274,7 +276,11 @@ class HelmBackend(NamespaceBackend):
     def uninstall(self, logs: Path) -> None:
         """Run ``helm uninstall``, with the chart's delete hooks."""
         within_s = self.deploy.within.seconds()
-        if failure := helm.uninstall(self._namespace, self.deploy.release, within_s, self._errors):
+        # A post-delete hook may wait until the pods are gone.
+        orphan = not any("post-delete" in objects.hooks_of(one) for one in self._rendered)
+        if failure := helm.uninstall(
+            self._namespace, self.deploy.release, within_s, self._errors, orphan=orphan
+        ):
             with (logs / "deploy.log").open("a", encoding="utf-8") as file:
                 file.write(f"seatrial: {failure}\n")
 

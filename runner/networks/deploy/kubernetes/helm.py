@@ -124,10 +124,18 @@ def private_folder(path: Path) -> Iterator[Path]:
         shutil.rmtree(path, ignore_errors=True)
 
 
-def uninstall(namespace: Namespace, release: str, within_s: float, errors: ToolErrors | None = None) -> str:
+def uninstall(
+    namespace: Namespace,
+    release: str,
+    within_s: float,
+    errors: ToolErrors | None = None,
+    *,
+    orphan: bool = False,
+) -> str:
     """Uninstall a release if its namespace is Seatrial's; return the cause of a failure, or "".
 
-    A failure leaves nothing that the deletion of the namespace does not remove.
+    A failure leaves nothing that the deletion of the namespace does not remove. ``orphan`` leaves the pods
+    to that deletion too, which does not wait for their grace period.
     """
     try:
         if not namespace.is_active():
@@ -139,6 +147,7 @@ def uninstall(namespace: Namespace, release: str, within_s: float, errors: ToolE
         is_deployed = any(one["metadata"]["labels"].get("status") == "deployed" for one in records)
         helm = Helm(min(within_s, UNINSTALL_WITHIN_S), namespace.cluster.origin, errors)
         options = [f"--namespace={namespace.name}", *([] if is_deployed else ["--no-hooks"])]
+        options += ["--cascade=orphan"] if orphan else []
         helm.run("uninstall", *options, "--", release)
     except NetworkError as error:
         return str(error)
