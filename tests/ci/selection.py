@@ -58,6 +58,7 @@ FULL_ONLY = (
         "one_shot-upgrade sidecar-deployment sidecar-fault",
     ),
     "system/test_compose_failures.py::test_an_allowed",
+    "system/test_compose_failures.py::test_an_optional",
     "system/test_compose_starts.py::test_a_partition",
     "system/test_compose_starts.py::test_a_replaced_node",
     "system/test_compose_starts.py::test_hooks_run",

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.builders.etcd_image import FAULTY, GOOD
-from tests.system.compose_trials import MARKS, WITHIN_S, leftovers
+from tests.system.compose_trials import MARKS, SERVICE, WITHIN_S, leftovers, write
 from tests.system.conftest import seatrial
 
 pytestmark = MARKS
@@ -130,3 +130,20 @@ def test_an_allowed_failure_is_a_warning(docker, tmp_path):
     assert [(one["name"], one["code"], one["excuse"]) for one in verdict["containers"]] == [
         ("one_shot", CODE, "allowed")
     ]
+
+
+def test_an_optional_dependency_and_an_unhealthy_helper_are_no_node_crash(docker, trial, tmp_path):
+    optional = {"seed": {"condition": "service_completed_successfully", "required": False}}
+    check = {"test": ["CMD", "sh", "-c", "exit 1"], "interval": "1s", "retries": 1}
+    project = {
+        "one": {**SERVICE, "depends_on": optional},
+        "two": SERVICE,
+        "seed": {"image": GOOD, "command": ["sh", "-c", "echo no seed; exit 2"]},
+        "indexer": {"image": GOOD, "command": ["sleep", "3600"], "healthcheck": check},
+    }
+    file = write(tmp_path, {"services": project}, [{"at": "1s", "for": "2s", "pause": "two-1"}])
+    result = trial(file, "--json").end(WITHIN_S)
+    assert result.code == 3, result
+    found = result.verdict["containers"]
+    assert {(one["name"], one["code"]) for one in found} == {("seed", 2), ("indexer", None)}
+    assert "no seed" in found[0]["text"]

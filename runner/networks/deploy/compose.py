@@ -22,7 +22,7 @@ from runner.networks.deploy.compose_storage import SUFFIX, ComposeStorage, Mount
 from runner.networks.deploy.tools import last_line, run_tool
 from runner.networks.description import Network
 from runner.networks.docker import discovery
-from runner.networks.docker.engine import COMMAND_TIMEOUT_S, HOOK, PROJECT, SERVICE, DockerEngine
+from runner.networks.docker.engine import COMMAND_TIMEOUT_S, PROJECT, SERVICE, DockerEngine
 from runner.networks.existing_base import FoundDriver
 
 RETRY_S = 0.5
@@ -117,8 +117,8 @@ class ComposeBackend(Backend):
             if early := sorted(self._model["services"].keys() - late):
                 self._project.up("--detach", *early, meanwhile=meanwhile)
         except NetworkError as error:
-            if crash := self.crash():
-                raise crash from None
+            if text := self._node_crash(also_restarted=True):  # a restart also makes a hook or sidecar fail
+                raise NetworkError(text).caused_by("node_exited") from None
             hint = "".join(f" ({remedy})" for text, remedy in _HINTS.items() if text in str(error))
             if isinstance(error, ComposeFailure):
                 self._project.exits.record_failed_start(self._project.containers(), str(error))
@@ -131,18 +131,17 @@ class ComposeBackend(Backend):
             self._project.digests[one.image] = one.image_id
 
     def failure_cause(self) -> str:
-        """Describe the first container that has crashed, with its last line of output."""
+        """Describe the first node that has crashed. The ledger has the failures of other containers."""
+        return self._node_crash(also_restarted=False)
+
+    def _node_crash(self, *, also_restarted: bool) -> str:
         for one in sorted(self._project.containers(), key=lambda container: container.name):
-            name, service = discovery.node_name(one.name, self.name), one.labels[SERVICE]
-            if name in self._nodes:
-                has_crashed = one.state in ("exited", "restarting")
-            else:  # the ledger decides about one that is being restarted
-                has_crashed = (
-                    one.state == "exited" and one.code != 0 and not self.deploy.allows_failure(service)
-                )
-                name = f"a hook of {service}" if HOOK in one.labels else name
-            if has_crashed:
-                how = f"exit code {one.code}" + ("" if one.state == "exited" else ", crash loop")
+            name = discovery.node_name(one.name, self.name)
+            how = {
+                "exited": f"exit code {one.code}",
+                "restarting": f"exit code {one.code}, crash loop",
+            }.get(one.state, "restarted by its policy" if also_restarted and one.restarts else "")
+            if how and name in self._nodes:
                 output = self._project.last_output(one.id) or "no output"
                 return f"{name} ended before it was ready ({how}): {output}"
         return ""
@@ -155,7 +154,7 @@ class ComposeBackend(Backend):
             if self._driver is not None:
                 self._driver.finish_starts()
         finally:
-            self._project.exits.finish(self._project.containers())
+            self._project.exits.finish(self._project.recovered_containers())
 
     def cancel_replacements(self) -> None:
         """Stop the starts in progress, whose hooks may take long, and stop recording exits."""

@@ -9,6 +9,7 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import NamedTuple
 
 from runner.networks.deploy import ledger
@@ -40,11 +41,16 @@ def start_of(container: Container) -> ledger.Container:
 class ExitRecorder:
     """Records exits from ``docker events``, and checks with ``docker inspect`` that none is missing.
 
-    ``nodes`` are container names. ``output`` returns a container's last line of output, given its ID.
+    ``nodes`` are container names. ``output`` returns a container's last line of output, given its ID and the
+    time of its exit.
     """
 
     def __init__(
-        self, model: Model, nodes: Collection[str], book: ledger.ContainerLedger, output: Callable[[str], str]
+        self,
+        model: Model,
+        nodes: Collection[str],
+        book: ledger.ContainerLedger,
+        output: Callable[[str, int], str],
     ) -> None:
         self._services, self._nodes, self._ledger, self._output = model["services"], nodes, book, output
         self._changed = threading.Condition()
@@ -108,8 +114,13 @@ class ExitRecorder:
                 self._ledger.failed(start_of(one), code=None, text=error)
 
     def finish(self, containers: Sequence[Container], *, within_s: float = EVENT_WITHIN_S) -> None:
-        """Audit all containers, and record the kills that no node's exit explains."""
+        """Audit all containers, and record the unhealthy ones and the kills that no node's exit explains."""
         self.audit(containers, within_s=within_s)
+        for one in containers:
+            if one.is_unhealthy and one.name not in self._nodes:
+                entry = self._entry(one.labels, one.id)
+                entry = replace(entry, kind="service") if entry.kind == "one_shot" else entry
+                self._ledger.failed(entry, code=None, text="it is unhealthy")
         with self._changed:
             self._changed.wait_for(lambda: all(map(self._died_with_node, self._killed)), within_s)
             for ended in self._killed:
@@ -143,7 +154,7 @@ class ExitRecorder:
             self._ledger.succeeded(entry)
             return
         if ended.container not in self._causes:  # once, so that a crash loop costs no further requests
-            self._causes[ended.container] = self._output(ended.container)
+            self._causes[ended.container] = self._output(ended.container, ended.at_ns)
         may_retry = entry.kind == "one_shot" and restart_policy(self._services.get(entry.name, {})) != "no"
         self._ledger.failed(entry, code=ended.code, text=self._causes[ended.container], may_retry=may_retry)
 

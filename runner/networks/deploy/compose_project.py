@@ -23,6 +23,8 @@ from runner.networks.docker.engine import COMMAND_TIMEOUT_S, PROJECT, SERVICE, C
 
 RETRY_S = 0.5
 ATTEMPTS = 20
+HEALTHY_WITHIN_S, HEALTH_POLL_S = 35.0, 1.0
+"""The wait for a helper's recovery. It is longer than Docker's default interval between health checks."""
 OWNS = "-owns-"
 """Joins a deployment's name and an anonymous volume's in the name of a marker volume."""
 
@@ -68,10 +70,23 @@ class ComposeProject:
         """Inspect the project's containers. Those of ``pre_start`` hooks have only Compose's labels."""
         return self._engine.containers([f"{PROJECT}={self._name}"])
 
-    def last_output(self, container: str) -> str:
-        """Return a container's last line of output, or "" if that is not available."""
+    def recovered_containers(self) -> list[Container]:
+        """Inspect the containers, after giving helpers that a fault made unhealthy the time to recover."""
+        until = time.monotonic() + HEALTHY_WITHIN_S
+        while True:
+            found = self.containers()
+            unhealthy = [one for one in found if one.is_unhealthy and one.name not in self._nodes]
+            services = [service_of(one.labels) for one in unhealthy]
+            if all(map(self._backend.deploy.allows_failure, services)) or time.monotonic() > until:
+                return found
+            time.sleep(HEALTH_POLL_S)
+
+    def last_output(self, container: str, until_ns: int = 0) -> str:
+        """Return a container's last line of output, or "". ``until_ns`` excludes that of later starts."""
+        until = f"--until={until_ns // 10**9}.{until_ns % 10**9:09}"
+        lines = ("--tail=200", until) if until_ns else ("--tail=1",)
         with suppress(NetworkError):
-            log = self._backend.tool(self._engine.command("logs", "--tail", "1", container))
+            log = self._backend.tool(self._engine.command("logs", *lines, container))
             return "" if log.code else last_line(log.out + log.err)
         return ""
 

@@ -58,6 +58,8 @@ class Container:
     """The Unix time of the last start, on the engine's clock."""
     restarts: int = 0
     """The number of starts by its restart policy."""
+    is_unhealthy: bool = False
+    """Whether it runs, and its health check has failed."""
 
 
 class DockerEngine:
@@ -159,6 +161,8 @@ def _read(raw: Mapping[str, Any]) -> Container:
         image_id=raw.get("Image", ""),
         started_ns=int(datetime.fromisoformat(started).timestamp() * 1e9) if started else 0,
         restarts=raw.get("RestartCount", 0),
+        is_unhealthy=state["Status"] == "running"
+        and (state.get("Health") or {}).get("Status") == "unhealthy",
         passing=bool(raw["HostConfig"].get("AutoRemove")),
         mounts=tuple(
             Mount(m["Source"], m["Destination"], m.get("Name", ""), m["RW"])

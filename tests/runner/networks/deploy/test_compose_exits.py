@@ -22,7 +22,7 @@ SERVICES = {
 class Project:
     def __init__(self):
         self.ledger = ContainerLedger()
-        self.recorder = ExitRecorder({"services": SERVICES}, {"node"}, self.ledger, lambda _: "last line")
+        self.recorder = ExitRecorder({"services": SERVICES}, {"node"}, self.ledger, lambda *_: "last line")
 
     def die(self, name, code, /, at_s=1, **labels):
         attributes = {"name": name, SERVICE: name, "exitCode": str(code), **labels}
@@ -71,6 +71,11 @@ def test_the_success_of_a_replacement_is_no_retry(project):
     project.die("tracer", 1)
     project.die("new", 0, **{"name": "tracer", SERVICE: "tracer"})
     assert project.finish() == [("tracer", "one_shot", 1)]
+
+
+def test_an_unhealthy_helper_has_failed(project):
+    found = [container(name, "running", is_unhealthy=True) for name in ("node", "migrate")]
+    assert project.finish(*found) == [("migrate", "service", None)]
 
 
 def test_hooks_and_recreated_replicas_are_named_after_their_service(project):
