@@ -140,6 +140,7 @@ class Node:
         "ended_at",
         "exit_count",
         "expected",
+        "is_counter_lost",
         "is_new",
         "is_start_interrupted",
         "known",
@@ -190,6 +191,8 @@ class Node:
         """How many exits of its main process the agent has seen."""
         self.restart_offset: int | None = None
         """The supervisor's restart counter minus ``exit_count``; None without such a counter."""
+        self.is_counter_lost = False
+        """Whether ``back`` has reset a restart counter that may have shown a failed start."""
         self.orders: list[QueuedCommand] = []
         """The queue of host commands. The first is in progress."""
         self.want = DesiredState()

@@ -16,8 +16,11 @@ NODE = (
 )
 
 
-@pytest.mark.parametrize(("fails_at", "verdict"), [(2, "violated"), (0, "held")], ids=["crash", "good"])
-def test_the_first_start_after_a_restart(docker, trial, tmp_path, fails_at, verdict):  # noqa: F811
+@pytest.mark.parametrize(
+    ("fails_at", "verdicts"), [(2, {"violated", "inconclusive"}), (0, {"held"})], ids=["crash", "good"]
+)
+def test_the_first_start_after_a_restart(docker, trial, tmp_path, fails_at, verdicts):  # noqa: F811
+    """The crash is only a gap if the engine is so slow that Seatrial starts the container itself."""
     name = f"once-{secrets.token_hex(4)}"
     scenario = {
         "seatrial": 1,
@@ -32,4 +35,4 @@ def test_the_first_start_after_a_restart(docker, trial, tmp_path, fails_at, verd
         result = trial(file, "--json", "--fail-early").end(WITHIN_S)
     finally:
         docker("rm", "--force", name)
-    assert result.verdict["verdict"] == verdict, result
+    assert result.verdict["verdict"] in verdicts, result

@@ -82,6 +82,9 @@ def run_restart_command(
         if state.status in ("running", "restarting") and now() < patience:
             return False
         before, exit_count = state, node.exit_count
+        if node.restart_offset is not None and state.status in ("running", "restarting"):
+            has_failed = (state.restarts or 0) > node.restart_offset + exit_count
+            node.is_counter_lost = has_failed or state.status == "running"
         _enqueue(loop, node, back)
         return True
 

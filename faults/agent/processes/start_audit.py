@@ -115,7 +115,8 @@ class StartAudit:
 
     def _compare_counter(self, restart: _Restart, pid: int | None, state: SupervisorState) -> None:
         node = restart.node
-        if state.restarts is None or node.restart_offset is None:
+        is_lost, node.is_counter_lost = node.is_counter_lost, False
+        if is_lost or state.restarts is None or node.restart_offset is None:
             self._report(node, None, certain=False)
         elif state.restarts > node.restart_offset + node.exit_count:
             # Without ``back``, the counter also has any instance that the agent killed before it saw it.
