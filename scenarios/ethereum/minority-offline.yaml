@@ -8,9 +8,7 @@ define:
   unslashed: {is: slashed == 0, of: cl}
   heads: [synced, {agree: head}, layers_agree]
   healthy: [up, heads, connected, {progress: height}, unslashed]
-  # A killed geth loses its latest writes, and with them its record of the finalized block. Its beacon node must not.
-  monotonic: [{never_back: {fact: finalized, of: cl}}, {never_back: {fact: finalized, of: el, but: crash}}]
-  safe: [no_crash, {no_conflict: finalized}, monotonic]
+  safe: [no_crash, {no_conflict: finalized}, {never_back: {fact: finalized, of: cl}}]
 expect:
   - {before: faults, within: 8 epochs, that: [healthy, {is: finalized >= 2, of: cl}]}
   - {during: crash, that: {is: finality_age < 3 epochs, of: cl}, name: still-final}
@@ -19,7 +17,8 @@ expect:
   - {after: crash, within: 4 epochs, that: heads, name: heads}
   - {after: crash, within: 7 epochs, that: fresh_final, name: finality}
   - {after: crash, within: 7 epochs, that: [healthy, proposed, prefix_intact], name: participation}
-  - {always: safe, name: safety}
+  # A killed geth loses its latest writes, and with them its record of the finalized block. Its beacon node must not.
+  - {always: [safe, {never_back: {fact: finalized, of: el, but: crash}}], name: safety}
   # A starting beacon node may fail this query. A slashing lasts, so a gap does not hide it.
   - {always: unslashed, missing: 10%, name: slashing}
 # Intended blind spots: see README.md.

@@ -41,6 +41,8 @@ if outcome == "killed":
 if is_held: outcome = "held by another run"
 before = "unknown" if outcome == "unwell" else "held"
 verdict = {"held": "held", "violated": "violated"}.get(outcome, "inconclusive")
+events = [{"event": "run", "schema": 0}, {"event": "end", "why": "abort" if outcome == "unwell" else "plan"}]
+(run / "journal.jsonl").write_text("".join(json.dumps({"t": 1, **event}) + "\\n" for event in events))
 (run / "verdict.json").write_text(json.dumps({
     "seatrial": "", "schema": 0, "run": run.name, "scenario": {}, "seed": 1, "verdict": verdict,
     "exit_code": {"held": 0, "violated": 1, "stays": 5}.get(outcome, 3), "reasons": [outcome],

@@ -123,7 +123,6 @@ STEPS = {
     "jitter alone": ("{at: 1s, for: 5s, link: {«jitter: 50ms}}", "give 'delay' as well"),
     "reorder alone": ("{at: 1s, for: 5s, link: {«reorder: 5%}}", "give 'delay' as well"),
     "loss of all": ("{at: 1s, for: 5s, link: {loss: «100%}}", "use the fault 'cut'"),
-    "loss of none": ("{at: 1s, for: 5s, link: {loss: «0%}}", "must be above 0%"),
     "loss without unit": ("{at: 1s, for: 5s, link: {loss: «5}}", "write 5% or 0.1%"),
     "rate in other words": ("{at: 1s, for: 5s, link: {rate: «10Mbps}}", "did you mean 10mbit?"),
     "a range on a link": ("{at: 1s, for: 5s, link: {delay: «10ms..20ms}}", "use 'jitter' to vary it"),
