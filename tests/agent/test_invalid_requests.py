@@ -59,6 +59,7 @@ GOOD: dict[str, dict[str, Any]] = {
     "peers": {"peers": {}, "ports": {}},
     "attach": {"nodes": []},
     "replaced": {"node": "a", "gone": None, "why": ""},
+    "start_ended": {"node": "a", "error": ""},
     "refind": {"nodes": {}},
     "leave": {"nodes": []},
 }

@@ -99,7 +99,8 @@ def test_a_version_that_cannot_be_started_is_no_upgrade(run, scenario):
     assert ended.code == 3, str(ended)
     assert fault(ended, "up")["effective"] is None
     assert fault(ended, "up")["healed"] is True
-    assert "did not report that s1 was started as v2" in ended.verdict["reasons"][0]
+    assert {"command", "fault"} <= set(ended.verdict["gaps"])
+    assert "did not report that s1 was started as v2" in fault(ended, "up")["reason"]
 
 
 def test_facts_show_mixed_versions_and_both_work_together(run, scenario):
