@@ -59,8 +59,10 @@ def _rows(text: str, names: Collection[str]) -> Iterator[_Row]:
             cells = [line[: start - 1].strip().strip('"'), *cells]
         while cells and not cells[-1]:
             cells.pop()
-        if cells:
-            yield _Row(number, [cell for cell in cells if cell not in _ARROWS], bool(colon))
+        if vertices := [cell for cell in cells if cell not in _ARROWS]:
+            yield _Row(number, vertices, bool(colon))
+        elif cells:
+            raise _not_an_edge(number)
 
 
 def _split(line: str, bare: str, names: Collection[str]) -> list[str]:
@@ -153,8 +155,12 @@ def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
 
 def _ends(row: _Row, columns: tuple[int, int]) -> _Row:
     if len(row.cells) <= max(columns):
-        raise ValueError(f"line {row.line} of the file is not an edge: write two nodes, such as 'n1 n2'")
+        raise _not_an_edge(row.line)
     return row._replace(cells=[row.cells[column] for column in columns])
+
+
+def _not_an_edge(line: int) -> ValueError:
+    return ValueError(f"line {line} of the file is not an edge: write two nodes, such as 'n1 n2'")
 
 
 def _edges(rows: Sequence[_Row]) -> Edges:

@@ -133,6 +133,7 @@ def graphml(**attributes):
         ("0 1 2\n1 2 3\n2 3 0\n3 0 1\n", "neighbours or weights"),
         ("4 3\n1 2\n2 3\n2 4\n", "count the vertices"),
         ("a pp b\nb pp c\n", "SIF"),
+        ("n1 n2\n--\nn2 n3\n", "line 2"),
         ("left right\na b\n", "line 1"),
         ("Nr,Eins,Zwei\n0,0,1\n1,1,2\n2,2,3\n", "line 1"),
         ("0 1 1 0\n1 0 1 0\n1 1 0 1\n0 0 1 0\n", "adjacency matrix"),
