@@ -55,17 +55,18 @@ def test_plan(name):
 def judge_recording(name, scenario, folder, capsys):
     with tarfile.open(Path(__file__).with_name("ethereum_runs.tar.xz")) as archive:
         archive.extractall(folder, filter="data")
-    with pytest.raises(SystemExit):
+    with pytest.raises(SystemExit) as ended:
         main(["judge", str(folder / name), "--json", *(["--scenario", str(scenario)] if scenario else [])])
-    return json.loads(capsys.readouterr().out)
+    return ended.value.code, json.loads(capsys.readouterr().out)
 
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("name", RECORDED)
 def test_a_recorded_run_holds_and_agrees_with_the_poller(name, tmp_path, capsys):
     # The recording of 'halves' is shorter than the shipped deadline.
-    verdict = judge_recording(name, None if name == "halves" else EXAMPLE / f"{name}.yaml", tmp_path, capsys)
-    assert verdict["verdict"] == "held", verdict["reasons"]
+    scenario = None if name == "halves" else EXAMPLE / f"{name}.yaml"
+    code, verdict = judge_recording(name, scenario, tmp_path, capsys)
+    assert (code, verdict["verdict"]) == (0, "held"), verdict["reasons"]
     assert not verdict.get("incidents")
     times = {e["name"]: e["recovery_s"] for e in verdict["expectations"] if e["name"] in RECORDED[name]}
     assert times == pytest.approx(RECORDED[name], abs=TWO_SAMPLES_S)
@@ -78,7 +79,7 @@ def test_the_rollback_of_a_killed_geth_is_seen_as_the_poller_saw_it(tmp_path, ca
     scenario["network"] = str(EXAMPLE / "network.yaml")
     scenario["expect"] = [{"always": {"never_back": "finalized"}}]
     (file := tmp_path / "strict.yaml").write_text(yaml.safe_dump(scenario))
-    (result,) = judge_recording("third-offline", file, tmp_path, capsys)["expectations"]
+    (result,) = judge_recording("third-offline", file, tmp_path, capsys)[1]["expectations"]
     assert {node for node, own in result["nodes"].items() if own["verdict"] == "violated"} == {"el1", "el2"}
 
 
