@@ -16,7 +16,7 @@ from typing import Any, Literal, NamedTuple
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError, OnEvent
 
-_SIGNALLED = (137, 143)
+SIGNALLED = (137, 143)
 """The exit codes for SIGKILL and SIGTERM, which faults send."""
 _FLUSH_WITHIN_S = 10.0
 
@@ -108,13 +108,13 @@ class ExitAudit:
             self._fault_codes[node] = ended.code
         if report == "crash" and node in self._failed_stops:
             # The agent has no exit code, without which the judge ascribes the exit to the stop command.
-            if ended.is_oom or ended.code not in (None, 0, *_SIGNALLED):
+            if ended.is_oom or ended.code not in (None, 0, *SIGNALLED):
                 self._report(node, ended.code, certain=True)
         elif report in ("crash", "fault"):
             return
         elif ended.is_oom:
             self._report(node, ended.code, certain=True)
-        elif ended.code in _SIGNALLED:
+        elif ended.code in SIGNALLED:
             if report is None and not is_current:
                 with self._lock:
                     self._early[node] += 1

@@ -144,7 +144,7 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
 
 def _total_coverage(items: Sequence[Coverage]) -> tuple[Coverage, ...]:
     """Add up the layers' counts, unless a surplus in one layer could then hide a gap in another."""
-    if not items or soundness.coverage_gap(Evidence(coverage=tuple(items))):
+    if soundness.coverage_gap(Evidence(coverage=tuple(items))):
         return tuple(items)
     totals: dict[str, Coverage] = {}
     for item in items:

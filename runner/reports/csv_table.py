@@ -81,9 +81,9 @@ def _rows(
         made += [machine.get(name) for name in ("kernel", "name", "processors")]
         made += [trial[name] for name in ("started", "took_s", "sha256")]
         for found in trial["expectations"] or [None]:
-            told = _expectation(found, trial["verdict"]) if found else [None] * (len(EXPECTATION) - 1)
+            cells = _expectation(found, trial["verdict"]) if found else [None] * (len(EXPECTATION) - 1)
             reason = found["reason"] if found else " ".join(trial["reasons"])
-            yield [trial["scenario"], *given, *of_trial, *told, trial["sampled_s"], *made, reason]
+            yield [trial["scenario"], *given, *of_trial, *cells, trial["sampled_s"], *made, reason]
 
 
 def _expectation(found: Mapping[str, Any], outcome: str) -> list[object]:

@@ -66,10 +66,10 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:
     alone = len({g["scenario"] for g in groups}) == 1
     out: list[tuple[str, ...]] = []
     for group in groups:
-        told = group["held"] + group["violated"]
-        holds = f"{group['holds']['low']:.0%}–{group['holds']['high']:.0%}" if told else "–"
+        conclusive = group["held"] + group["violated"]
+        holds = f"{group['holds']['low']:.0%}–{group['holds']['high']:.0%}" if conclusive else "–"
         left_out = f" +{group['inconclusive']}" if group["inconclusive"] else ""
-        first = (label(group, shown, alone=alone), f"{group['held']} of {told}{left_out}", holds)
+        first = (label(group, shown, alone=alone), f"{group['held']} of {conclusive}{left_out}", holds)
         found = [
             (clean(name), _median_with_interval(r), str(r["never"] or "–"))
             for name, r in group["recoveries"].items()

@@ -60,7 +60,7 @@ class ProcessEvents:
                 yield ProcessEvent(kind, first, os.waitstatus_to_exitcode(third) if kind == EXIT else 0)
 
     def close(self) -> None:
-        """End the subscription. Older kernels keep producing events until they are told to stop."""
+        """End the subscription. Older kernels keep producing events until they receive this request."""
         with self.socket:
             self._request(_IGNORE)
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
+from runner.networks.container_exits import SIGNALLED
 from runner.networks.deploy.ledger import Container, ContainerLedger
 from runner.networks.description import Group
 from runner.networks.kubernetes import node_container, pods
@@ -17,7 +18,6 @@ from runner.records.containers import TASKS, ContainerKind
 
 PULL_POD_PREFIX = "seatrial-pull-"
 """Seatrial's own pods, which pull an image and then fail by design."""
-_SIGNALLED = (137, 143)
 _SCHEDULE_SUFFIX = re.compile(r"-\d{8,}$")
 """What a CronJob appends to its name for each Job."""
 
@@ -158,7 +158,7 @@ class ContainerFailures:
         pod, job, status = pods.read(item), _job_uid(item), item.get("status", {})
         group = self._group_of(pod)
         node = node_container.identify(group, pod) if group else None
-        owner = _SCHEDULE_SUFFIX.sub("", pod.workload[1]) if job else pod.workload[1] or pod.name
+        owner = _SCHEDULE_SUFFIX.sub("", pod.workload[1]) if job else pod.workload_name
         statuses = {
             one["name"]: one
             for key in ("initContainerStatuses", "containerStatuses")
@@ -197,7 +197,7 @@ class ContainerFailures:
                 continue
             if (
                 history.expects_stop
-                and record["exitCode"] in _SIGNALLED
+                and record["exitCode"] in SIGNALLED
                 and record.get("reason") != "OOMKilled"
             ):
                 history.expects_stop = False

@@ -282,12 +282,9 @@ class KubernetesDriver(FoundDriver):
             try:
                 self._cluster.renew(follower.pod_of(name).name, self._namespace)
             except NetworkError as error:
-                told = {
-                    "text": f"the pod of {name} was not replaced: {error}",
-                    "node": name,
-                    "command": "start",
-                }
-                self._on_event({"event": "problem", "at": time.monotonic(), **told})
+                text = f"the pod of {name} was not replaced: {error}"
+                fields = {"text": text, "node": name, "command": "start"}
+                self._on_event({"event": "problem", "at": time.monotonic(), **fields})
 
     def _hasten(self, name: str) -> None:
         """Skip the CrashLoopBackOff of a pod that was kept down by deleting the pod.

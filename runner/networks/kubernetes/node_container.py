@@ -16,7 +16,7 @@ def identify(group: Group, pod: Pod) -> str | None:
     """
     if "container" in group.find:
         return str(group.find["container"])
-    names, workload = list(pod.declared_images), pod.workload[1] or pod.name
+    names, workload = list(pod.declared_images), pod.workload_name
     repositories = {_repository(image) for image in group.images.values()}
     criteria = (
         names,

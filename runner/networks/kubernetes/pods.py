@@ -64,6 +64,11 @@ class Pod:
     """The containers whose last exit was an OOM kill."""
 
     @property
+    def workload_name(self) -> str:
+        """The name of the pod's workload, or its own name if it has none."""
+        return self.workload[1] or self.name
+
+    @property
     def is_in_backoff(self) -> bool:
         """Whether a container is in CrashLoopBackOff."""
         return CRASH_LOOP_BACKOFF in self.wrong

@@ -15,11 +15,11 @@ MAX_NODES = 40
 
 def as_json(plan: Plan) -> dict[str, Any]:
     """Return the graph for the plan's seed, or the ``error`` with which a run would stop."""
-    import networkx as nx
-
     topology = plan.scenario.network.topology
     if topology is None:
         return {}
+    import networkx as nx
+
     try:
         peers = neighbours(topology.model_copy(update={"dial": "both"}), plan.nodes, plan.seed)
     except ChoiceError as error:
@@ -36,9 +36,8 @@ def as_json(plan: Plan) -> dict[str, Any]:
 
 def lines(plan: Plan) -> Iterator[str]:
     """Describe the graph, and each node's neighbours."""
-    if plan.scenario.network.topology is None:
+    if not (graph := as_json(plan)):
         return
-    graph = as_json(plan)
     if "error" in graph:
         yield f"a run with this seed would stop: {graph['error']}"
         return

@@ -177,7 +177,7 @@ class Rollout:
         if _phase(item) == "Succeeded" or (is_job and pod.leaving):
             return ""
         cause = obstacle(item)
-        is_allowed = bool(cause and self._may_fail(cause.crashed, pod.workload[1] or pod.name))
+        is_allowed = bool(cause and self._may_fail(cause.crashed, pod.workload_name))
         return check(self._namespace, item, allow_crashes=is_job or is_allowed)
 
     def _has_started(self, item: Json, group: Group, *, ready: bool) -> bool:
@@ -185,9 +185,7 @@ class Rollout:
         if group.waits:
             return bool(pod.addresses)
         everyone = item["status"].get("containerStatuses", ())
-        needed = [
-            c for c in everyone if not self._may_fail(c["name"], pod.workload[1] or pod.name)
-        ] or everyone
+        needed = [c for c in everyone if not self._may_fail(c["name"], pod.workload_name)] or everyone
         return bool(needed) and all("running" in c["state"] and (c["ready"] or not ready) for c in needed)
 
 

@@ -94,7 +94,6 @@ def test_a_mount_through_a_link_does_not_lead_back_to_the_original(tmp_path):
 
 
 @pytest.mark.root
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 @pytest.mark.parametrize("mounted", ["home", "home/tool"])
 def test_copies_keep_owners_and_modes(tmp_path, mounted):
     (tmp_path / "home").mkdir(0o710)
