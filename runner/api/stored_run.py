@@ -18,7 +18,8 @@ from runner.records.run_directory import RunDirectory
 from runner.records.verdict import Outcome, Verdict, VerdictError
 from runner.records.verdict_file import read_verdict
 from runner.scenario import load
-from runner.tables import requests
+from runner.scenario.model import Scenario
+from runner.tables import deliveries, requests
 from runner.tables.facts import FactTable, fact_table
 from runner.tables.selection import SelectionError
 
@@ -56,11 +57,9 @@ class Run:
                 return Verdict.from_json(stored)
             except VerdictError as error:
                 raise InputError(str(error), folder=self.folder) from None
-        loaded = load(RunDirectory(self.folder).scenario)
-        if loaded.scenario is None:
-            raise InputError(*map(str, loaded.problems))
+        scenario = _scenario(self.folder)
         with _journal(self.folder) as journal:
-            return judge(loaded.scenario, journal)
+            return judge(scenario, journal)
 
     @property
     def verdict(self) -> Outcome:
@@ -92,6 +91,19 @@ class Run:
             rows = requests.request_rows(index_of(journal)[0])
         return frame(requests.COLUMNS, rows, {"time_s": "float", "latency_ms": "float", "lost": "boolean"})
 
+    def deliveries(self) -> pd.DataFrame:
+        """Return one row per message of a ``propagates`` pattern and node that had to receive it.
+
+        A message that never arrived has a row too: its delay is censored at ``observed_ms``.
+        """
+        from runner.api.frames import frame
+
+        scenario = _scenario(self.folder)
+        with _journal(self.folder) as journal:
+            rows = deliveries.delivery_rows(scenario, journal)
+        numbers = dict.fromkeys(("time_s", "delay_ms", "observed_ms"), "float")
+        return frame(deliveries.COLUMNS, rows, {**numbers, "delivered": "bool", "timestamped": "boolean"})
+
     def graph(self, at: str | float | None = None, *, kind: str = "overlay") -> nx.Graph[str]:
         """Return a peer graph at a time such as ``"end of split"`` (default: as last observed).
 
@@ -107,6 +119,13 @@ def read_facts(folder: Path, facts: Sequence[str], nodes: Sequence[str]) -> Fact
     """Tabulate a run's facts. Raises InputError."""
     with _journal(folder) as journal:
         return fact_table(journal, facts, nodes)
+
+
+def _scenario(folder: Path) -> Scenario:
+    loaded = load(RunDirectory(folder).scenario)
+    if loaded.scenario is None:
+        raise InputError(*map(str, loaded.problems))
+    return loaded.scenario
 
 
 @contextmanager

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from math import ceil, inf
 from statistics import median_high
+from typing import NamedTuple
 
 from runner.judge.expressions import expressions, leaves
 from runner.judge.state.history import History
@@ -15,36 +16,53 @@ from runner.records.propagation import PhasePropagation, Propagation
 from runner.scenario.model import Named, Scenario
 
 CURVE_POINTS = 50
+MIN_RESOLUTION_S = 0.001
+"""A verdict's times are rounded to this."""
+
+
+class Spread(NamedTuple):
+    """The messages of one pattern, each with its phase and the nodes that had to receive it."""
+
+    messages: list[tuple[Message, str, list[str]]]
+    end: float
+    """The time up to which all logs were read."""
+    incomplete_logs: list[str]
 
 
 def propagation_stats(
     scenario: Scenario, index: JournalIndex, history: History, units: Mapping[str, float]
 ) -> dict[str, Propagation]:
     """Return the figures for the pattern of each ``propagates``."""
+    return {match: _stats(spread) for match, spread in spreads(scenario, index, history, units).items()}
+
+
+def spreads(
+    scenario: Scenario, index: JournalIndex, history: History, units: Mapping[str, float]
+) -> dict[str, Spread]:
+    """Return the messages that count for the pattern of each ``propagates``."""
     used = [
         leaf.predicate for that in expressions(scenario) for leaf in leaves(that) if isinstance(leaf, Named)
     ]
     checks = sorted((p for p in used if isinstance(p, Propagates)), key=lambda p: p.latency.seconds(units))
     longest = {check.match: check for check in checks}
     return {
-        match: _stats(p.pattern, p.latency.seconds(units), index, history) for match, p in longest.items()
+        match: _spread(p.pattern, p.latency.seconds(units), index, history) for match, p in longest.items()
     }
 
 
-def _stats(pattern: str, latency_s: float, index: JournalIndex, history: History) -> Propagation:
+def _spread(pattern: str, latency_s: float, index: JournalIndex, history: History) -> Spread:
     logs, members = history.memory.logs, history.roster.members
     lossy = {
         n for n, losses in logs.losses.items() if any(loss.pattern in (None, pattern) for loss in losses)
     }
     nodes = [node for node in members if node in logs.read_until and node not in lossy]
     end = min([index.closed, *(logs.read_until[node] for node in nodes)])
-    messages = logs.arrivals[pattern].between(index.start, end - latency_s)
     faults = [
         (i.start, inf if i.end is None else i.end) for one in index.trials.values() for i in one.intervals
     ]
-    phases: dict[str, list[list[float]]] = {"before": [], "during": [], "after": []}
-    for message in messages:
-        t = message.latest
+    messages = []
+    for message in logs.arrivals[pattern].between(index.start, end - latency_s):
+        _, t = message.first_sighting()
         running = [
             node
             for node in nodes
@@ -54,19 +72,30 @@ def _stats(pattern: str, latency_s: float, index: JournalIndex, history: History
         ]
         ends = [b for a, b in faults if a <= t]
         if running:
-            phases["before" if not ends else "during" if max(ends) > t else "after"].append(
-                _delays(message, running)
+            messages.append(
+                (message, "before" if not ends else "during" if max(ends) > t else "after", running)
             )
-    widths = [b - a for message in messages for a, b in message.arrivals.values()]
-    return {
+    return Spread(messages, end, sorted(set(members) - set(nodes)))
+
+
+def _stats(spread: Spread) -> Propagation:
+    phases: dict[str, list[list[float]]] = {"before": [], "during": [], "after": []}
+    for message, phase, receivers in spread.messages:
+        phases[phase].append(_delays(message, receivers))
+    sightings = [one for message, _, _ in spread.messages for one in message.sightings.values()]
+    found: Propagation = {
         "phases": {phase: _phase(delays) for phase, delays in phases.items() if delays},
-        "resolution_s": median_high(widths or [0.0]),
-        "incomplete_logs": sorted(set(members) - set(nodes)),
+        "resolution_s": max(MIN_RESOLUTION_S, median_high([one.error_s for one in sightings] or [0.0])),
+        "incomplete_logs": spread.incomplete_logs,
     }
+    if stamped := sum(one.stamp is not None for one in sightings):
+        found["timestamped"] = stamped / len(sightings)
+    return found
 
 
 def _delays(message: Message, nodes: Sequence[str]) -> list[float]:
-    return sorted(message.arrivals[n][1] - message.latest if n in message.arrivals else inf for n in nodes)
+    _, start = message.first_sighting()
+    return sorted(message.sightings[n].t - start if n in message.sightings else inf for n in nodes)
 
 
 def _phase(messages: Sequence[Sequence[float]]) -> PhasePropagation:

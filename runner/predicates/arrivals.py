@@ -3,11 +3,39 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from runner.predicates.node_clocks import LineTime
 
 ID_PATTERN_PREFIX = "propagates: "
 """Marks a log pattern whose first group is the ID of a message."""
+
+
+class Sighting(NamedTuple):
+    """A line that appeared in a log between two times, and its own timestamp if that is plausible."""
+
+    start: float
+    end: float
+    stamp: LineTime | None = None
+
+    @property
+    def t(self) -> float:
+        """The best estimate of the time, for figures."""
+        return self.stamp.t if self.stamp else self.end
+
+    @property
+    def error_s(self) -> float:
+        """The uncertainty of ``t``."""
+        return self.stamp.error_s if self.stamp else self.end - self.start
+
+    @property
+    def bounds(self) -> tuple[float, float]:
+        """The interval for verdicts. A timestamp can only narrow it, so a wrong clock cannot hide a delay."""
+        if self.stamp is None or not self.start <= self.stamp.t <= self.end:
+            return self.start, self.end
+        return max(self.start, self.t - self.error_s), min(self.end, self.t + self.error_s)
 
 
 @dataclass
@@ -19,6 +47,20 @@ class Message:
     latest: float
     arrivals: dict[str, tuple[float, float]] = field(default_factory=dict)
     """Node → the interval in which it first logged the message."""
+    sightings: dict[str, Sighting] = field(default_factory=dict)
+    """Node → the line from which its interval is derived."""
+
+    def first_sighting(self) -> tuple[str, float]:
+        """Return the node that logged the message first, and the best estimate of that time."""
+        t, node = min((sighting.t, node) for node, sighting in self.sightings.items())
+        return node, t
+
+    def set_sighting(self, node: str, sighting: Sighting) -> None:
+        """Add or replace a node's first sighting."""
+        is_new = node not in self.sightings and bool(self.sightings)
+        self.sightings[node], self.arrivals[node] = sighting, sighting.bounds
+        known = [(self.earliest, self.latest), sighting.bounds] if is_new else self.arrivals.values()
+        self.earliest, self.latest = min(a for a, _ in known), min(b for _, b in known)
 
 
 class Arrivals:
@@ -30,16 +72,31 @@ class Arrivals:
         self._is_sorted = True
         self._widest_s = 0.0
 
-    def record(self, node: str, ids: Iterable[str], start: float, end: float) -> None:
-        """Record the IDs that a node logged in an interval."""
+    def record(
+        self,
+        node: str,
+        ids: Iterable[str],
+        start: float,
+        end: float,
+        stamps: Mapping[str, LineTime | None] | None = None,
+    ) -> None:
+        """Record the IDs that a node logged in an interval, and the times in their lines by ID."""
         for name in ids:
             if name not in self._by_id:
                 self._by_id[name] = Message(name, start, end)
                 self._ordered.append(self._by_id[name])
             message = self._by_id[name]
-            message.earliest, message.latest = min(message.earliest, start), min(message.latest, end)
-            message.arrivals[node] = min(message.arrivals.get(node, (start, end)), (start, end))
+            if node not in message.sightings or (start, end) < message.sightings[node][:2]:
+                message.set_sighting(node, Sighting(start, end, (stamps or {}).get(name)))
         self._is_sorted, self._widest_s = False, max(self._widest_s, end - start)
+
+    def discard_stamps(self, nodes: Collection[str], since: float) -> None:
+        """Date the lines that some nodes logged from a time on by their appearance alone."""
+        for message in self._ordered:
+            for node in nodes:
+                if (sighting := message.sightings.get(node)) and sighting.stamp and sighting.end >= since:
+                    message.set_sighting(node, sighting._replace(stamp=None))
+                    self._is_sorted = False
 
     def undated(self, since: float, until: float) -> list[Message]:
         """Return the messages that were read so late that they may be from before or after a period."""

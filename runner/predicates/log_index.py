@@ -8,10 +8,11 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from runner.predicates.arrivals import Arrivals
+from runner.predicates.node_clocks import NodeClocks
 from runner.records.events.observations import LogEvent
 from runner.records.events.union import JournalEvent
 
-LOG_EVENTS = frozenset(["run", "log", "log_read", "log_gap", "unread", "end"])
+LOG_EVENTS = frozenset(["run", "log", "log_read", "log_gap", "unread", "end", "model", "clocks"])
 
 
 class Line(NamedTuple):
@@ -45,6 +46,7 @@ class LogIndex:
         """Whether the run has ended, so that no more reports will come."""
         self.arrivals: dict[str, Arrivals] = defaultdict(Arrivals)
         """The messages of each pattern that captures IDs."""
+        self._clocks = NodeClocks()
         self._lines: dict[tuple[str, str], list[Line]] = {}
         self._widest_s = 0.0
 
@@ -64,6 +66,13 @@ class LogIndex:
             self.losses.setdefault(event["node"], []).append(loss)
         elif event["event"] == "unread":
             self.unread = frozenset(event["nodes"])
+        elif event["event"] == "model":
+            at, skews = float(event.get("at", t)), (event.get("state") or {}).get("clocks") or {}
+            if changed := self._clocks.record_skews(at, float(event.get("done", at)), skews):
+                for arrivals in self.arrivals.values():  # a change is journalled only when it is done
+                    arrivals.discard_stamps(changed, at)
+        elif event["event"] == "clocks":
+            self._clocks.record_host_error(event.get("host", ""), float(event["error_s"]))
         elif event["event"] == "end":
             self.complete = True
         elif event["event"] == "run" and "log_patterns" in event:
@@ -72,7 +81,12 @@ class LogIndex:
     def _add(self, event: LogEvent, end: float) -> None:
         start, count = float(event.get("from", end)), int(event.get("count", 1))
         if "ids" in event:
-            self.arrivals[event["pattern"]].record(event["node"], event["ids"], start, end)
+            stamps = {
+                name: self._clocks.time_of(event["node"], stamp_s, event["resolution_s"], start, end)
+                for name, stamp_s in zip(event["ids"], event.get("stamps_s", ()), strict=False)
+                if stamp_s is not None
+            }
+            self.arrivals[event["pattern"]].record(event["node"], event["ids"], start, end, stamps)
             return
         spans = [] if count == 2 else [(start, end)]
         if count > 1:  # a batch dates its first and its last line; the others lie between

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 
 class PhasePropagation(TypedDict):
@@ -25,3 +25,5 @@ class Propagation(TypedDict):
     resolution_s: float
     incomplete_logs: list[str]
     """Nodes that the figures leave out, because their logs were not read completely."""
+    timestamped: NotRequired[float]
+    """The fraction of the receipts that are timed by the node's own timestamp, if there are any."""

@@ -10,10 +10,11 @@ HEADINGS = ("phase", "messages", "delivered", "to 50%", "to 90%", "to all")
 def propagation_rows(found: Propagation) -> list[tuple[str, ...]]:
     """Return the headings and one row per phase."""
     rows: list[tuple[str, ...]] = [HEADINGS]
+    decimals = _decimals(found)
     for name, phase in found["phases"].items():
         permille = 1000 * phase["deliveries"] // phase["expected_deliveries"]  # a loss never rounds to 100%
         times = (phase["reach_50_s"], phase["reach_90_s"], phase["reach_100_s"])
-        cells = ("never" if seconds is None else f"{seconds:.2f} s" for seconds in times)
+        cells = ("never" if seconds is None else f"{seconds:.{decimals}f} s" for seconds in times)
         rows.append((name, str(phase["messages"]), f"{permille / 10:g}%", *cells))
     return rows
 
@@ -21,5 +22,11 @@ def propagation_rows(found: Propagation) -> list[tuple[str, ...]]:
 def propagation_note(found: Propagation) -> str:
     """State the resolution, and the nodes that the figures leave out."""
     omitted = len(found["incomplete_logs"])
-    note = f"median times to reach a share of the nodes, ±{found['resolution_s']:.2f} s"
+    note = f"median times to reach a share of the nodes, ±{found['resolution_s']:.{_decimals(found)}f} s"
+    if 0 < (stamped := found.get("timestamped", 0.0)) < 0.995:
+        note += f"; {1 - stamped:.0%} of the lines have no usable timestamp"
     return note + (f"; nodes left out because of incomplete logs: {omitted}" if omitted else "")
+
+
+def _decimals(found: Propagation) -> int:
+    return 3 if found["resolution_s"] < 0.01 else 2

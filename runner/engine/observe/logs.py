@@ -132,7 +132,7 @@ class LogFollower:
                 self._unreported(node, t)
         else:
             keys = ("node", "pattern", "text", "count", "ids", "first_s", "last_s", "cause")
-            fields = {key: event[key] for key in keys if key in event}
+            fields = {key: event[key] for key in (*keys, "stamps_s", "resolution_s") if key in event}
             fields["from"] = round(min(t, max(0.0, self._time_of(event["from"]))), 6)
             relay(self._write, "log" if kind == "line" else kind, t=t, **fields)
 

@@ -77,6 +77,8 @@ class LogEvent(Stamped, MaybeSince):
     text: str
     count: NotRequired[int]
     ids: NotRequired[list[str]]
+    stamps_s: NotRequired[list[float | None]]
+    resolution_s: NotRequired[float]
     first_s: NotRequired[float]
     last_s: NotRequired[float]
 

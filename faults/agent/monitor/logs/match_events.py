@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import time
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from faults.agent.monitor.logs.line_matching import Interval, Pattern
+from faults.agent.monitor.logs.line_timestamps import nearest, timestamp_of
 
 BURST = 10
 """Lines of one node and pattern that are reported one by one, before batching starts."""
@@ -15,6 +17,8 @@ _BATCH_S = 1.0
 MAX_IDS = 1000
 """Message IDs of one node and pattern between two flushes, which are a second apart."""
 MAX_ID_LENGTH = 256
+MIN_DECIMALS = 2
+"""Coarser timestamps are less precise than the time at which a line is found."""
 MAX_FACT_LINES = 500
 """Lines with facts of one node and pattern between two flushes. Beyond that, only the latest are sent."""
 
@@ -30,8 +34,12 @@ class _Batch:
 class Matches:
     """Rate-limits each node and pattern separately, so that one flood hides no other match."""
 
-    def __init__(self, emit: Callable[[dict[str, Any]], None]) -> None:
-        self._emit = emit
+    def __init__(
+        self, emit: Callable[[dict[str, Any]], None], clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        self._emit, self._clock = emit, clock
+        self._decimals: Counter[tuple[str, str]] = Counter()
+        """The most decimals in any timestamp so far: some loggers trim zeros, and others pad with them."""
         self._sent: Counter[tuple[str, str]] = Counter()
         self._ids: Counter[tuple[str, str]] = Counter()
         self._batches: dict[tuple[str, str], _Batch] = {}
@@ -82,12 +90,31 @@ class Matches:
     def _add_ids(
         self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval
     ) -> None:
-        ids = list(dict.fromkeys(found for line in lines for found in pattern.regex.findall(line) if found))
+        ids: dict[str, tuple[str, int]] = {}
+        for match in (match for line in lines for match in pattern.regex.finditer(line) if match[1]):
+            ids.setdefault(match[1], (match.string, match.start(1)))
         self._ids[node, name] += len(ids)
         if self._ids[node, name] > MAX_IDS or any(len(found) > MAX_ID_LENGTH for found in ids):
             self.gap(node, written, "flood", name)
         elif ids:
-            self._line(node, name, "", written, ids=ids)
+            stamps = self._stamps((node, name), ids.values(), written.end)
+            self._line(node, name, "", written, ids=list(ids), **stamps)
+
+    def _stamps(self, key: tuple[str, str], lines: Iterable[tuple[str, int]], at: float) -> dict[str, Any]:
+        """Return the event fields with the lines' timestamps, relative to the host's wall clock at ``at``."""
+        found = [timestamp_of(line, position) for line, position in lines]
+        self._decimals[key] = max([self._decimals[key], *(stamp.decimals for stamp in found if stamp)])
+        if self._decimals[key] < MIN_DECIMALS or not any(found):
+            return {}
+        wall = self._wall_offset() + at
+        return {
+            "stamps_s": [round(nearest(stamp.seconds - wall), 6) if stamp else None for stamp in found],
+            "resolution_s": 10.0 ** -self._decimals[key],
+        }
+
+    def _wall_offset(self) -> float:
+        """Return the wall clock minus the monotonic one. Preemption between the readings only lowers it."""
+        return max(time.clock_gettime(time.CLOCK_REALTIME) - self._clock() for _ in range(2))
 
     def gap(self, node: str, written: Interval, cause: str, pattern: str | None = None) -> None:
         """Record that lines may have been missed, for one pattern or for all."""

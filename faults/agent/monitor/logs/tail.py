@@ -38,7 +38,7 @@ class Tail:
         self._logs: dict[str, NodeLog] = {}
         self._paths: set[str] = set()
         self._patterns: dict[str, Pattern] = {}
-        self._matches = Matches(emit)
+        self._matches = Matches(emit, clock)
         self._running = False
         self._slice_ends = 0.0
         self._excerpts: dict[str, LogExcerpt] = {}

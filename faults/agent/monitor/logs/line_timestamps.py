@@ -1,0 +1,70 @@
+"""Reading the timestamp that a node wrote into a log line. No I/O."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+ZONE_STEP_S = 900
+"""Time zones differ by multiples of this, so a timestamp modulo this period needs no zone or date."""
+FIELDS = ("ts", "t", "time", "@timestamp", "timestamp", "asctime")
+"""The JSON and logfmt keys that loggers use, the least ambiguous first."""
+_PREFIX_CHARS = 80
+_MAX_STRUCTURED_CHARS = 1 << 16
+_TIME = re.compile(
+    r"(?<![\d:.])\d\d?:(?P<minute>[0-5]\d):(?P<second>[0-5]\d)(?:[.,](?P<fraction>\d{1,18}))?(?!\d)"
+    r"|(?<![\w.])(?P<unix>[1-4]\d{9})(?:\.(?P<decimals>\d{1,18})|(?P<subunits>(?:\d{3}){1,3}))?(?![\w.])"
+    r"|(?<![\w.])(?P<mantissa>[1-4]\.\d{9,27})[eE]\+?0?9(?![\w.])"
+)
+_LOGFMT = re.compile(r'(?<!\S)([\w@.-]+)=("(?:[^"\\]|\\.)*"|\S*)')
+
+
+class Timestamp(NamedTuple):
+    """A clock reading in seconds modulo ``ZONE_STEP_S``, and the number of its significant decimals."""
+
+    seconds: float
+    decimals: int
+
+
+def timestamp_of(line: str, before: int) -> Timestamp | None:
+    """Return when a line says that it was logged.
+
+    That is the first time of day or Unix time ahead of the position ``before``, or else one of the
+    ``FIELDS``. Other times in a line may describe the message, such as a block's timestamp.
+    """
+    if not line.lstrip().startswith("{"):
+        prefix = re.split(r"[={]", line[: min(before, _PREFIX_CHARS)], maxsplit=1)[0]
+        if (match := _TIME.search(line, 0, 2 * _PREFIX_CHARS)) and match.start() < len(prefix):
+            return _timestamp(match)
+    if len(line) > _MAX_STRUCTURED_CHARS:
+        return None
+    return next(map(_timestamp, filter(None, map(_TIME.search, _field_values(line)))), None)
+
+
+def nearest(seconds: float) -> float:
+    """Reduce a difference between clock readings to the one nearest to zero, whatever their time zones."""
+    return (seconds + ZONE_STEP_S / 2) % ZONE_STEP_S - ZONE_STEP_S / 2
+
+
+def _field_values(line: str) -> Iterator[str]:
+    try:
+        fields = json.loads(line, parse_float=str, parse_int=str)
+    except (ValueError, RecursionError):
+        fields = dict(reversed(_LOGFMT.findall(line)))
+    if isinstance(fields, dict):
+        named = {key.lower(): value for key, value in fields.items()}
+        yield from (named[key] for key in FIELDS if isinstance(named.get(key), str))
+
+
+def _timestamp(match: re.Match[str]) -> Timestamp:
+    if match["minute"]:
+        whole, fraction = 60 * int(match["minute"]) + int(match["second"]), match["fraction"]
+    elif match["unix"]:
+        whole, fraction = int(match["unix"]), match["decimals"] or match["subunits"]
+    else:
+        digits = match["mantissa"].replace(".", "")
+        whole, fraction = int(digits[:10]), digits[10:]
+    fraction = (fraction or "")[:6].rstrip("0")
+    return Timestamp(whole % ZONE_STEP_S + float(f"0.{fraction}"), len(fraction))

@@ -1,0 +1,41 @@
+"""The deliveries of messages, with one row per message and node that had to receive it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from runner.judge.judge import index_of
+from runner.judge.propagation import Spread, spreads
+from runner.judge.state.history import History
+from runner.judge.state.occurrences import Event
+from runner.scenario.model import Scenario
+
+COLUMNS = (
+    *("time_s", "pattern", "message", "phase", "origin", "node"),
+    *("delivered", "delay_ms", "observed_ms", "timestamped"),
+)
+
+
+def delivery_rows(scenario: Scenario, journal: Iterable[Event]) -> list[tuple[Any, ...]]:
+    """Return the deliveries behind the verdict's propagation figures. The journal is read twice."""
+    index, _ = index_of(journal)
+    history = History(index, frozenset())
+    for event in journal:
+        history.feed(event)
+    units = {**scenario.network.units, **(index.header.get("units") or {})}
+    found = spreads(scenario, index, history, units)
+    return [row for match, spread in found.items() for row in _rows(match, spread, index.start)]
+
+
+def _rows(match: str, spread: Spread, zero: float) -> Iterator[tuple[Any, ...]]:
+    for message, phase, receivers in spread.messages:
+        origin, start = message.first_sighting()
+        about = round(start - zero, 6), match, message.id, phase, origin
+        observed_ms = round(1000 * (spread.end - start), 3)
+        for node in receivers:
+            if (sighting := message.sightings.get(node)) is None:
+                yield *about, node, False, None, observed_ms, None
+            else:
+                is_stamped = None not in (sighting.stamp, message.sightings[origin].stamp)
+                yield *about, node, True, round(1000 * (sighting.t - start), 3), observed_ms, is_stamped
