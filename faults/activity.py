@@ -55,6 +55,10 @@ class Activity(Fault, ActivityFields, kind="activity", momentary=True):
         """The longest time that the step can take."""
         return activity_timeout_s(self.activity)
 
+    def toolkit_activity(self) -> dict[str, Any]:
+        """Return the activity."""
+        return self.activity
+
     def choose(self, pool: Pool) -> Chosen:
         """Select no target nodes, because an activity runs outside the network."""
         return Chosen(())

@@ -200,6 +200,10 @@ class Fault(Values):
         """
         return frozenset()
 
+    def toolkit_activity(self) -> dict[str, Any] | None:
+        """Return the Chaos Toolkit activity that the step runs, if any."""
+        return None
+
 
 def catalogue() -> Registry[type[Fault]]:
     """Return the fault classes by kind, including plug-ins. Their modules are imported on demand."""

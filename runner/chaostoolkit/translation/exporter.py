@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from faults.activity import Activity
 from runner.chaostoolkit.seatrial_activities import DEFAULT_DESCRIPTION, MODULES
 from runner.chaostoolkit.step_arguments import arguments_of, unescape_dollars
+from runner.chaostoolkit.translation.definitions import inline_definitions, mentions
 from runner.chaostoolkit.translation.omission import Omission
 from runner.chaostoolkit.translation.step_order import in_order, without
 from runner.scenario.chaostoolkit_settings import variables
@@ -93,6 +93,8 @@ class _Export:
     """The configuration and secrets, if any."""
     foreign: frozenset[str] = field(init=False)
     """The steps that are Chaos Toolkit activities."""
+    resolved: dict[str, Any] = field(init=False)
+    """The resolved scenario, in which only the timeline and the expectations name steps."""
     reached: set[str] = field(default_factory=set)
     """The steps that start only when the method reaches them."""
 
@@ -101,7 +103,13 @@ class _Export:
         configuration = {**self._parameters(), **given.get("configuration", {})}
         around = {"configuration": configuration, "secrets": given.get("secrets")}
         self.around = {key: value for key, value in around.items() if value}
-        self.foreign = frozenset(s.name for s in self.scenario.timeline if isinstance(s.fault, Activity))
+        self.foreign = frozenset(s.name for s in self.scenario.timeline if s.fault.toolkit_activity())
+        steps = {step.name for step in self.scenario.timeline}
+        self.resolved = inline_definitions(self.scenario.resolved, steps)
+        for number, rule in enumerate(self.resolved.get("abort", ()), 1):
+            if mentions(rule.get("when"), steps):
+                self.omit(f"abort rule {number}", "it names a step; select its nodes by name or group")
+                self.resolved["abort"] = [one for one in self.resolved["abort"] if one is not rule]
 
     def omit(self, what: str, why: str) -> None:
         """Record an item that is omitted from the experiment."""
@@ -118,7 +126,7 @@ class _Export:
     def control(self) -> dict[str, Any]:
         """Build the control, which holds the resolved scenario without timeline or expectations."""
         ours = ("timeline", "expect", "about", "chaostoolkit", "resolved")
-        carried = {k: v for k, v in self.scenario.resolved.items() if k not in ours}
+        carried = {k: v for k, v in self.resolved.items() if k not in ours}
         providers = [probe["provider"] for probe in _probes(self.scenario.resolved)]
         if self.around and providers:
             carried["chaostoolkit"] = self.around
@@ -134,7 +142,7 @@ class _Export:
 
     def probes(self) -> Iterator[dict[str, Any]]:
         """Yield one probe per expectation."""
-        raw = self.scenario.resolved.get("expect", ())
+        raw = self.resolved.get("expect", ())
         for expectation, said in zip(self.scenario.expect, raw, strict=True):
             if expectation.of in self.foreign:
                 why = (
@@ -155,7 +163,7 @@ class _Export:
         activities and their dependents start when the method reaches them, so pauses provide their timing.
         """
         names = (step.name for step in self.scenario.timeline)
-        raw = dict(zip(names, self.scenario.resolved.get("timeline", ()), strict=True))
+        raw = dict(zip(names, self.resolved.get("timeline", ()), strict=True))
         now, last, slow = 0.0, "", ""
         for start, step in in_order(self.scenario):
             if (at := self._schedule_fields(step)) is not None:
@@ -183,8 +191,8 @@ class _Export:
 
     def _sequential_activity(self, step: Step, raw: Mapping[str, Any], wait_s: float) -> dict[str, Any]:
         """Build an activity that starts ``wait_s`` after the method reaches it."""
-        if isinstance(step.fault, Activity):
-            activity = {"type": step.fault.type, **step.fault.activity}
+        if embedded := step.fault.toolkit_activity():
+            activity = {"type": embedded["type"], **embedded}
             self.foreign_part(f"'{step.name}'", activity)
             for key in ("when", "roll", "repeat"):
                 if key in raw:

@@ -8,19 +8,34 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from math import inf
 from typing import Any
 
+from faults.chaostoolkit_fields import PROBE_S, TIMEOUT_MARGIN_S
 from runner.chaostoolkit import seatrial_activities
 from runner.chaostoolkit.step_arguments import escape_dollars
 from runner.chaostoolkit.translation import third_party
 from runner.chaostoolkit.translation.method import seconds
 from runner.chaostoolkit.translation.omission import Omission
 from runner.predicates.probe import Probe
+from runner.scenario.windows import BEFORE_WITHIN_S
 
 STEADY = "steady_state"
 """The name of the hypothesis in the scenario's ``define``."""
 RECOVERY_S = 10.0
 """The recovery deadline if the method does not end with a pause."""
+DEADLINE_NOTE = (
+    "The hypothesis must hold again within {deadline} of the last step: {source}. Change 'within' if the "
+    "system needs longer, or must recover sooner."
+)
+POLLING_NOTE = (
+    "Chaos Toolkit calls each probe once and waits for it. Seatrial polls the probes, so one that fails "
+    "before the deadline may still succeed; --brief ends the run once they do."
+)
+NO_TIMEOUT_NOTE = (
+    f"A probe without a timeout is terminated after {PROBE_S:g}s; Chaos Toolkit waits indefinitely. If a "
+    "probe blocks until the system is ready, give it a 'timeout' and raise 'within'."
+)
 
 
 @dataclass
@@ -33,6 +48,9 @@ class Hypothesis:
     arguments: seatrial_activities.Arguments
     expect: list[dict[str, Any]] = field(default_factory=list)
     predicates: list[dict[str, Any]] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    blocking_s: float = 0.0
+    """How long Chaos Toolkit, which calls the probes in turn, would wait for those that can block."""
 
     def take(self, raw: Any, number: int) -> None:
         """Convert the next probe; ``number`` counts from 1."""
@@ -51,7 +69,30 @@ class Hypothesis:
             raw = {k: v for k, v in raw.items() if k not in ("pauses", "background")}
         kept = third_party.supported_fields(raw, Probe, what, self.left_out)
         if kept is not None:
+            self._allow_blocking(kept)
             self.predicates.append({"probe": {k: v for k, v in kept.items() if (k, v) != ("type", "probe")}})
+
+    def _allow_blocking(self, probe: dict[str, Any]) -> None:
+        """Add the time for which a probe may wait to ``blocking_s``, and let each call last that long."""
+        provider = probe["provider"]
+        arguments = provider.get("arguments") if provider["type"] == "python" else None
+        declared = (arguments if isinstance(arguments, Mapping) else provider).get("timeout")
+        wait_s = self._seconds(declared) or self._seconds(probe.get("timeout"))
+        if not wait_s and provider["type"] != "http" and NO_TIMEOUT_NOTE not in self.notes:
+            self.notes.append(NO_TIMEOUT_NOTE)
+        if wait_s > PROBE_S or provider["type"] != "http":  # a short HTTP timeout only bounds a request
+            self.blocking_s += wait_s
+        if wait_s > PROBE_S and not isinstance(provider.get("timeout"), int | float):
+            probe.setdefault("timeout", wait_s + TIMEOUT_MARGIN_S)
+
+    def _seconds(self, timeout: Any) -> float:
+        """Return a timeout, or the sum of a pair, with variables substituted; 0 if it is not a number."""
+        try:
+            value = self.arguments.read({"arguments": {"timeout": timeout}})["timeout"]
+            total = sum(map(float, value if isinstance(value, list) else [value]))
+        except (KeyError, TypeError, ValueError):
+            return 0.0
+        return total if 0 < total < inf else 0.0
 
     def _own(self, func: str, raw: Mapping[str, Any], what: str) -> None:
         if func == "probes.proved":
@@ -68,8 +109,8 @@ class Hypothesis:
     def add_expectations(self, strategy: str, steps: Sequence[Any], pause_s: float) -> None:
         """Add expectations for the third-party probes, following the hypothesis strategy.
 
-        The default is before and after the faults. ``pause_s``, the method's final pause, becomes the
-        recovery deadline.
+        The default is before and after the faults. The recovery deadline is ``pause_s``, the method's final
+        pause, plus the time for which the probes may block.
         """
         if not self.predicates:
             return
@@ -78,8 +119,20 @@ class Hypothesis:
             self.predicates = []
             return
         if not steps or strategy not in ("after-method-only", "during-method-only"):
-            self.expect.insert(0, {"before": "faults", "that": STEADY})
+            longer = {"within": seconds(self.blocking_s)} if self.blocking_s > BEFORE_WITHIN_S else {}
+            self.expect.insert(0, {"before": "faults", **longer, "that": STEADY})
         if steps and strategy not in ("before-method-only", "during-method-only"):
-            self.expect.append({"after": "faults", "within": seconds(pause_s or RECOVERY_S), "that": STEADY})
+            self.expect.append({"after": "faults", "within": self._deadline(pause_s), "that": STEADY})
         if steps and strategy in ("during-method-only", "continuously"):
             self.expect.append({"always": STEADY})
+
+    def _deadline(self, pause_s: float) -> str:
+        """Return the recovery deadline, and note its source unless it is simply the final pause."""
+        deadline = seconds(pause_s + self.blocking_s if pause_s else max(RECOVERY_S, self.blocking_s))
+        if self.blocking_s > (0.0 if pause_s else RECOVERY_S):
+            source = "the final pause plus " * bool(pause_s) + "the timeouts of its probes"
+            self.notes += [DEADLINE_NOTE.format(deadline=deadline, source=source), POLLING_NOTE]
+        elif not pause_s:
+            source = "the default, because the method does not end with a pause"
+            self.notes.append(DEADLINE_NOTE.format(deadline=deadline, source=source))
+        return deadline

@@ -180,6 +180,7 @@ def _timeline(one: _Import, taken: set[str]) -> None:
         why = f"treated as 'default'; the known strategies are {', '.join(_STRATEGIES)}"
         one.omit(f"the strategy '{strategy}' of the hypothesis", why)
     hypothesis.add_expectations(strategy, method.steps, method.pause_s)
+    one.notes += hypothesis.notes if hypothesis.predicates else ()
     if any(p["probe"]["provider"]["type"] == "http" for p in hypothesis.predicates):
         one.notes.append(UNREACHABLE_NOTE)
     if any(step.get("activity", {}).get("type") == "probe" for step in method.steps):

@@ -10,6 +10,7 @@ from chaoslib.experiment import ensure_experiment_is_valid
 from runner.chaostoolkit.translation.experiment_parser import parse
 from runner.chaostoolkit.translation.exporter import export
 from runner.chaostoolkit.translation.importer import import_
+from runner.judge.expressions import leaves
 from runner.networks.drivers import nodes_of
 from runner.plan.planner import make
 from runner.plan.render.formats import as_json
@@ -153,3 +154,35 @@ def test_a_probe_that_is_expected_finds_what_lies_beside_the_scenario(tmp_path, 
     scenario = loaded(f"{text}expect: [{{always: {{probe: {probe}}}}}]\n", str(tmp_path / "x.yaml"))
     carried = export(scenario).experiment["controls"][0]["provider"]["arguments"]["scenario"]
     assert (carried.get("resolved") == {"folder": str(tmp_path)}) is is_beside
+
+
+DEFINITIONS = """\
+seatrial: 1
+network: {driver: local, nodes: {count: 5, use: devnet}}
+define:
+  linked: connected
+  others: [{up: {but: crash}}, {not: {log: {text: costs $$5, of: split.a}}}]
+  healthy: [linked, others]
+  dead: {not: others}
+timeline:
+  - {at: 1s, for: 5s, partition: halves, name: split}
+  - {at: 2s, for: 5s, kill: {pick: 1}, name: crash}
+  - {at: end of crash, when: healthy, within: 9s, for: 1s, pause: n1}
+expect:
+  - {during: crash, that: others}
+  - {after: crash, within: 5s, that: [healthy, {not: dead}]}
+  - {always: others}
+abort:
+  - {when: {is: height > 900, of: crash}}
+  - {when: {not: linked}, hold: 1m}
+"""
+
+
+def test_a_definition_that_names_a_step_is_written_out():
+    scenario = loaded(DEFINITIONS)
+    exported = export(scenario)
+    ensure_experiment_is_valid(exported.experiment)
+    again, _ = back(exported)
+    assert [item.what for item in exported.left_out] == ["abort rule 1"]
+    assert (list(again.resolved["define"]), len(again.abort)) == (["linked"], 1)
+    assert [list(leaves(e.that)) for e in again.expect] == [list(leaves(e.that)) for e in scenario.expect]

@@ -11,9 +11,12 @@ from random import Random
 import pytest
 from chaoslib.experiment import ensure_experiment_is_valid
 
+from faults.chaostoolkit_fields import activity_timeout_s
 from runner.chaostoolkit.translation.experiment_parser import ExperimentError, parse, read
 from runner.chaostoolkit.translation.importer import import_
+from runner.judge.expressions import probes
 from runner.scenario import load
+from runner.scenario.windows import within_and_hold
 
 EXPERIMENTS = sorted((Path(__file__).parent / "experiments").iterdir())
 MISTAKEN = "not-all-of-it"
@@ -194,3 +197,39 @@ def test_arguments_of_our_own_that_make_no_scenario_are_said():
     action = {"type": "action", "name": "x", "provider": {**provider, "arguments": {"for_": "long"}}}
     with pytest.raises(ExperimentError, match=r"'long'.*kill"):
         import_({"title": "x", "method": [action]})
+
+
+def waiting_for(*providers, pause=0, **more):
+    probes = [
+        {"type": "probe", "name": f"p{i}", "tolerance": 0, "provider": p} for i, p in enumerate(providers)
+    ]
+    action = {"type": "action", "name": "restart", "provider": {"type": "process", "path": "true"}}
+    hypothesis = {"title": "back", "probes": probes}
+    method = [{**action, "pauses": {"after": pause}}]
+    return import_({"title": "t", "steady-state-hypothesis": hypothesis, "method": method, **more})
+
+
+SCRIPT = {"type": "process", "path": "wait"}
+PAGE = {"type": "http", "url": "http://localhost/"}
+FUNCTION = {"type": "python", "module": "rollouts", "func": "wait"}
+
+
+@pytest.mark.parametrize(
+    ("providers", "pause", "before_s", "after_s"),
+    [
+        ([SCRIPT], 0, 60, 10),
+        ([{**SCRIPT, "timeout": 300}], 0, 300, 300),
+        ([{**SCRIPT, "timeout": 8}], 2, 60, 10),
+        ([{**SCRIPT, "timeout": 20}, {**PAGE, "timeout": [5, 25]}], 4, 60, 54),
+        ([{**PAGE, "timeout": 3}], 4, 60, 4),
+        ([{**PAGE, "timeout": "${patience}"}], 0, 60, 45),
+        ([{**FUNCTION, "arguments": {"timeout": 120}}], 0, 120, 120),
+        ([{**FUNCTION, "arguments": {"timeout": "soon"}}], 0, 60, 10),
+    ],
+)
+def test_deadlines_and_calls_last_as_long_as_the_probes_may_block(providers, pause, before_s, after_s):
+    made = waiting_for(*providers, pause=pause, configuration={"patience": 45})
+    scenario = load(made.text + "network: {driver: local, nodes: {count: 1, use: devnet}}\n").scenario
+    assert [within_and_hold(one, {})[0] for one in scenario.expect] == [before_s, after_s]
+    assert sum(map(activity_timeout_s, probes(scenario).values())) >= after_s - pause
+    assert any(f"within {after_s}s" in note for note in made.notes) is (after_s != pause)

@@ -1,0 +1,37 @@
+"""Removes references to steps from the parts of a scenario that an experiment's control carries.
+
+Chaos Toolkit validates the control on its own, and the control starts the network before any step exists.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+_CONDITIONS = ("that", "always", "when", "until", "next", "not")
+"""The keys whose value is a condition."""
+
+
+def mentions(raw: Any, names: Collection[str]) -> bool:
+    """Return whether part of a scenario contains one of the names, alone or as in ``split.a``."""
+    if isinstance(raw, str):
+        return raw.partition(".")[0] in names
+    parts = raw.values() if isinstance(raw, Mapping) else raw if isinstance(raw, list | tuple) else ()
+    return any(mentions(part, names) for part in parts)
+
+
+def inline_definitions(resolved: Mapping[str, Any], steps: Collection[str]) -> dict[str, Any]:
+    """Return a resolved scenario in which each definition that depends on a step is written out."""
+    kept, inlined = dict(resolved.get("define") or {}), dict[str, Any]()
+    while found := [name for name, raw in kept.items() if mentions(raw, {*steps, *inlined})]:
+        inlined |= {name: kept.pop(name) for name in found}
+
+    def expand(raw: Any) -> Any:
+        if isinstance(raw, Mapping):
+            return {key: expand(one) if key in (*_CONDITIONS, "roll") else one for key, one in raw.items()}
+        if isinstance(raw, list | tuple):
+            return [expand(one) for one in raw]
+        return expand(inlined[raw]) if isinstance(raw, str) and raw in inlined else raw
+
+    changed = {key: expand(resolved[key]) for key in ("timeline", "expect", "abort") if key in resolved}
+    return {key: value for key, value in {**resolved, **changed, "define": kept}.items() if value != {}}
