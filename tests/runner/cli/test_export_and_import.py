@@ -45,7 +45,8 @@ def test_what_ends_otherwise_than_in_the_toolkit_is_noted(call, folder):
     asks = {"type": "probe", "name": "api", "provider": {"type": "http", "url": "http://x"}}
     hypothesis = {"title": "x", "probes": [{**asks, "tolerance": 200}]}
     both = {"title": "x", "steady-state-hypothesis": hypothesis, "method": [asks]}
-    for experiment, words in ((both, ("'deviated'", "only logs the failure")), (EXPERIMENT, ())):
+    differences = ("within 10s", "'deviated'", "only logs the failure")
+    for experiment, words in ((both, differences), (EXPERIMENT, ())):
         (folder / "asks.json").write_text(json.dumps(experiment))
         done = call("import", "asks.json")
         notes = [line for line in done.stderr.splitlines() if line.startswith("note: ")]
