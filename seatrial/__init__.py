@@ -10,7 +10,9 @@ from seatrial._launcher import use_own_packages as _use_own_packages
 _EXPORTS = {
     "runner": ("__version__",),
     "runner.predicates.custom": ("NetworkCheck", "NodeCheck"),
+    "runner.api.campaign_session": ("CampaignResult",),
     "runner.api.errors": (
+        "CampaignInterrupt",
         "InconclusiveError",
         "InputError",
         "MissingExtraError",
@@ -20,6 +22,10 @@ _EXPORTS = {
         "SeatrialError",
         "ViolatedError",
     ),
+    "runner.api.gates": ("GateResult", "InCluster", "gate"),
+    "runner.api.healing": ("HealReport", "heal"),
+    "runner.api.searches": ("SearchResult", "explore"),
+    "runner.api.sweeps": ("sweep",),
     "runner.api.live_network": ("InjectedFault", "Network", "network"),
     "runner.api.running": ("run",),
     "runner.api.stored_campaign": ("Campaign", "Gate", "open_gate", "open_sweep"),
@@ -31,6 +37,8 @@ _EXPORTS = {
 TYPE_CHECKING = False  # importing typing would delay every command
 if TYPE_CHECKING:
     from runner import __version__ as __version__
+    from runner.api.campaign_session import CampaignResult as CampaignResult
+    from runner.api.errors import CampaignInterrupt as CampaignInterrupt
     from runner.api.errors import InconclusiveError as InconclusiveError
     from runner.api.errors import InputError as InputError
     from runner.api.errors import MissingExtraError as MissingExtraError
@@ -39,16 +47,24 @@ if TYPE_CHECKING:
     from runner.api.errors import RunError as RunError
     from runner.api.errors import SeatrialError as SeatrialError
     from runner.api.errors import ViolatedError as ViolatedError
+    from runner.api.gates import GateResult as GateResult
+    from runner.api.gates import InCluster as InCluster
+    from runner.api.gates import gate as gate
+    from runner.api.healing import HealReport as HealReport
+    from runner.api.healing import heal as heal
     from runner.api.live_network import InjectedFault as InjectedFault
     from runner.api.live_network import Network as Network
     from runner.api.live_network import network as network
     from runner.api.running import run as run
+    from runner.api.searches import SearchResult as SearchResult
+    from runner.api.searches import explore as explore
     from runner.api.stored_campaign import Campaign as Campaign
     from runner.api.stored_campaign import Gate as Gate
     from runner.api.stored_campaign import open_gate as open_gate
     from runner.api.stored_campaign import open_sweep as open_sweep
     from runner.api.stored_run import Run as Run
     from runner.api.stored_run import open_run as open_run
+    from runner.api.sweeps import sweep as sweep
     from runner.predicates.custom import NetworkCheck as NetworkCheck
     from runner.predicates.custom import NodeCheck as NodeCheck
     from runner.records.verdict import ExpectationVerdict as ExpectationVerdict

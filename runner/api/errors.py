@@ -4,25 +4,30 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from pathlib import Path
+from typing import Any
 
 from runner.records import exit_codes
 from runner.reports.formatting import clean
 
 
 class SeatrialError(Exception):
-    """The base of all exceptions. ``folder`` is the run directory, if there is one."""
+    """The base of all exceptions. ``folder`` is the run directory, if there is one.
+
+    ``problems`` are the reasons that begin with a position in a file.
+    """
 
     exit_code = exit_codes.ABORTED
     """The code with which the command line reports this error."""
 
-    def __init__(self, *reasons: str, folder: Path | None = None) -> None:
-        super().__init__(*reasons)
-        self.reasons = reasons
+    def __init__(self, *reasons: str, folder: Path | None = None, problems: Iterable[object] = ()) -> None:
+        self.problems = tuple(map(str, problems))
+        self.reasons = (*self.problems, *reasons)
+        super().__init__(*self.reasons)
         self.folder = folder
 
     def __str__(self) -> str:
         where = [f"run directory: {self.folder}"] if self.folder else []
-        return "\n".join(map(clean, [*self.reasons, *where]))
+        return "\n".join(map(clean, [*self.reasons, *where])).replace("--allow-exec", "allow_exec=True")
 
 
 class InputError(SeatrialError, ValueError):
@@ -59,6 +64,14 @@ class InconclusiveError(NotHeldError):
     """An expectation could not be judged, or a fault was not verified."""
 
     exit_code = exit_codes.INCONCLUSIVE
+
+
+class CampaignInterrupt(KeyboardInterrupt):
+    """A signal ended a gate, sweep or search, and its trials have healed. ``result`` has them."""
+
+    def __init__(self, result: Any) -> None:
+        super().__init__(f"the finished trials are in {result.folder}")
+        self.result = result
 
 
 def error_of(exit_code: int, reasons: Iterable[str], folder: Path | None) -> SeatrialError:

@@ -3,15 +3,187 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from runner.api.errors import InputError
+from runner.api.errors import InputError, RunError
+from runner.api.output import note
 
 if TYPE_CHECKING:
+    from runner.campaigns.gate.gate_file import LoadedGate
+    from runner.networks.kubernetes.job import PodOptions
     from runner.scenario import Problem
-    from runner.scenario.model import Scenario
+    from runner.scenario.loader import Discovery
+    from runner.scenario.model import Network, Scenario
+
+
+@contextmanager
+def campaign_errors() -> Iterator[None]:
+    """Raise the errors of lower layers as InputError or RunError."""
+    from runner.campaigns.errors import SetupError
+    from runner.networks.base import NetworkError
+    from runner.records.run_directory import DirectoryError
+
+    try:
+        yield
+    except SetupError as error:
+        raise InputError(str(error), problems=error.problems) from None
+    except (NetworkError, DirectoryError) as error:
+        raise RunError(str(error)) from None
+
+
+def load(
+    files: Sequence[Path],
+    *,
+    network: Path | None = None,
+    params: Sequence[str] = (),
+    sets: Sequence[str] = (),
+    survey: Discovery | None = None,
+    allow_exec: bool | None = None,
+) -> list[Scenario]:
+    """Load scenario files in the given order. Raises InputError with all problems, or RunError.
+
+    ``survey`` (default: the driver's) discovers the nodes of a network defined by selectors. With
+    ``allow_exec``, predicate files are executed. If it is False, every external program is a problem, so that
+    all are listed before the engine refuses one. None does neither, for commands that only read.
+    """
+    from runner.engine.exec_policy import exec_problems
+    from runner.networks import drivers
+
+    survey = survey or drivers.survey
+    with campaign_errors():
+        found, problems = read(
+            files, network=network, params=params, sets=sets, survey=survey, allow_exec=bool(allow_exec)
+        )
+    if allow_exec is False:
+        problems += [p for scenario in found.values() for p in exec_problems(scenario)]
+    refuse(problems)
+    return [found[file] for file in files]
+
+
+def read(
+    files: Sequence[Path],
+    *,
+    network: Path | None,
+    params: Sequence[str],
+    sets: Sequence[str],
+    survey: Discovery | None = None,
+    allow_exec: bool = False,
+) -> tuple[dict[Path, Scenario], list[Problem]]:
+    """Return the valid scenarios and the problems of the others, reading each file once.
+
+    Raises NetworkError if ``survey`` does.
+    """
+    from runner.scenario import load
+
+    values = parse_pairs("--param", params)
+    parse_pairs("--set", sets)
+    found: dict[Path, Scenario] = {}
+    problems: list[Problem] = []
+    notes: tuple[str, ...] = ()
+    for file in dict.fromkeys(files):
+        loaded = load(file, params=values, sets=sets, network=network, survey=survey, allow_exec=allow_exec)
+        if loaded.told and tuple(loaded.told) != notes:
+            notes = tuple(loaded.told)
+            print_notes(notes)
+        problems += [with_example_hint(problem) for problem in loaded.problems]
+        if loaded.scenario is not None:
+            found[file] = loaded.scenario
+    return found, problems
+
+
+def load_network(file: Path, params: Sequence[str] = (), *, survey: Discovery | None = None) -> Network:
+    """Load a network file, discovering its nodes only if ``survey`` is given. Raises InputError, RunError."""
+    from runner.scenario import load
+
+    values = parse_pairs("--param", params)
+    scenario = {"seatrial": 1, "parameters": values, "network": str(file.absolute())}
+    with campaign_errors():
+        loaded = load(scenario, params=values, file=str(file), survey=survey)
+    print_notes(loaded.told)
+    if loaded.scenario is None:
+        raise InputError(problems=loaded.problems)
+    return loaded.scenario.network
+
+
+def load_gate(
+    file: Path, network: Path | None, *, allow_exec: bool, survey: Discovery | None = None
+) -> LoadedGate:
+    """Load and validate a gate file. Raises InputError or RunError."""
+    from runner.campaigns.gate.gate_file import read_gate
+    from runner.engine.exec_policy import exec_problems
+    from runner.networks import drivers
+
+    with campaign_errors():
+        read = read_gate(file, network=network, survey=survey or drivers.survey, allow_exec=allow_exec)
+    print_notes(read.told)
+    problems = [*read.problems, *read.missing]
+    if not allow_exec:
+        problems += [p for s in read.scenarios.values() for p in exec_problems(s)]
+    refuse(problems + [p for s in read.scenarios.values() for p in plan_problems(Path(s.file), s)[0]])
+    print_notes(f"{file}: warning: {warning}" for warning in read.warnings)
+    return read
+
+
+def stored_scenario(folder: Path, *, allow_exec: bool | None = None) -> Scenario:
+    """Load the resolved scenario stored in a run directory."""
+    from runner.records.run_directory import RunDirectory
+
+    return load([RunDirectory(folder).scenario], allow_exec=allow_exec)[0]
+
+
+def print_notes(lines: Iterable[str]) -> None:
+    """Print the loader's notes on values that it looked up."""
+    for line in lines:
+        note(line)
+
+
+def refuse(problems: Sequence[Problem]) -> None:
+    """Raise InputError if there are problems."""
+    if problems:
+        raise InputError(problems=dict.fromkeys(problems))
+
+
+def require_plannable(scenarios: Iterable[tuple[Path, Scenario]], seed: int | None) -> None:
+    """Raise InputError if a scenario cannot be planned."""
+    refuse([p for file, scenario in dict(scenarios).items() for p in plan_problems(file, scenario, seed)[0]])
+
+
+def sweep_problems(
+    file: Path,
+    values: Mapping[str, Sequence[str]],
+    network: Path | None,
+    params: Mapping[str, str],
+    sets: Sequence[str],
+    survey: Discovery | None = None,
+) -> list[Problem]:
+    """Load and plan a scenario with the values of a sweep. Each problem names values that cause it."""
+    from dataclasses import replace
+
+    from runner.scenario import load
+    from runner.scenario.sweep import cells_to_check
+
+    found: dict[Problem, str] = {}
+    for cell in cells_to_check(values):
+        loaded = load(file, params={**params, **cell}, sets=sets, network=network, survey=survey)
+        for problem in plan_problems(file, loaded.scenario)[0] if loaded.scenario else loaded.problems:
+            found.setdefault(problem, ", ".join(f"{name}={value}" for name, value in cell.items()))
+    return [replace(one, message=f"{one.message} (in the sweep, at {cell})") for one, cell in found.items()]
+
+
+def parse_pairs(option: str, texts: Sequence[str]) -> dict[str, str]:
+    """Parse ``NAME=VALUE`` arguments. For a repeated name the last value wins, with a warning."""
+    out: dict[str, str] = {}
+    for text in texts:
+        name, equals, value = text.partition("=")
+        if not equals or not (name := name.strip()):
+            raise InputError(f"{option} {text}: expected {'PATH' if option == '--set' else 'NAME'}=VALUE")
+        if out.pop(name, value) != value:
+            note(f"{option} {name} is given more than once: using '{value}'")
+        out[name] = value
+    return out
 
 
 def with_example_hint(problem: Problem) -> Problem:
@@ -73,6 +245,18 @@ def lease_seconds(option: str, text: str) -> float:
             f"{option}: '{text}' is too short and could expire on a busy machine: use at least 1s"
         )
     return seconds
+
+
+def pod_options(template: Path | None, timeout: str | None) -> PodOptions:
+    """Parse ``--pod-template`` and ``--pod-timeout``. Raises InputError."""
+    from runner.networks.kubernetes import pod_template
+    from runner.networks.kubernetes.job import START_WITHIN_S, PodOptions
+
+    within_s = START_WITHIN_S if timeout is None else wall_seconds("--pod-timeout", timeout)
+    try:
+        return PodOptions(pod_template.read(template) if template else {}, within_s)
+    except ValueError as error:
+        raise InputError(f"--pod-template: {error}") from None
 
 
 def find_run(run: Path) -> Path:

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import json
 import os
-import sys
 from collections.abc import Mapping
 from typing import Any, TypedDict, Unpack
 
-from runner.api.errors import InputError, RunError, error_of
-from runner.api.loading import lease_seconds, wall_seconds
+from runner.api.arguments import assignments, integer, require_linux
+from runner.api.arguments import duration as duration
+from runner.api.arguments import to_json as to_json
+from runner.api.errors import error_of
+from runner.api.loading import lease_seconds, parse_pairs, wall_seconds
 from runner.api.stored_run import Run
 from runner.engine.control.run_process import RunProcess
 from runner.records import exit_codes
@@ -61,24 +62,18 @@ def start(scenario: Source, options: Options, **engine: object) -> RunProcess:
     """Validate the options and start a trial's process. ``engine`` holds further ``RunOptions``."""
     if unknown := sorted(options.keys() - Options.__optional_keys__):
         raise TypeError(f"unknown option '{unknown[0]}': use {', '.join(Options.__annotations__)}")
-    if not sys.platform.startswith("linux"):
-        raise RunError("running a network needs Linux: use a virtual machine or a container")
-    seed, timeout, lease = to_json(options.get("seed")), options.get("timeout"), options.get("lease")
-    if seed is not None and type(seed) is not int:
-        raise InputError(f"seed: expected an integer, got {seed!r}")
+    require_linux()
+    timeout, lease = options.get("timeout"), options.get("lease")
     engine |= {
-        "seed": seed,
+        "seed": integer("seed", options.get("seed")),
         "timeout_s": None if timeout is None else wall_seconds("timeout", duration(timeout)),
         "lease_s": None if lease is None else lease_seconds("lease", duration(lease)),
         "allow_exec": options.get("allow_exec") is True,
     }
-    params, overrides = _mapping(options, "params"), _mapping(options, "overrides")
     given = {
         "scenario": to_json(scenario) if isinstance(scenario, Mapping) else os.path.expanduser(scenario),
-        "params": {
-            name: value if isinstance(value, str) else json.dumps(value) for name, value in params.items()
-        },
-        "sets": [f"{path}={json.dumps(value, ensure_ascii=False)}" for path, value in overrides.items()],
+        "params": parse_pairs("--param", assignments("params", options.get("params"))),
+        "sets": assignments("overrides", options.get("overrides")),
         "network": os.path.expanduser(network) if (network := options.get("network")) else None,
         "out": os.path.expanduser(options.get("out", "runs")),
         "progress": bool(options.get("progress")),
@@ -105,32 +100,3 @@ def abort(process: RunProcess, cause: BaseException) -> None:
         finished_run(process)
     if process.run.name:
         cause.add_note(f"Seatrial run directory: {process.run}")
-
-
-def duration(value: str | float) -> str:
-    """Convert seconds to a scenario's duration; leave other values for validation."""
-    plain = to_json(value)
-    return f"{plain:f}".rstrip("0").rstrip(".") + "s" if type(plain) in (int, float) else str(plain)
-
-
-def to_json(value: object) -> Any:
-    """Convert an argument to JSON data, including paths, sets and NumPy values. Raises InputError."""
-
-    def convert(other: Any) -> Any:
-        if isinstance(other, Mapping):
-            return dict(other)
-        if isinstance(other, set | frozenset):
-            return sorted(other)
-        return other.tolist() if hasattr(other, "tolist") else os.fspath(other)
-
-    try:
-        return json.loads(json.dumps(value, default=convert, allow_nan=False))
-    except (TypeError, ValueError):
-        raise InputError(f"invalid value {value!r}: use strings, finite numbers, lists and dicts") from None
-
-
-def _mapping(options: Options, name: str) -> dict[str, Any]:
-    value = to_json(options.get(name) or {})
-    if not isinstance(value, dict):
-        raise InputError(f"{name}: expected a dict, got {value!r}")
-    return value

@@ -19,14 +19,19 @@ from runner.scenario.model import Scenario
 from runner.scenario.problems import nearest_or_all
 
 
-def swept_values(file: Path, scenario: Scenario, given: Mapping[str, str]) -> Mapping[str, list[str]]:
+def swept_values(
+    file: Path, scenario: Scenario, given: Mapping[str, str | list[str]]
+) -> Mapping[str, list[str]]:
     """Return each parameter's distinct values, from ``--sweep`` or else from the scenario."""
     known = scenario.parameters
     for name in given:
         if name not in known:
             hint = nearest_or_all(name, known) if known else ": the scenario has none"
             raise SetupError(f"--sweep {name}: there is no parameter '{name}'{hint}")
-    found = {n: [v.strip() for v in text.split(",") if v.strip()] for n, text in given.items()}
+    found = {
+        name: [v.strip() for v in values.split(",") if v.strip()] if isinstance(values, str) else values
+        for name, values in given.items()
+    }
     found = found or {n: list(v) for n, v in scenario.sweep.items()}
     if not found or not all(found.values()):
         raise SetupError(

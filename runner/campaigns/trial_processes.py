@@ -13,6 +13,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -114,10 +115,14 @@ class Processes(Generic[Key]):
         """Why no further trials may start; empty until then."""
         self.inherited: tuple[int, ...] = ()
         """Descriptors that trials keep open while they run."""
+        self.cancel: threading.Event | None = None
+        """An event with which another thread stops the trials."""
+        self.is_signalled = False
 
     def __enter__(self) -> Self:
-        for number in STOP_SIGNALS:
-            self._before[number] = signal.signal(number, self._handle_signal)
+        for number in STOP_SIGNALS if threading.current_thread() is threading.main_thread() else ():
+            self._before[number] = signal.signal(number, self._handle_signal) or signal.SIG_DFL
+        self._check_cancel()
         return self
 
     def __exit__(
@@ -172,6 +177,7 @@ class Processes(Generic[Key]):
         """Return exited processes, waiting up to ``within_s`` for the first."""
         until = time.monotonic() + within_s
         while True:
+            self._check_cancel()
             look = select.poll()
             for descriptor, child in self._running.items():
                 look.register(descriptor, select.POLLIN)
@@ -190,6 +196,10 @@ class Processes(Generic[Key]):
         for child in self._running.values():
             if child.process.poll() is None:
                 child.process.send_signal(signal.SIGTERM)
+
+    def _check_cancel(self) -> None:
+        if self.cancel and self.cancel.is_set() and not self.stopped:
+            self.stop("the stop event")
 
     def _read_events(self, child: _Child[Key]) -> None:
         """Forward a trial's pending events."""
@@ -227,6 +237,7 @@ class Processes(Generic[Key]):
         if self._deferred is not None:
             self._deferred.append(number)
         else:
+            self.is_signalled = True
             self.stop("Ctrl-C" if number == signal.SIGINT else signal.Signals(number).name)
 
 

@@ -1,10 +1,4 @@
-"""``seatrial heal``: finds and cleans up the leftovers of earlier runs.
-
-With the local driver, namespaces, nftables rules, clock offsets and processes all end with the agent.
-Leftovers are therefore orphaned agents (which exit when their lease expires), their cgroups, and runs without
-a verdict. On an existing network, the undo records in an agent's state directory allow every fault to be
-reverted, even if no Seatrial process survives.
-"""
+"""``seatrial heal``: finds and cleans up the leftovers of earlier runs."""
 
 from __future__ import annotations
 
@@ -15,14 +9,13 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from runner.api.arguments import Pairs
 from runner.cli.shared import console, inputs
 from runner.cli.shared.options import JsonFlag, Params
-from runner.records import exit_codes
-from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
+    from runner.api.healing import HealReport
     from runner.networks.agents import state_directories
-    from runner.networks.orphans import LocalAgent
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -66,92 +59,31 @@ def heal(
 
     Running trials are not affected.
     """
-    from runner.cli.shared.run_healing import heal_runs, runs_within
-    from runner.networks.agents import state_directories
-    from runner.networks.deploy import records as deployments
-    from runner.networks.orphans import is_within, local_agents, remove_leftover_groups, stop_agent
-    from runner.records.unfinished_runs import unfinished_runs
+    from runner.api import healing
 
-    if folder and (network or param):
-        console.fail("the networks of the runs in FOLDER are known: omit --network and --param")
-    within = folder and folder.resolve()
-    found = [a for a in local_agents() if within is None or is_within(a, within)]
-    left = [a for a in found if a.runner is None and not stop_agent(a)]
-    ended = [a for a in found if a.runner is None and a not in left]
-    running = [a for a in found if a.runner is not None]
-    if folder is None:
-        groups = remove_leftover_groups()
-        folders = {str(state): healed for state, healed in state_directories.heal_all()}
-        folders |= _heal_remote(out, network, param)
-        folders |= dict(deployments.heal_all())
-        dead = unfinished_runs(out)
-    else:
-        runs = runs_within(folder)
-        groups, folders = {}, heal_runs(folder.resolve(), runs)
-        parents = dict.fromkeys(run.parent for run in runs)
-        dead = [run for parent in parents for run in unfinished_runs(parent) if run in runs]
-        if not (folder.is_dir() or found or folders):
-            console.fail(f"{folder}: there is no such folder; name a trial's, gate's or output folder")
+    with inputs.exit_on_input_error():
+        result = healing.heal(folder, out=out, network=network, params=Pairs(param))
     if json:
-        console.out(
-            jsonlib.dumps(
-                {
-                    "ended": [asdict(a) for a in ended],
-                    "left": [asdict(a) for a in left],
-                    "running": [asdict(a) for a in running],
-                    "groups": groups,
-                    "folders": {k: asdict(h) for k, h in folders.items()},
-                    "unfinished": [str(d) for d in dead],
-                },
-                indent=2,
-            )
-        )
+        console.out(jsonlib.dumps(asdict(result), indent=2, default=str))
     else:
-        lines = [
-            *_describe_agents_and_runs(ended, left, running, dead),
-            *map(_describe_cgroup, groups.items()),
-        ]
-        lines += [line for item in folders.items() for line in _describe_state_folder(*item)]
-        if not (ended or left or groups or any(h.undone or h.left for h in folders.values())):
-            lines.append("nothing to heal: no orphaned agents or leftover faults found")
-        for line in lines:
+        for line in _describe(result):
             console.out(line)
-    unhealed = left or any(groups.values()) or any(h.left for h in folders.values())
-    raise typer.Exit(exit_codes.NOT_HEALED if unhealed else exit_codes.HELD)
+    raise typer.Exit(result.exit_code)
 
 
-def _heal_remote(runs: Path, file: Path | None, params: list[str]) -> dict[str, state_directories.HealResult]:
-    """Heal the SSH hosts that dead runs recorded, and the network in ``file`` unless one of them used it."""
-    from runner.networks import drivers, host_records, ssh
-    from runner.networks.base import NetworkError
-
-    records = dict(host_records.abandoned_records(runs, file))
-    healed: dict[str, state_directories.HealResult] = {}
-    for path, record in records.items():
-        healed = ssh.heal_recorded(path, record) | healed
-    if file is None or any(record.used(file) for record in records.values()):
-        return healed
-    if healed:  # report this now, because discovery may fail
-        console.note(f"checked {len(healed)} recorded hosts of unfinished runs in {runs}")
-    try:
-        return dict(drivers.heal(inputs.load_network(file, params))) | healed
-    except NetworkError as error:
-        console.fail(clean(str(error)), exit_codes.ABORTED)
-
-
-def _describe_agents_and_runs(
-    ended: list[LocalAgent], left: list[LocalAgent], running: list[LocalAgent], dead: list[Path]
-) -> list[str]:
-    lines = [f"stopped orphaned agent {a.pid} and its network" for a in ended]
-    lines += [f"orphaned agent {a.pid} could not be stopped" for a in left]
-    lines += [f"agent {a.pid} belongs to a running trial (runner {a.runner}): left alone" for a in running]
-    lines += [f"{d}: ended without a verdict ('seatrial judge {d}' judges what was recorded)" for d in dead]
+def _describe(result: HealReport) -> list[str]:
+    lines = [f"stopped orphaned agent {a.pid} and its network" for a in result.ended]
+    lines += [f"orphaned agent {a.pid} could not be stopped" for a in result.left]
+    for agent in result.running:
+        lines.append(f"agent {agent.pid} belongs to a running trial (runner {agent.runner}): left alone")
+    for run in result.unfinished:
+        lines.append(f"{run}: ended without a verdict ('seatrial judge {run}' judges what was recorded)")
+    for group, why in result.groups.items():
+        lines.append(why or f"removed cgroup {group}, left by an agent that has exited")
+    lines += [line for item in result.folders.items() for line in _describe_state_folder(*item)]
+    if result and not (result.ended or result.groups or any(h.undone for h in result.folders.values())):
+        lines.append("nothing to heal: no orphaned agents or leftover faults found")
     return lines
-
-
-def _describe_cgroup(item: tuple[str, str | None]) -> str:
-    group, why = item
-    return why or f"removed cgroup {group}, left by an agent that has exited"
 
 
 def _describe_state_folder(folder: str, healed: state_directories.HealResult) -> list[str]:

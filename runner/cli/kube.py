@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
-from runner.cli.shared import console, manifest
+from runner.api import manifest
+from runner.cli.shared import console
 from runner.cli.shared.options import Evidence, JsonFlag, NoColor, Quiet, Sign
 from runner.records import exit_codes
 

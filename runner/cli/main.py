@@ -77,7 +77,11 @@ def _run(arguments: list[str]) -> int:
         if hasattr(error, "show"):  # a usage error
             error.show()
             return exit_codes.BAD_INPUT
-        result = error.exit_code  # the command has printed its error
+        from runner.api.errors import SeatrialError
+
+        if isinstance(error, SeatrialError):  # any other error has been printed
+            console.print_error(error)
+        result = error.exit_code
     if result == 130:
         console.note("seatrial: interrupted")
         return exit_codes.ABORTED

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from runner.api.html_reports import write_gate, write_run, write_summary
 from runner.cli.shared import console, inputs
-from runner.cli.shared.html_reports import write_gate, write_run, write_summary
 from runner.reports.formatting import clean
 from runner.reports.html import FILE
 

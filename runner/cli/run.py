@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from runner.api import manifest
+from runner.api.export_targets import event_callback, open_exports, validate_targets
 from runner.api.loading import lease_seconds
-from runner.cli.shared import console, inputs, manifest
-from runner.cli.shared.export_targets import event_callback, open_exports, validate_targets
+from runner.cli.shared import console, inputs
 from runner.cli.shared.options import (
     AllowExec,
     Evidence,

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Annotated, NoReturn, TypeVar
 
 import typer
 
-from runner.cli.shared import campaign_output, console, inputs
-from runner.cli.shared.export_targets import open_exports, outage_reporter, validate_targets
+from runner.api import output
+from runner.api.export_targets import open_exports, outage_reporter, validate_targets
+from runner.cli.shared import console, inputs
 from runner.cli.shared.options import AllowExec, Export, JsonFlag, NetworkFile, Quiet
 from runner.records import exit_codes
 from runner.reports.formatting import clean
@@ -214,7 +215,7 @@ def _trial_reporter(
     from runner.campaigns.gate.tally import short_list
     from runner.campaigns.watch.history import to_json
 
-    people = campaign_output.trial_reporter(count, quiet=quiet)
+    people = output.trial_reporter(count, quiet=quiet)
 
     def told(past: HistoryEntry) -> None:
         people(past.result)

@@ -218,7 +218,7 @@ class PodPool(TrialProcesses):
 
     def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:
         """Return finished trials, waiting up to ``within_s`` for the first."""
-        ended = super().wait(0) if super().__len__() else []
+        ended = super().wait(0)
         if self.stopped or len(self._lost) == self._place.count:
             why = NOT_STARTED if self.stopped else next(iter(self._lost.values()))
             while not self._tasks.empty():

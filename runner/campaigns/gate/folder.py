@@ -57,13 +57,7 @@ class GateFolder:
     @classmethod
     def create(cls, out: Path, gate: Gate) -> GateFolder:
         """Make ``OUT/<time>-<gate>``. Raises GateFolderError."""
-        try:
-            path = RunDirectory.create(out, gate.name, moment=time.localtime()).path
-            (path / "logs").rmdir()
-            (path / TRIALS).mkdir()
-        except (DirectoryError, OSError) as error:
-            raise GateFolderError(str(error)) from None
-        return cls(path)
+        return cls(create_folder(out, gate.name))
 
     @property
     def trials(self) -> Path:
@@ -78,6 +72,17 @@ class GateFolder:
         """Write the content of ``gate.json``. Raises DirectoryError."""
         text = json.dumps(data, indent=2, ensure_ascii=False, allow_nan=False) + "\n"
         RunDirectory(self.path).write(self.path / FILE, text)
+
+
+def create_folder(out: Path, name: str) -> Path:
+    """Make a campaign's folder, ``OUT/<time>-<name>``. Raises GateFolderError."""
+    try:
+        path = RunDirectory.create(out, name, moment=time.localtime()).path
+        (path / "logs").rmdir()
+        (path / TRIALS).mkdir()
+    except (DirectoryError, OSError) as error:
+        raise GateFolderError(str(error)) from None
+    return path
 
 
 def definition(gate: Gate) -> dict[str, Any]:

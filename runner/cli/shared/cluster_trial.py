@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import typer
 
+from runner.api import loading
 from runner.campaigns.cluster.trial_job import ENTRYPOINT, discard, stream_events, submit, unpack
 from runner.cli.shared import console, inputs
 from runner.cli.shared.trial_results import TrialOptions, TrialResult, finish
@@ -21,16 +22,7 @@ if TYPE_CHECKING:
     from runner.scenario.model import Scenario
 
 
-def pod_options(template: Path | None, timeout: str | None) -> PodOptions:
-    """Parse ``--pod-template`` and ``--pod-timeout``, or exit with an error."""
-    from runner.networks.kubernetes import pod_template
-    from runner.networks.kubernetes.job import START_WITHIN_S, PodOptions
-
-    within_s = START_WITHIN_S if timeout is None else inputs.seconds("--pod-timeout", timeout)
-    try:
-        return PodOptions(pod_template.read(template) if template else {}, within_s)
-    except ValueError as error:
-        console.fail(clean(f"--pod-template: {error}"))
+pod_options = inputs.exit_on_input_error()(loading.pod_options)
 
 
 def run(

@@ -16,6 +16,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import NoReturn, TextIO
 
+    from runner.api.errors import SeatrialError
     from runner.reports.formatting import Paint
 
 
@@ -41,6 +42,14 @@ def fail(message: str, code: int = BAD_INPUT) -> NoReturn:
 
     note(f"seatrial: {clean(message)}")
     raise typer.Exit(code) from ReportedError(message)
+
+
+def print_error(error: SeatrialError) -> None:
+    """Print an error of the API, one reason per line."""
+    from runner.reports.formatting import clean
+
+    for reason in dict.fromkeys(error.reasons):
+        note(clean(reason if reason in error.problems else f"seatrial: {reason}"))
 
 
 def paint(stream: TextIO, *, wanted: bool = True) -> Paint:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json as jsonlib
-from collections.abc import Mapping, Sequence
-from dataclasses import asdict, replace
+from collections.abc import Sequence
+from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from runner.api.loading import sweep_problems
 from runner.cli.shared import console, inputs
 from runner.records import exit_codes
 from runner.reports.formatting import clean
@@ -33,7 +34,9 @@ def check_files(
     problems += [p for found, _ in planned.values() for p in found]
     for file, scenario in scenarios.items():
         if scenario.sweep and not planned[str(file)][0]:
-            problems += _sweep_problems(file, scenario.sweep, network, param, sets)
+            problems += sweep_problems(
+                file, scenario.sweep, network, inputs.parse_pairs("--param", param), sets
+            )
     warnings = [{"file": file, "text": text} for file, (_, told) in planned.items() for text in told]
     good = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
     for file in gates:
@@ -54,25 +57,6 @@ def check_files(
             if name not in bad:
                 console.out(f"{name}: ok ({size})")
     return exit_codes.BAD_INPUT if problems else exit_codes.HELD
-
-
-def _sweep_problems(
-    file: Path,
-    values: Mapping[str, Sequence[str]],
-    network: Path | None,
-    param: Sequence[str],
-    sets: Sequence[str],
-) -> list[Problem]:
-    """Load and plan a scenario with the values of its sweep. Each problem names values that cause it."""
-    from runner.scenario import load
-    from runner.scenario.sweep import cells_to_check
-
-    given, found = inputs.parse_pairs("--param", param), dict["Problem", str]()
-    for cell in cells_to_check(values):
-        loaded = load(file, params={**given, **cell}, sets=sets, network=network)
-        for problem in inputs.plan_problems(file, loaded.scenario)[0] if loaded.scenario else loaded.problems:
-            found.setdefault(problem, ", ".join(f"{name}={value}" for name, value in cell.items()))
-    return [replace(one, message=f"{one.message} (in the sweep, at {cell})") for one, cell in found.items()]
 
 
 def _check_gate(file: Path) -> tuple[list[Problem], Sequence[str], str]:

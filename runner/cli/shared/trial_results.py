@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any, Literal, NoReturn
 
 import typer
 
+from runner.api import manifest
 from runner.api.trial import TrialResult as TrialResult
-from runner.cli.shared import console, manifest
+from runner.cli.shared import console
 from runner.records import exit_codes
 from runner.reports.formatting import clean
 

@@ -3,9 +3,9 @@
 import json
 import tarfile
 
+from runner.api import html_reports
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.folder import GateFolder
-from runner.cli.shared import html_reports
 from tests.released.test_released import HERE, RUNS
 from tests.runner.campaigns import builders
 

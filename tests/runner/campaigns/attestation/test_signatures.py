@@ -5,9 +5,9 @@ import subprocess
 
 import pytest
 
+from runner.api import manifest
 from runner.campaigns.attestation import manifest as evidence
 from runner.campaigns.attestation.signatures import SignatureError, sign
-from runner.cli.shared import manifest
 from tests.runner.campaigns.builders import GOOD, put
 
 pytestmark = pytest.mark.skipif(

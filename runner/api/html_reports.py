@@ -1,17 +1,14 @@
-"""Writes the HTML reports of runs, gates and summaries."""
+"""Writes the HTML reports of runs, gates and summaries. Unreadable input raises InputError."""
 
 from __future__ import annotations
 
-from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import typer
-
-from runner.cli.shared import console, inputs
-from runner.cli.shared.campaign_output import write
+from runner.api import loading
+from runner.api.errors import InputError
+from runner.api.output import warn, write
 from runner.records.verdict_file import read_verdict
-from runner.reports.formatting import clean
 from runner.reports.html import FILE
 
 if TYPE_CHECKING:
@@ -24,12 +21,12 @@ def write_run(run: Path, file: Path) -> None:
     from runner.records.journal import JournalError, Reader
     from runner.reports.html.run import render_run_report
 
-    scenario, journal = inputs.stored_scenario(run), Reader(run / "journal.jsonl")
+    scenario, journal = loading.stored_scenario(run), Reader(run / "journal.jsonl")
     try:
         verdict = read_verdict(run) or judge(scenario, journal).to_json()
         write(file, render_run_report(scenario, journal, verdict, str(run)))
     except JournalError as error:
-        console.fail(clean(str(error)))
+        raise InputError(str(error)) from None
 
 
 def write_gate(folder: Path, gate: Mapping[str, Any], file: Path | None = None) -> None:
@@ -47,7 +44,7 @@ def write_summary(folder: Path, summary: Mapping[str, Any], file: Path | None = 
 
     _write_trials(folder)
     file = file or folder / FILE
-    with inputs.exit_on_setup_error():
+    with loading.campaign_errors():
         search = read_search(folder, file.parent)
     write(file, render_runs_report(summary, file.parent, search))
 
@@ -59,5 +56,7 @@ def _write_trials(folder: Path) -> None:
 
     for run in runs_in(folder / TRIALS):
         if not (run / FILE).exists():
-            with suppress(typer.Exit):  # the error has been printed
+            try:
                 write_run(run, run / FILE)
+            except InputError as error:
+                warn("; ".join(error.reasons))

@@ -1,29 +1,41 @@
-"""Progress lines and report files shared by the commands that run many trials."""
+"""Messages on standard error, and report files. A write error never ends a trial or loses a verdict."""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from runner.cli.shared import console
 from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     from runner.campaigns.model import Result
 
 
+def note(text: str) -> None:
+    """Print a line to standard error, without control characters."""
+    with suppress(OSError, ValueError):
+        print(clean(text), file=sys.stderr, flush=True)
+
+
+def warn(text: str) -> None:
+    """Print a warning, which is shown even without progress."""
+    note(f"seatrial: {text}")
+
+
 def trial_reporter(count: int, *, quiet: bool) -> Callable[[Result], None]:
     """Return a callback that prints each finished trial, numbered from ``count + 1``."""
 
-    def told(result: Result) -> None:
+    def report(result: Result) -> None:
         nonlocal count
         count += 1
         if not quiet:
             why = f": {result.reasons[0]}" if result.reasons and result.outcome != "held" else ""
-            console.note(clean(f"{count:>4}  {result.trial}: {result.outcome}{why}"))
+            note(f"{count:>4}  {result.trial}: {result.outcome}{why}")
 
-    return told
+    return report
 
 
 def append(file: Path, text: str) -> None:
@@ -42,4 +54,4 @@ def _put(file: Path, text: str, mode: str) -> None:
         with file.open(mode, encoding="utf-8", newline="") as page:
             page.write(text)
     except OSError as error:
-        console.note(f"seatrial: {file} could not be written: {error.strerror}")
+        warn(f"{file} could not be written: {error.strerror}")

@@ -6,16 +6,16 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from runner.cli.shared import console
-from runner.reports.formatting import clean
+from runner.api.errors import InputError
+from runner.api.output import warn
 
 if TYPE_CHECKING:
     from runner.campaigns.trial_processes import EventCallback
     from runner.exporters.dispatcher import Exports
 
 
-def validate_targets(export: Sequence[str], *, json: bool) -> None:
-    """Exit before anything starts if an export target is invalid."""
+def validate_targets(export: Sequence[str], *, json: bool = False) -> None:
+    """Raise InputError if an export target is invalid."""
     if not export:
         return
     from runner.exporters.targets import BadTarget, exporter_of, label
@@ -24,9 +24,11 @@ def validate_targets(export: Sequence[str], *, json: bool) -> None:
         try:
             exporter_of(text)
         except BadTarget as error:
-            console.fail(f"--export {label(text)}: {error}")
+            raise InputError(f"--export {label(text)}: {error}") from None
     if json and "ecs:-" in export:
-        console.fail("--json and --export ecs:- both write to standard output: name a file for one of them")
+        raise InputError(
+            "--json and --export ecs:- both write to standard output: name a file for one of them"
+        )
 
 
 @contextmanager
@@ -47,7 +49,7 @@ def open_exports(export: Sequence[str], events: int | None = None) -> Iterator[E
         lost = exports.finish()
         # a parent takes the last stderr line as the trial's error
         for text in lost if events is None else ():
-            console.note(f"seatrial: {clean(text)}")
+            warn(text)
 
 
 def event_callback(exports: Exports | None) -> EventCallback | None:
@@ -57,15 +59,15 @@ def event_callback(exports: Exports | None) -> EventCallback | None:
 
 def outage_reporter(exports: Exports | None) -> Callable[[], None]:
     """Return a function that reports targets that failed or recovered since its last call."""
-    told: dict[str, str] = {}
+    failing: dict[str, str] = {}
 
-    def tell() -> None:
+    def report() -> None:
         away = exports.unavailable_targets() if exports else {}
-        for name in away.keys() - told.keys():
-            console.note(clean(f"seatrial: export to {name} is failing: {away[name]}; trials continue"))
-        for name in told.keys() - away.keys():
-            console.note(clean(f"seatrial: export to {name} has recovered"))
-        told.clear()
-        told.update(away)
+        for name in away.keys() - failing.keys():
+            warn(f"export to {name} is failing: {away[name]}; trials continue")
+        for name in failing.keys() - away.keys():
+            warn(f"export to {name} has recovered")
+        failing.clear()
+        failing.update(away)
 
-    return tell
+    return report

@@ -3,24 +3,20 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from runner.cli.shared import console
-from runner.reports.formatting import clean
-
-if TYPE_CHECKING:
-    pass
+from runner.api.errors import InputError
+from runner.api.output import warn
 
 
 def validate_key(key: Path | None) -> None:
-    """Exit before anything starts if the key cannot be used for signing."""
+    """Raise InputError if the key cannot be used for signing."""
     from runner.campaigns.attestation import signatures
 
     try:
         if key is not None:
             signatures.sign(b"", key)
     except signatures.SignatureError as error:
-        console.fail(f"--sign: {error}")
+        raise InputError(f"--sign: {error}") from None
 
 
 def write(folder: Path, key: Path | None) -> bool:
@@ -31,8 +27,8 @@ def write(folder: Path, key: Path | None) -> bool:
     try:
         manifest.write_manifest(folder, key)
     except (manifest.ManifestError, signatures.SignatureError) as error:
-        console.note(f"seatrial: evidence.json was not written: {clean(str(error))}")
+        warn(f"evidence.json was not written: {error}")
         return False
     if was_signed and not (folder / manifest.SIGNATURE).exists():
-        console.note("seatrial: the folder has changed, so its signature was removed; sign again with --sign")
+        warn("the folder has changed, so its signature was removed; sign again with --sign")
     return True

@@ -1,0 +1,128 @@
+"""What ``gate``, ``sweep`` and ``explore`` share: options, progress, exports and interruption."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypedDict, TypeVar
+
+from runner.api import arguments, output
+from runner.api.errors import CampaignInterrupt, RunError
+from runner.api.export_targets import event_callback, open_exports, validate_targets
+from runner.api.loading import campaign_errors, wall_seconds
+from runner.api.stored_campaign import Campaign
+from runner.campaigns import scheduler
+from runner.campaigns.gate.folder import GateFolderError, create_folder
+from runner.campaigns.run_discovery import find
+from runner.campaigns.summary import summarize
+from runner.limits import MAX_JOBS
+from runner.records.exit_codes import HELD
+
+if TYPE_CHECKING:
+    from runner.exporters.dispatcher import Exports
+
+Outcome = TypeVar("Outcome")
+
+
+class CampaignOptions(TypedDict, total=False):
+    """The options of every campaign. Each matches a flag, except for the last two."""
+
+    network: arguments.File | None
+    out: arguments.File
+    jobs: int | None
+    export: Sequence[str]
+    allow_exec: bool
+    progress: bool
+    """Whether to print a line per trial to standard error. Default: True."""
+    stop: threading.Event | None
+    """Setting this event, from any thread, heals and ends the running trials."""
+
+
+class CampaignResult(Campaign):
+    """A campaign that has run. ``ended_by`` says why it is incomplete; ``exit_code`` is the command's.
+
+    It is true only for exit code 0.
+    """
+
+    def __init__(self, folder: Path, exit_code: int, ended_by: str) -> None:
+        self.folder, self.exit_code, self.ended_by = folder, exit_code, ended_by
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.folder.name}: exit code {self.exit_code}>"
+
+    def __bool__(self) -> bool:
+        return self.exit_code == HELD
+
+    @cached_property
+    def summary(self) -> Mapping[str, Any]:
+        """The output of ``seatrial summary --json``."""
+        return summarize(find([self.folder]))
+
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name: str) -> Any:
+            """Read the trials on first use, because a command does not need them."""
+            if not name.startswith(("__", "_repr", "_ipython")) and "runs" not in vars(self):
+                Campaign.__init__(self, self.folder)
+            return object.__getattribute__(self, name)
+
+
+class Session:
+    """One call that runs a campaign. Raises InputError for an invalid option."""
+
+    def __init__(self, options: CampaignOptions) -> None:
+        if unknown := sorted(options.keys() - CampaignOptions.__optional_keys__):
+            raise TypeError(f"unknown option '{unknown[0]}'")
+        arguments.require_linux()
+        self.network = arguments.path(network) if (network := options.get("network")) else None
+        self.out = arguments.path(options.get("out", "runs"))
+        self.jobs = arguments.integer("jobs", options.get("jobs"), MAX_JOBS)
+        self.allow_exec = options.get("allow_exec") is True
+        self.quiet = not options.get("progress", True)
+        export = options.get("export", ())
+        self._export, self._stop = [export] if isinstance(export, str) else export, options.get("stop")
+        validate_targets(self._export)
+        self.exports: Exports | None = None
+        self._processes: list[scheduler.TrialProcesses] = []
+
+    def note(self, text: str) -> None:
+        """Print a progress line."""
+        if not self.quiet:
+            output.note(text)
+
+    def create_folder(self, name: str) -> Path:
+        """Create the campaign's folder. Raises RunError."""
+        try:
+            return create_folder(self.out, name)
+        except GateFolderError as error:
+            raise RunError(f"{error}; choose another folder with --out") from None
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Keep the export targets open while trials run."""
+        with open_exports(self._export) as self.exports, campaign_errors():
+            yield
+
+    def processes(self, parallel: int, remote: scheduler.TrialProcesses | None = None) -> Any:
+        """Return the processes that run trials, here or ``remote``, connected to ``stop``."""
+        if remote is None:
+            remote = scheduler.TrialProcesses(event_callback(self.exports), side_by_side=parallel > 1)
+        remote.cancel = self._stop
+        self._processes.append(remote)
+        return remote
+
+    def finish(self, outcome: Outcome) -> Outcome:
+        """Return the outcome, or raise it with the signal that was held back until the trials had healed."""
+        if any(processes.is_signalled for processes in self._processes):
+            raise CampaignInterrupt(outcome)
+        return outcome
+
+
+def parse_budget(budget: int | str | None) -> tuple[int | None, float | None]:
+    """Return a budget as a count or as seconds. Raises InputError."""
+    if budget is None:
+        return None, None
+    return (int(budget), None) if str(budget).isdecimal() else (None, wall_seconds("--budget", str(budget)))

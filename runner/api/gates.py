@@ -1,0 +1,165 @@
+"""Runs a release gate."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Unpack
+
+from runner.api import arguments, html_reports, loading, manifest, output
+from runner.api.arguments import File
+from runner.api.campaign_session import CampaignOptions, CampaignResult, Session
+from runner.api.errors import InputError, RunError
+from runner.api.export_targets import event_callback
+from runner.api.stored_campaign import Gate
+from runner.campaigns import model, resume
+from runner.campaigns.chart_pins import ChartPins
+from runner.campaigns.gate import state
+from runner.campaigns.gate.folder import GateFolder, GateFolderError, to_json
+from runner.campaigns.gate.preparation import choose_baseline, load_resumed, resumed_network
+from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
+from runner.networks.base import NetworkError
+from runner.records import exit_codes
+from runner.records.run_directory import DirectoryError, RunDirectory
+from runner.reports.gate import markdown
+
+if TYPE_CHECKING:
+    from runner.campaigns.cluster.pod_pool import PodSettings
+    from runner.campaigns.gate.gate_file import LoadedGate
+
+CODES = {
+    "launch": exit_codes.HELD,
+    "do not launch": exit_codes.VIOLATED,
+    "cannot tell": exit_codes.INCONCLUSIVE,
+}
+
+
+@dataclass(frozen=True)
+class InCluster:
+    """The Kubernetes pods that run a gate's trials. Each field matches a flag of ``seatrial gate``."""
+
+    context: str = ""
+    image: str = ""
+    pod_template: File | None = None
+    pod_timeout: str | None = None
+
+
+class GateResult(CampaignResult, Gate):
+    """A gate that has run. ``data`` is the content of ``gate.json``."""
+
+    def __init__(self, folder: Path, data: Mapping[str, Any], *, is_complete: bool) -> None:
+        self.folder, self.data, self.ended_by = folder, data, str(data["ended_by"])
+        self.decision, self.reasons = data["answer"], tuple(data["reasons"])
+        self.exit_code = CODES[self.decision]
+        if any(trial["exit_code"] == exit_codes.NOT_HEALED for trial in data["trials"]):
+            self.exit_code = exit_codes.NOT_HEALED
+        elif not is_complete and self.exit_code != exit_codes.VIOLATED:
+            self.exit_code = exit_codes.ABORTED
+
+
+def gate(
+    file: File,
+    *,
+    baseline: File | None = None,
+    run_all: bool = False,
+    sign: File | None = None,
+    keep_failed: bool = False,
+    in_cluster: InCluster | None = None,
+    **options: Unpack[CampaignOptions],
+) -> GateResult:
+    """Run a gate file, or resume a gate's folder, until the decision is certain.
+
+    Raises InputError or RunError. KeyboardInterrupt propagates after the heal.
+    """
+    session, source, key = Session(options), arguments.path(file), arguments.path(sign) if sign else None
+    if in_cluster and keep_failed:
+        raise InputError("--keep-failed cannot be used with --in-cluster: replay the failed trial instead")
+    manifest.validate_key(key)
+    with loading.campaign_errors():
+        own, stored = load_resumed(source)
+        network = resumed_network(stored.gate, session.network) if stored else session.network
+        pins, source = ChartPins(own), Path(stored.gate.file) if stored else source
+        read = loading.load_gate(source, network, allow_exec=session.allow_exec, survey=pins.survey)
+        assert read.gate is not None
+        if stored and stored.gate.sha256 != read.gate.sha256:
+            raise InputError(f"{stored.gate.file} has changed since the gate started; start a new gate")
+        asked, before = choose_baseline(
+            str(baseline or ""), read.gate, session.out, own, stored, note=output.warn
+        )
+        parallel = session.jobs or asked.parallel
+        pods = _pod_settings(read, in_cluster, parallel) if in_cluster else None
+        folder = GateFolder(own or session.create_folder(asked.name))
+        asked = pins.apply(replace(asked, image=pods.image) if pods else asked, folder.path, read.scenarios)
+    listed = stored.cache.results if stored and stored.cache else ()
+    earlier = len(stored.history.results) if stored else 0
+    session.note(f"{asked.name}: {asked.trials()} trials; {folder.path}")
+    with session.running():
+        scheduler = CampaignScheduler(
+            asked,
+            folder,
+            parallel=parallel,
+            baseline=before,
+            results=listed,
+            whole=run_all,
+            words=["--allow-exec"] * session.allow_exec + ["--keep-failed"] * keep_failed,
+            told=output.trial_reporter(earlier, quiet=session.quiet),
+            note=session.note,
+            trials=lambda: session.processes(
+                parallel, _pod_pool(pods, session, folder.path) if pods else None
+            ),
+            prepare=lambda: resume.prepare_gate(asked, folder.path, before, listed),
+        )
+        data = _run(asked, scheduler, folder)
+        if stored and data["answer"] == "launch" and len(data["trials"]) == earlier:
+            output.warn("no trial was left to run; the decision is about the recorded inputs")
+        if session.exports:
+            session.exports.emit("gate", {name: data[name] for name in ("gate", "answer", "reasons")})
+    return session.finish(_complete(folder.path, data, key))
+
+
+def _run(gate: model.Gate, scheduler: CampaignScheduler, folder: GateFolder) -> dict[str, Any]:
+    """Run a gate's trials, store its decision, and return the content of ``gate.json``."""
+    try:
+        scheduler.run()
+        final = state.load(folder.path)  # the folder decides, also if it changed while the gate ran
+        # More trials cannot repair an invalid gate, so it is over.
+        ended_by = "" if scheduler.ended_by == scheduler.decision().invalid else scheduler.ended_by
+        data = to_json(gate, final.decision, final.history.results, is_over=not ended_by, ended_by=ended_by)
+        folder.store(data)
+        RunDirectory(folder.path).write(folder.path / "summary.md", markdown(data))
+    except GateFolderError as error:
+        raise InputError(str(error)) from None
+    except (NetworkError, DirectoryError) as error:
+        remedy = f"; to resume: seatrial gate {folder.path}" if state.is_gate(folder.path) else ""
+        raise RunError(f"{error}{remedy}") from None
+    return data
+
+
+def _complete(folder: Path, data: Mapping[str, Any], key: Path | None) -> GateResult:
+    """Write the report and the manifest, and say how an unfinished gate can continue."""
+    html_reports.write_gate(folder, data)
+    is_complete = data["over"] and manifest.write(folder, key)
+    is_spent = any(r["rule"] == "inconclusive" and r["status"] != "passed" for r in data["rules"])
+    if data["invalid"] or (is_spent and not is_complete):
+        output.warn(f"this gate can no longer launch; start again: seatrial gate {data['file']}")
+    elif not is_complete:
+        output.warn(f"to resume: seatrial gate {folder}")
+    return GateResult(folder, data, is_complete=is_complete)
+
+
+def _pod_settings(read: LoadedGate, cluster: InCluster, parallel: int) -> PodSettings:
+    from runner.campaigns.cluster.pod_pool import pod_settings
+
+    assert read.gate is not None
+    template = arguments.path(cluster.pod_template) if cluster.pod_template else None
+    return pod_settings(
+        read.gate, read.scenarios, context=cluster.context, image=cluster.image, parallel=parallel,
+        options=loading.pod_options(template, cluster.pod_timeout),
+    )  # fmt: skip
+
+
+def _pod_pool(pods: PodSettings, session: Session, folder: Path) -> TrialProcesses:
+    from runner.campaigns.cluster.pod_pool import PodPool
+
+    return PodPool(pods, event_callback(session.exports), warn=output.warn, folder=folder)

@@ -1,0 +1,135 @@
+"""Finds and cleans up the leftovers of earlier runs.
+
+With the local driver, namespaces, nftables rules, clock offsets and processes all end with the agent.
+Leftovers are therefore orphaned agents (which exit when their lease expires), their cgroups, and runs without
+a verdict. On an existing network, the undo records in an agent's state directory allow every fault to be
+reverted, even if no Seatrial process survives.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from runner.api import arguments, loading, output
+from runner.api.errors import InputError
+from runner.campaigns.gate.never_rule import stored_scenario
+from runner.input_files import read_bytes, read_json
+from runner.networks import drivers, host_records, orphans, ssh
+from runner.networks.agents.state_directories import HealResult, heal_all, heal_within
+from runner.networks.base import NetworkError
+from runner.networks.deploy import records as deployments
+from runner.networks.kubernetes import healing
+from runner.records.exit_codes import ABORTED, HELD, NOT_HEALED
+from runner.records.run_directory import RunDirectory
+from runner.records.unfinished_runs import unfinished_runs
+
+
+@dataclass(frozen=True)
+class HealReport:
+    """The output of ``seatrial heal --json``. It is true if nothing is left."""
+
+    ended: list[orphans.LocalAgent]
+    left: list[orphans.LocalAgent]
+    running: list[orphans.LocalAgent]
+    groups: dict[str, str | None]
+    """Leftover cgroup → why it could not be removed, or None."""
+    folders: dict[str, HealResult]
+    unfinished: list[Path]
+
+    def __bool__(self) -> bool:
+        return not (self.left or any(self.groups.values()) or any(h.left for h in self.folders.values()))
+
+    @property
+    def exit_code(self) -> int:
+        """The exit code of ``seatrial heal``."""
+        return HELD if self else NOT_HEALED
+
+
+def heal(
+    folder: arguments.File | None = None,
+    *,
+    out: arguments.File = "runs",
+    network: arguments.File | None = None,
+    params: arguments.Assignments = None,
+) -> HealReport:
+    """Clean up after the runs in ``folder``, or after all on this machine. Running trials are not affected.
+
+    Raises InputError, or RunError if ``network`` cannot be reached.
+    """
+    arguments.require_linux()
+    path = None if folder is None else arguments.path(folder)
+    if path and (network or params):
+        raise InputError("the networks of the runs in FOLDER are known: omit --network and --param")
+    found = [a for a in orphans.local_agents() if path is None or orphans.is_within(a, path.resolve())]
+    left = [a for a in found if a.runner is None and not orphans.stop_agent(a)]
+    ended = [a for a in found if a.runner is None and a not in left]
+    if path is None:
+        groups, file = orphans.remove_leftover_groups(), arguments.path(network) if network else None
+        folders = {str(state): healed for state, healed in heal_all()}
+        folders |= _heal_remote(arguments.path(out), file, arguments.assignments("params", params))
+        folders |= dict(deployments.heal_all())
+        dead = unfinished_runs(arguments.path(out))
+    else:
+        runs = runs_within(path)
+        groups, folders = {}, heal_runs(path.resolve(), runs)
+        parents = dict.fromkeys(run.parent for run in runs)
+        dead = [run for parent in parents for run in unfinished_runs(parent) if run in runs]
+        if not (path.is_dir() or found or folders):
+            raise InputError(f"{path}: there is no such folder; name a trial's, gate's or output folder")
+    return HealReport(ended, left, [a for a in found if a.runner is not None], groups, folders, dead)
+
+
+def _heal_remote(runs: Path, file: Path | None, params: list[str]) -> dict[str, HealResult]:
+    """Heal the SSH hosts that dead runs recorded, and the network in ``file`` unless one of them used it."""
+    records = dict(host_records.abandoned_records(runs, file))
+    healed: dict[str, HealResult] = {}
+    for path, record in records.items():
+        healed = ssh.heal_recorded(path, record) | healed
+    if file is None or any(record.used(file) for record in records.values()):
+        return healed
+    if healed:  # report this now, because discovery may fail
+        output.note(f"checked {len(healed)} recorded hosts of unfinished runs in {runs}")
+    with loading.campaign_errors():
+        return dict(drivers.heal(loading.load_network(file, params))) | healed
+
+
+def runs_within(folder: Path) -> list[Path]:
+    """Return the run directories in a trial's, campaign's or output folder. They may lack a journal."""
+    if RunDirectory(folder).plan.exists():
+        return [folder.resolve() if folder.name in ("", "..") else folder]
+    patterns = ("*/plan.json", "trials/*/plan.json", "*/trials/*/plan.json")
+    return sorted(plan.parent for pattern in patterns for plan in folder.glob(pattern))
+
+
+def heal_runs(within: Path, runs: Sequence[Path]) -> dict[str, HealResult]:
+    """Heal what the ``runs`` in an absolute folder left: on this machine, on SSH hosts and in clusters."""
+    healed: dict[str, HealResult] = {}
+    for place, result in _heal_each(within, [run.resolve() for run in runs]):
+        if place not in healed or result != HealResult():  # several runs may have used one host
+            healed[place] = result
+    return healed
+
+
+def _heal_each(within: Path, runs: Sequence[Path]) -> Iterator[tuple[str, HealResult]]:
+    yield from ((str(state), result) for state, result in heal_within(within, runs))
+    for path, record in host_records.abandoned_records(within, None):
+        yield from ssh.heal_recorded(path, record, only_own=True).items()
+    for run in runs:
+        yield from _heal_cluster(RunDirectory(run))
+    yield from deployments.heal_all(within)
+
+
+def _heal_cluster(run: RunDirectory) -> Iterator[tuple[str, HealResult]]:
+    """Heal the existing Kubernetes network of a run that did not end cleanly, if it still has the lock."""
+    with suppress(OSError, ValueError, LookupError, TypeError):
+        if read_json(run.verdict)["exit_code"] not in (ABORTED, NOT_HEALED):
+            return
+    try:
+        network = stored_scenario(read_bytes(run.scenario)).network
+        if network.driver == "kubernetes" and not network.deploy:
+            yield from healing.heal(network, run.path)
+    except (OSError, ValueError, NetworkError) as error:
+        yield str(run.path), HealResult(left=(f"the network of {run.path} ({error})",))

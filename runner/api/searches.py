@@ -1,0 +1,143 @@
+"""Searches for a fault schedule that violates a scenario's expectations."""
+
+from __future__ import annotations
+
+import random
+from typing import Any, Unpack
+
+from runner.api import arguments, html_reports, loading, output
+from runner.api.arguments import Assignments, File
+from runner.api.campaign_session import CampaignOptions, CampaignResult, Session, parse_budget
+from runner.api.errors import error_of
+from runner.campaigns.explore.inputs import load_space, parse_reset, why_no_disk_faults
+from runner.campaigns.explore.search import FOUND, Interrupted, Search, SearchError
+from runner.campaigns.explore.tally import SearchTally, read_tally
+from runner.campaigns.gate.gate_file import shared_network
+from runner.chaostoolkit.translation.yaml_writer import flow
+from runner.records import exit_codes
+from runner.records.run_directory import DirectoryError
+from runner.reports.formatting import clean, count
+from runner.reports.html import FILE
+
+SIMULATIONS = 80
+"""Number of schedules to simulate first, if the network is the devnet."""
+PER_NETWORK = 10
+
+
+class SearchResult(CampaignResult):
+    """The trials and findings of a search. ``data`` is the output of ``seatrial explore --json``."""
+
+    def __init__(self, search: Search, ended_by: str = "") -> None:
+        tally = read_tally(search.folder, search.evidence_gap(), search.speculative_kinds())
+        self.folder, self.findings, self.ended_by = search.folder, tuple(search.findings), ended_by
+        self._text = ended_by or _describe(search, tally)
+        code = exit_codes.INCONCLUSIVE if tally.doubt else exit_codes.HELD
+        self.exit_code = exit_codes.ABORTED if ended_by else exit_codes.VIOLATED if self.findings else code
+        self.data: dict[str, Any] = {
+            "schema": 0,
+            "found": self.findings[0].to_json() if self.findings else None,
+            "trials": search.trials,
+            "seed": search.seed,
+            "folder": str(search.folder),
+            "outcomes": tally.outcomes,
+            "inconclusive_reason": None if self.findings else ended_by or tally.doubt or None,
+            **search.to_json(),
+        }
+
+    def __str__(self) -> str:
+        return self._text
+
+
+def explore(
+    scenario: File,
+    *,
+    budget: int | str = 40,
+    faults: File | None = None,
+    steps: int = 3,
+    per_network: int | None = None,
+    keep_going: bool = False,
+    reset: str = "",
+    seed: int | None = None,
+    params: Assignments = None,
+    overrides: Assignments = None,
+    **options: Unpack[CampaignOptions],
+) -> SearchResult:
+    """Run random fault schedules until one violates an expectation, then shrink that schedule.
+
+    Raises InputError, RunError or NotHealedError. KeyboardInterrupt propagates after the heal.
+    """
+    session, seed = Session(options), arguments.integer("seed", seed)
+    per_network = arguments.integer("per_network", per_network, 50)
+    (loaded,) = loading.load(
+        [arguments.path(scenario)], network=session.network, allow_exec=session.allow_exec,
+        params=arguments.assignments("params", params), sets=arguments.assignments("overrides", overrides),
+    )  # fmt: skip
+    (most, within_s), shared = parse_budget(str(budget)), shared_network(loaded.network)
+    with loading.campaign_errors():
+        candidates = arguments.path(faults) if faults else None
+        space = load_space(candidates, arguments.integer("steps", steps, 8) or 3, loaded)
+        reset_command = parse_reset(reset) if shared else None
+    if reset and not shared:
+        output.note("--reset is ignored, because each trial starts its own network")
+    jobs = 1 if shared else session.jobs or 1
+    search = Search(
+        loaded,
+        space,
+        session.create_folder(f"{loaded.name} explored"),
+        seed if seed is not None else random.SystemRandom().randrange(2**31),
+        jobs,
+        ["--allow-exec"] if session.allow_exec else [],
+        reset_command,
+        session.note,
+        lambda: session.processes(jobs),
+        per_network=per_network or (1 if shared or loaded.limits.time else PER_NETWORK),
+        keep_going=keep_going,
+    )
+    if not faults and (why := why_no_disk_faults(loaded.network)):
+        search.coverage.skipped.append(f"disk faults except wipes: {why}")
+    try:
+        with session.running():
+            try:
+                search.run(most=most, within_s=within_s, rehearsals=SIMULATIONS)
+            except (DirectoryError, OSError) as error:
+                raise SearchError(str(error), exit_codes.ABORTED) from None
+    except Interrupted as ended:
+        return session.finish(SearchResult(search, _with_trials(f"interrupted ({ended})", search)))
+    except SearchError as error:
+        raise error_of(error.exit_code, [_with_trials(str(error), search)], None) from None
+    result = SearchResult(search)
+    html_reports.write_summary(search.folder, result.summary)
+    return session.finish(result)
+
+
+def _with_trials(reason: str, search: Search) -> str:
+    """Add what a search had seen to the reason for its early end."""
+    finding = f"; {FOUND} in that folder has a failing schedule" if search.findings else ""
+    return f"{reason}; the trials so far ({read_tally(search.folder)}) are in {search.folder}{finding}"
+
+
+def _describe(search: Search, tally: SearchTally) -> str:
+    trials, page = count(search.trials, "trial"), search.folder / FILE
+    faults = search.coverage.faults.values()
+    lines = [
+        f"ran {count(search.coverage.schedules, 'schedule')} with "
+        f"{count(sum(row.injected for row in faults), 'fault')} "
+        f"({sum(row.verified for row in faults)} verified)"
+    ]
+    if unverified := search.coverage.unverified():
+        lines.append(f"unverified, so not tested: {', '.join(f'{k} ({n})' for k, n in unverified.items())}")
+    lines += [f"skipped: {reason}" for reason in search.coverage.skipped]
+    if not search.findings and tally.doubt:
+        lines.append(f"INCONCLUSIVE ({tally}): {tally.doubt}; {page}")
+    elif not search.findings:
+        scope = " under the verified faults" if unverified else ""
+        lines.append(f"no violation found in {trials} ({tally}){scope}; {page}")
+    for one in search.findings:
+        lines += [f"VIOLATED by this schedule ({trials}):", *(f"  - {flow(step)}" for step in one.timeline)]
+        lines += [one.reason, f"the violation was reproduced in {one.broke} of {one.tried} reruns"]
+        if one.duplicates:
+            lines.append(f"{count(one.duplicates, 'other schedule')} had the same symptom")
+        if one.hazards:
+            lines.append(f"beyond the usual fault model ({', '.join(one.hazards)}): this need not be a bug")
+        lines.append(str(one.file))
+    return "\n".join(map(clean, lines))

@@ -1,0 +1,151 @@
+"""Runs a parameter sweep."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Unpack
+
+from runner.api import arguments, html_reports, loading, output
+from runner.api.arguments import Assignments, File
+from runner.api.campaign_session import CampaignOptions, CampaignResult, Session, parse_budget
+from runner.api.errors import InputError
+from runner.campaigns import sweep_setup
+from runner.campaigns.chart_pins import ChartPins
+from runner.campaigns.gate.gate_file import shared_network
+from runner.campaigns.model import Gate, Result
+from runner.campaigns.scheduler import TIME_LIMIT_REACHED, CampaignScheduler
+from runner.campaigns.sweep import Sweep, SweepFolder
+from runner.limits import MAX_TRIALS
+from runner.networks import drivers
+from runner.records import exit_codes
+from runner.records.run_directory import DirectoryError
+from runner.reports import csv_table, plot
+from runner.reports.formatting import count
+
+
+def sweep(
+    scenario: File,
+    values: Mapping[str, object] | None = None,
+    *,
+    times: int | None = None,
+    budget: int | str | None = None,
+    seed: int | None = None,
+    params: Assignments = None,
+    overrides: Assignments = None,
+    brief: bool = False,
+    keep_failed: bool = False,
+    **options: Unpack[CampaignOptions],
+) -> CampaignResult:
+    """Run a scenario ``times`` (default: 5) with every combination of ``values``, or resume a sweep's folder.
+
+    ``values`` maps parameters to lists, and defaults to the scenario's ``sweep``. Raises InputError or
+    RunError. KeyboardInterrupt propagates after the heal.
+    """
+    session, path = Session(options), arguments.path(scenario)
+    times, seed = arguments.integer("times", times, MAX_TRIALS), arguments.integer("seed", seed)
+    done: tuple[Result, ...] = ()
+    with loading.campaign_errors():
+        if not path.is_dir():
+            asked = _new_sweep(path, values, times or 5, budget, seed, params, overrides, session)
+            asked = replace(asked, brief=brief)
+            path = session.create_folder(asked.gate().name)
+        elif any((values, budget, seed is not None, session.network, params, overrides, brief)):
+            raise InputError(f"{path}: a resumed sweep keeps its original settings: only --times can change")
+        else:
+            asked, done = sweep_setup.load_resumed(path, times)
+    gate, folder, jobs = asked.gate(), SweepFolder(path, asked), session.jobs or 1
+    session.note(f"{_describe_size(asked, len(gate.series))}; {path}")
+    words = ["--allow-exec"] * session.allow_exec + ["--keep-failed"] * keep_failed
+    with session.running():
+        gate = ChartPins(path).apply(gate, path)
+        scheduler = CampaignScheduler(
+            gate,
+            folder,
+            parallel=jobs,
+            results=done,
+            words=[*words, *(["--seed", str(asked.seed)] if asked.seed is not None else [])],
+            whole=True,
+            told=output.trial_reporter(len(done), quiet=session.quiet),
+            trials=lambda: session.processes(jobs),
+            note=session.note,
+            prepare=lambda: sweep_setup.require_same_inputs(gate, path, done),
+            first_seed=asked.first_seed,
+        )
+        scheduler.run()
+    return session.finish(_complete(folder, scheduler, gate))
+
+
+def _new_sweep(
+    file: Path,
+    values: Mapping[str, object] | None,
+    times: int,
+    budget: int | str | None,
+    seed: int | None,
+    params: Assignments,
+    overrides: Assignments,
+    session: Session,
+) -> Sweep:
+    """Build a sweep, and check every value against the scenario."""
+    network = session.network
+    given, sets = arguments.assignments("params", params), arguments.assignments("overrides", overrides)
+    (scenario,) = loading.load(
+        [file], network=network, params=given, sets=sets, allow_exec=session.allow_exec
+    )
+    lists = arguments.to_json(values or {})
+    if not isinstance(lists, dict):
+        raise InputError(f"values: expected a dict such as {{'loss': ['0%', '5%']}}, got {values!r}")
+    texts = {
+        n: [*map(arguments.text, v)] if isinstance(v, list) else arguments.text(v) for n, v in lists.items()
+    }
+    has_no_seed = seed is None and scenario.seed is None
+    asked = Sweep(
+        scenario.name,
+        str(file.absolute()),
+        scenario.sha256,
+        sweep_setup.swept_values(file, scenario, texts),
+        times,
+        *parse_budget(None if budget == "" else budget),
+        seed,
+        str(network.absolute()) if network else "",
+        loading.parse_pairs("--param", given),
+        loading.parse_pairs("--set", sets),
+        shared_network(scenario.network),
+        first_seed=random.SystemRandom().randrange(1, 2**30) if has_no_seed else None,
+    )
+    sweep_setup.check_size(asked, has_budget=bool(budget))
+    loading.refuse(loading.sweep_problems(file, asked.values, network, asked.params, sets, drivers.survey))
+    return asked
+
+
+def _describe_size(asked: Sweep, chosen: int) -> str:
+    part = f"{chosen} of " if chosen < asked.combinations else ""
+    each = f"{asked.times} trials each" if asked.times > 1 else "one trial each"
+    return (
+        f"{asked.name}: {part}{count(asked.combinations, 'combination')} of {', '.join(asked.values)}, {each}"
+    )
+
+
+def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> CampaignResult:
+    """Write the sweep's state and reports, and decide its exit code."""
+    is_spent, invalid = scheduler.ended_by.startswith(TIME_LIMIT_REACHED), scheduler.decision().invalid
+    ended, path, results = invalid or ("" if is_spent else scheduler.ended_by), folder.path, scheduler.results
+    try:
+        folder.write(gate, scheduler.decision(), results, is_over=not ended)
+    except DirectoryError as error:
+        ended = ended or str(error)
+    conclusive = {r.trial.series for r in results if r.counts}
+    required = {r.trial.series for r in results} if is_spent else {s.name for s in gate.series}
+    code = exit_codes.HELD if conclusive and required <= conclusive else exit_codes.INCONCLUSIVE
+    left = any(r.exit_code == exit_codes.NOT_HEALED for r in results)
+    result = CampaignResult(
+        path, exit_codes.NOT_HEALED if left else exit_codes.ABORTED if ended else code, ended
+    )
+    output.write(path / "table.csv", csv_table.render_csv(result.summary))
+    output.write(path / "plot.svg", plot.plot(result.summary))
+    html_reports.write_summary(path, result.summary)
+    if ended:
+        output.warn(f"{ended}; {'start a new sweep' if invalid else f'to resume: seatrial sweep {path}'}")
+    return result
