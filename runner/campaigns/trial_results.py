@@ -20,9 +20,9 @@ from runner.judge.judge import index_of, judge
 from runner.records.blind_spots import covered
 from runner.records.compression import open_content
 from runner.records.containers import ContainerFailure
-from runner.records.earlier_wording import end_cause
 from runner.records.exit_codes import ABORTED
 from runner.records.journal import JournalError, Reader
+from runner.records.migration.journals import end_cause
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import Verdict, VerdictError
 

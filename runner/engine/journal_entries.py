@@ -16,6 +16,7 @@ from runner.plan.membership import waiting_nodes
 from runner.plan.model import Plan, PlannedTrial
 from runner.predicates.visibility import STARTUP_GRACE_S
 from runner.records.events.run import Node, RunEvent, StepEvent
+from runner.records.migration.journals import REVISION
 
 
 def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
@@ -25,6 +26,7 @@ def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
     waiting = waiting_nodes(scenario)
     fields: RunEvent = {
         "schema": 0,
+        "revision": REVISION,
         "seatrial": runner.__version__,
         "run": run,
         "scenario": {"name": scenario.name, "sha256": scenario.sha256},

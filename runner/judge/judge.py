@@ -40,7 +40,7 @@ from runner.predicates.logic import SEVERITY
 from runner.predicates.predicate import Answer
 from runner.predicates.snapshot import Snapshot
 from runner.predicates.view import View
-from runner.records.journal import JournalError, Reader
+from runner.records.journal import JournalError, Reader, Upgraded
 from runner.records.verdict import BoundDistance, CoverageCount, ExpectationVerdict, Verdict
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Scenario
@@ -90,7 +90,7 @@ def judge(
 
     Raise JournalError if an event lacks a required field or the journal does not begin with ``run``.
     """
-    journal = list(events) if isinstance(events, Iterator) else events
+    journal = events if isinstance(events, Reader) else Upgraded(events)
     account, count = index_of(journal)
     units = {**scenario.network.units, **(account.header.get("units") or {})}
     proofs = prove(account)

@@ -1,6 +1,7 @@
 """Writer and reader for the journal, a JSON Lines file of ``{"t", "wall", "event", …}``.
 
-Events are plain mappings here. ``docs/contributing/journal.md`` describes them.
+Events are plain mappings here, and are read in the current format whatever version wrote them.
+``docs/contributing/journal.md`` describes them.
 """
 
 from __future__ import annotations
@@ -10,13 +11,14 @@ import json
 import math
 import os
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 from pydantic_core import from_json
 
 from runner.records.compression import open_content
+from runner.records.migration.journals import upgrade
 from runner.records.sample_decoding import sample
 
 SCHEMA = 0
@@ -103,6 +105,16 @@ class Writer:
         self.close()
 
 
+class Upgraded:
+    """Events that were not read by ``Reader``, in the current format. Can be iterated repeatedly."""
+
+    def __init__(self, events: Iterable[Event]) -> None:
+        self._events = list(events) if isinstance(events, Iterator) else events
+
+    def __iter__(self) -> Iterator[Event]:
+        return upgrade(self._events)
+
+
 class Reader:
     """Reads a plain or compressed journal. Each iteration starts from the beginning."""
 
@@ -126,7 +138,7 @@ class Reader:
         self.torn = False
         try:
             with open_content(self.path) as file:
-                yield from self._lines(file, brief)
+                yield from upgrade(self._lines(file, brief))
         except OSError as e:
             raise JournalError(f"{self.path}: the journal cannot be read: {e.strerror}") from None
 

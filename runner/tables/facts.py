@@ -10,7 +10,6 @@ from typing import Any
 
 from faults.bounds import is_point
 from runner.observers.peer_lists import ERROR_PREFIX, is_peer_fact
-from runner.records.earlier_wording import node_answers
 from runner.records.journal import Event
 from runner.tables.selection import require_known
 
@@ -64,7 +63,7 @@ class _States:
                 code = known[transition] = len(self.facts)
                 kept = {} if is_keyframe and "facts" in entry else self.facts[before]
                 self.facts.append({**kept, **(entry.get("facts") or {})})
-                self.responds.append(node_answers(entry, self.responds[before]))
+                self.responds.append(entry.get("answers", self.responds[before]))
             current[node] = code
 
 

@@ -22,6 +22,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[2]
 
 from runner.records.journal import Writer  # noqa: E402
+from runner.records.migration.journals import REVISION  # noqa: E402
 
 SAMPLES, EVERY_S = 600, 0.5
 STEADY_S, BEGINS_S, ENDS_S = 10.0, 60.0, 120.0
@@ -59,7 +60,7 @@ def events(names: list[str]) -> Iterator[dict[str, Any]]:
     sides = [names[::2], names[1::2]]
     nodes = [{"name": n, "group": "nodes", "index": i} for i, n in enumerate(names, 1)]
     about = {"schema": 0, "seatrial": "0", "run": "long", "scenario": {"name": "long"}, "seed": 7}
-    yield {"t": 0.0, "event": "run", **about, "nodes": nodes}
+    yield {"t": 0.0, "event": "run", "revision": REVISION, **about, "nodes": nodes}
     a, b = sides[0][0], sides[1][0]
     yield from (
         {"t": 0.6, "event": "beat", "pair": p, "through": True, "since": 0.5} for p in ([a, b], [b, a])

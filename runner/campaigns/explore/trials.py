@@ -23,8 +23,8 @@ from runner.campaigns.trial_results import read_result
 from runner.input_files import read_json
 from runner.judge.outcome import UNVERIFIED
 from runner.networks.drivers import nodes_of
-from runner.records import earlier_wording
 from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
+from runner.records.migration.verdicts import symptom
 from runner.records.run_directory import RunDirectory, folder_name
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Verdict
 from runner.scenario.model import Scenario
@@ -235,7 +235,7 @@ class TrialRunner:
             return "uncounted" if trial.uncounted_failure else ""
         if (found := trial.violation) and found.causes:
             return symptom_of(found)
-        return earlier_wording.symptom(trial.reason, {node.name for node in nodes_of(self.scenario.network)})
+        return symptom(trial.reason, {node.name for node in nodes_of(self.scenario.network)})
 
     def _discard_node_data(self, trial: Trial) -> None:
         """Keep the nodes' data only for the first failure of each symptom, or a search fills the disk."""

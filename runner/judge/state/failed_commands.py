@@ -9,7 +9,6 @@ from math import inf
 from runner.judge.state.desired_state import ModelTimeline
 from runner.predicates.process_index import ProcessIndex
 from runner.predicates.visibility import STARTUP_GRACE_S
-from runner.records.earlier_wording import failed_command
 from runner.records.events.nodes import LifeEvent, ProblemEvent
 
 REMEDY = "repair the node's stop or start command, or run fewer trials at once, and repeat the run"
@@ -33,7 +32,7 @@ def failed_commands(
 ) -> Iterator[FailedCommand]:
     """Yield the commands that failed or were overdue. A node's own crash leaves them nothing to explain."""
     for event in problems:
-        if not (command := failed_command(event)):
+        if not (command := event.get("command")) or "node" not in event:
             continue
         node, t, is_pending = event["node"], float(event["t"]), bool(event.get("pending"))
         own = [(e["event"], float(e["t"])) for e in life if e.get("node") == node]

@@ -20,7 +20,6 @@ from runner.judge.state.index import JournalIndex, node_of
 from runner.judge.state.layer_graphs import LayerGraphs
 from runner.judge.state.nodes import NodeTracker
 from runner.judge.state.occurrences import Event
-from runner.judge.state.scan_times import ScanTimes
 from runner.judge.state.step_targets import StepTargets, targets_of
 from runner.judge.state.timeline import Timeline
 from runner.judge.state.workload_writes import record_baseline_period
@@ -89,7 +88,6 @@ class History(Timeline):
         self._times: deque[float] = deque(maxlen=24)
         self._baselines: list[tuple[GraphBaselines, tuple[str, ...]]] = []
         self._reach: graph_algorithms.Reach | None = None
-        self._sweeps = ScanTimes()
 
     # -- events
 
@@ -135,8 +133,6 @@ class History(Timeline):
             self._audit(event)
         elif event["event"] == "problem" or event["event"] == "place":
             self._moved(event)
-        elif event["event"] == "sweep":
-            self._sweeps.record(event)
 
     def _run(self, event: RunEvent) -> None:
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
@@ -301,7 +297,7 @@ class History(Timeline):
         """Return the reachability at ``t``, or None if the cuts changed since the last scan."""
         if event.get("reach"):
             self._reach = graph_algorithms.as_reach(event["reach"])
-        cuts = [s.get("cuts") for s in self.line.states(self._sweeps.record(event), t)]
+        cuts = [s.get("cuts") for s in self.line.states(float(event.get("swept", t)), t)]
         return None if any(c != cuts[0] for c in cuts) else self._reach
 
     @staticmethod

@@ -13,7 +13,6 @@ from runner.judge.state.failed_commands import FailedCommand, failed_commands
 from runner.judge.state.host_outages import Outages, UnlocatedNodes
 from runner.judge.state.occurrences import Event
 from runner.judge.state.process_samples import ProcessSample, ProcessSamples
-from runner.judge.state.scan_times import ScanTimes
 from runner.judge.state.timeline import Timeline
 from runner.predicates.fact_history import Replies, Reply
 from runner.predicates.graph_algorithms import Reach, as_reach
@@ -116,7 +115,6 @@ class JournalIndex(Timeline):
     hidden: dict[str, float] = field(default_factory=dict)
     """Per node, the time from which it stayed unobservable, e.g. because its host was lost."""
     sweeps: list[tuple[float, Reach]] = field(default_factory=list)
-    _dates: ScanTimes = field(default_factory=ScanTimes)
     streams: list[StreamsEvent] = field(default_factory=list)
     pending_nat_checks: dict[str, int] = field(default_factory=dict)
     """Fault occurrence → the number of its cuts whose check for paths through NAT is not done."""
@@ -269,7 +267,7 @@ class JournalIndex(Timeline):
         self.port_beats.setdefault(key, []).append((float(event["since"]), bool(event["through"])))
 
     def _sweep(self, event: SweepEvent) -> None:
-        self.sweeps.append((self._dates.record(event), as_reach(event["reach"])))
+        self.sweeps.append((float(event["at"]), as_reach(event["reach"])))
 
     def _sample(self, event: SampleEvent) -> None:
         t = float(event["t"])
@@ -279,7 +277,7 @@ class JournalIndex(Timeline):
             if "version" in facts or node in self._new:
                 self._report(t, node, facts)
         self._look(t, event)
-        swept = self._dates.record(event)
+        swept = float(event.get("swept", t))
         if len(self.nodes) > MAX_NODES_SCANNED_PER_SAMPLE or len({node.host for node in self.nodes}) > 1:
             return  # Reachability was derived from heartbeats, which already count as evidence.
         if event.get("reach"):

@@ -15,7 +15,6 @@ from runner.predicates.fact_history import FactHistory
 from runner.predicates.sample_changes import Change
 from runner.predicates.snapshot import NodeView
 from runner.predicates.visibility import STARTUP_GRACE_S
-from runner.records.earlier_wording import node_answers, node_response
 from runner.records.events.nodes import DownEvent, ExitedEvent, ReadyEvent, ReplaceEvent, StartedEvent
 from runner.records.events.observations import NodeEntry, SampleEvent
 from runner.records.events.run import RunEvent
@@ -79,9 +78,9 @@ class ParsedEntry(NamedTuple):
             changed or NOTHING,
             points or NOTHING,
             bool(changed or points),
-            entry.get("answers", ...) if why is None else node_answers(entry, ...),
+            entry.get("answers", ...),
             why,
-            node_response(entry) if why else "none",
+            entry.get("response", "none"),
             shown if isinstance(shown, NUMBERS) else None,
             requested,
             (shown + STALE_S if isinstance(shown, NUMBERS) else inf) if routine else -inf,

@@ -8,7 +8,6 @@ from math import inf
 from runner.judge.state.desired_state import ModelTimeline
 from runner.judge.state.excused_downtime import excused_intervals, slow_starts
 from runner.judge.state.occurrences import Occurrence
-from runner.records.earlier_wording import request_causes
 from runner.records.events.nodes import LifeEvent
 from runner.records.events.run import RunEvent
 from runner.records.events.workloads import LoadEvent, Outcomes, WorkloadEvent
@@ -88,7 +87,7 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
 
 
 def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) -> None:
-    causes = request_causes(outcomes)
+    causes = outcomes.get("causes") or {}
     in_client = list(parse_ranges(causes.get("client_failed", ""))) if load.audits else []
     client_starts = {first for first, _ in in_client}
     for code, whys in ((REFUSED, outcomes.get("refused")), (UNKNOWN, outcomes.get("unknown"))):

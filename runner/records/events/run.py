@@ -40,6 +40,7 @@ class RunEvent(Stamped):
 
     event: NotRequired[Literal["run"]]
     schema: int
+    revision: NotRequired[int]
     seatrial: str
     run: str
     scenario: Mapping[str, str]

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 from runner.judge.judge import index_of
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
+from runner.records.migration.verdicts import upgrade
 from runner.reports import blind_spots
 from runner.reports.formatting import count, format_duration, format_names, format_timestamp
 from runner.reports.html.dot_plot import MAX_NAMES, dot_plots
@@ -24,6 +26,7 @@ from runner.reports.html.violations import (
     Violation,
     conflict_heights,
     first_fault_s,
+    subjects,
     violated_facts,
 )
 from runner.reports.html.workload_charts import COLUMNS, HEIGHT, workload_lanes, workload_row
@@ -44,6 +47,8 @@ def render_run_report(
 ) -> str:
     """Render the report of the run in ``folder``, with its logs. ``journal`` is iterated more than once."""
     index, _ = index_of(journal)
+    prefixes = {name: load.prefix for name, load in index.loads.items()}
+    verdict = upgrade(verdict, partial(subjects, scenario), prefixes)
     logs, facts = NodeLogs(Path(folder) / "logs"), violated_facts(scenario, verdict)
     data = record(
         scenario, logs.observe(journal), index, violated=facts, conflicts=conflict_heights(verdict, facts)

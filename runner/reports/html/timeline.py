@@ -6,7 +6,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from runner.records import earlier_wording
 from runner.reports.formatting import fault_label, format_duration
 from runner.reports.run_chart import window
 
@@ -114,8 +113,7 @@ def _fault(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
 
 def failure_time(one: Mapping[str, Any], end_s: float) -> float:
     """Return the time of an expectation's failure, or ``end_s`` if it has none."""
-    failed_s = earlier_wording.failure_time(one)
-    return end_s if failed_s is None else failed_s
+    return end_s if one.get("failed_s") is None else float(one["failed_s"])
 
 
 def _expectation(one: Mapping[str, Any], faults: Sequence[Mapping[str, Any]], scale: Scale) -> dict[str, Any]:

@@ -17,7 +17,6 @@ from runner.predicates.graph import GraphPredicate
 from runner.predicates.log import Log
 from runner.predicates.workload import WorkloadPredicate
 from runner.records.cause import Cause
-from runner.records.earlier_wording import violation_causes
 from runner.reports.formatting import format_names
 from runner.reports.html.log_reading import printable
 from runner.reports.html.request_histories import LABELS, Anomalies, count_track, success_track
@@ -80,12 +79,21 @@ class Violation:
 
 def violated_facts(scenario: Scenario, verdict: Mapping[str, Any]) -> list[str]:
     """Return the facts that the violated expectations examine."""
-    facts = (subject(leaf).fact for row in _violated(verdict) for leaf, _ in _conditions(scenario, row))
+    facts = (one.fact for row in _violated(verdict) for one in subjects(scenario, row))
     return list(dict.fromkeys(filter(None, facts)))
 
 
 def _violated(verdict: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [row for row in verdict.get("expectations", ()) if row["verdict"] == "violated"]
+
+
+def _causes(row: Mapping[str, Any]) -> list[Cause]:
+    return [Cause.from_json(one) for one in row.get("causes", ())]
+
+
+def subjects(scenario: Scenario, row: Mapping[str, Any]) -> list[Cause]:
+    """Name the conditions behind a row of the verdict."""
+    return [subject(leaf) for leaf, _ in _conditions(scenario, row)]
 
 
 def _conditions(scenario: Scenario, row: Mapping[str, Any]) -> Iterator[tuple[Is | Named, bool]]:
@@ -117,8 +125,7 @@ class Explainer:
         start, end = window(row, self.verdict.get("faults", ()), scale.start_s, scale.end_s)
         nodes = {n: r["reason"] for n, r in (row.get("nodes") or {}).items() if r["verdict"] == "violated"}
         conditions = list(_conditions(self.scenario, row))
-        prefixes = {name: load.prefix for name, load in self.index.loads.items()}
-        causes = violation_causes(row, [subject(leaf) for leaf, _ in conditions], prefixes)
+        causes = _causes(row)
         at_s = failure_time(row, max(start, end))
         found = Violation(row["name"], row["reason"], at_s, nodes, causes=causes)
         for leaf, negated in sorted(conditions, key=lambda condition: found.rank(condition[0])):
@@ -210,6 +217,5 @@ def first_fault_s(verdict: Mapping[str, Any]) -> float:
 
 def conflict_heights(verdict: Mapping[str, Any], facts: Sequence[str]) -> dict[str, int]:
     """Return the height at which the verdict reports different hashes, for each of these facts."""
-    conditions = [Cause(fact=fact) for fact in facts]
-    causes = [cause for row in _violated(verdict) for cause in violation_causes(row, conditions, {})]
+    causes = [cause for row in _violated(verdict) for cause in _causes(row) if cause.fact in facts]
     return {one.fact: one.height for one in reversed(causes) if one.kind == "fork" and one.height is not None}

@@ -42,7 +42,7 @@ from runner.engine.preflight import PreflightError, check_hosts
 from runner.engine.run import _refused
 from runner.judge.judge import judge
 from runner.plan.validate.host_requirements import missing_capabilities, required_capabilities
-from runner.records.earlier_wording import symptom
+from runner.records.migration.verdicts import symptom
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Verdict
 from runner.scenario import load

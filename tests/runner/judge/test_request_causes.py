@@ -7,6 +7,7 @@ import pytest
 from faults.agent.workload.outcomes import UNKNOWN, ClientFailure, ResponseClassifier
 from faults.agent.workload.request_stream import Stream
 from runner.judge.state.workload_writes import begin, record_outcomes
+from runner.records.migration.journals import upgrade
 from runner.workload import history
 
 
@@ -20,7 +21,7 @@ def code_of(outcome, *, is_released=False):
     loads = {}
     announced = {"load": "w", "prefix": "st", "at": 0, "every": 1, "timeout": 1, "audits": True}
     begin(loads, {**announced, "streams": {"n1": [0, 0.0]}})
-    record_outcomes(loads, {"t": 2.0, "load": "w", "nodes": {"n1": report}})
+    record_outcomes(loads, *upgrade([{"t": 2.0, "event": "load", "load": "w", "nodes": {"n1": report}}]))
     return loads["w"].streams["n1"].told[0]
 
 

@@ -1,0 +1,74 @@
+"""Upgrades verdicts that lack the typed fields ``failed_s``, ``causes`` and ``gaps``."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import asdict, replace
+from typing import Any
+
+from runner.records.cause import Cause
+
+_Record = Mapping[str, Any]
+_TIME = r"at (-?\d+(?:\.\d+)?) s:"
+_UNRESPONSIVE = "does not respond|exited unexpectedly"
+_FORK = r"\b{fact}(?: differs)? at height (\d+)"
+_WORKLOAD_PREDICATES = ("nothing_lost", "nothing_twice", "no_stale_read", "serves", "included")
+_GRAPH_PREDICATES = ("connected", "isolated", "matches_model", "degree_recovers", "no_cut_vertex", "eclipsed")
+_CONDITION_WORDS = {
+    "agree": "is at height|behind",
+    "log": "log|logged",
+    **dict.fromkeys(_WORKLOAD_PREDICATES, "acknowledged|requests|writes"),
+    **dict.fromkeys(_GRAPH_PREDICATES, r"components?|peers?|connect\w*"),
+}
+_PLURALS = {"and", "more", "is", "are", "was", "were", "has", "have", "does", "do"}
+
+
+def upgrade(
+    verdict: _Record, conditions: Callable[[_Record], Sequence[Cause]], prefixes: Mapping[str, str]
+) -> _Record:
+    """Return a verdict whose failed expectations have ``failed_s`` and ``causes``.
+
+    ``conditions`` names an expectation's conditions, and ``prefixes`` has the key prefix of each workload.
+    """
+    rows = [dict(row) for row in verdict.get("expectations", ())]
+    for row in (row for row in rows if "causes" not in row):
+        if found := re.match(_TIME, reason := str(row.get("reason", ""))):
+            row["failed_s"] = float(found[1])
+        if row["verdict"] == "violated":
+            row["causes"] = [asdict(cause) for cause in _causes(reason, conditions(row), prefixes)]
+    return {**verdict, "expectations": rows}
+
+
+def _causes(reason: str, conditions: Sequence[Cause], prefixes: Mapping[str, str]) -> list[Cause]:
+    causes = []
+    keys = {name: re.search(rf"{re.escape(prefix)}\w*", reason) for name, prefix in prefixes.items()}
+    for cause in sorted(conditions, key=lambda condition: _position(condition, reason)):
+        if cause.fact and (fork := re.search(_FORK.format(fact=re.escape(cause.fact)), reason)):
+            causes.append(replace(cause, kind="fork", height=int(fork[1])))
+        elif re.search(_UNRESPONSIVE, reason):
+            causes.append(replace(cause, kind="unresponsive"))
+        else:
+            causes += [replace(cause, workload=name, key=key[0]) for name, key in keys.items() if key] or [
+                cause
+            ]
+    return causes
+
+
+def has_only_fault_gaps(gaps: Sequence[str], reasons: Sequence[str], unverified: int) -> bool:
+    """Return whether a verdict's ``gaps`` are only unverified faults, each of which had one reason."""
+    return list(gaps) == ["fault"] if gaps else len(reasons) == unverified
+
+
+def symptom(reason: str, nodes: Collection[str]) -> str:
+    """Reduce the reason of a violation without ``causes`` to words that identify it in any trial."""
+    words = re.findall(r"[\w-]+", reason.partition("; ")[0])
+    kept = (w for w in words if w not in nodes and w not in _PLURALS and not re.search(r"\d", w))
+    return " ".join(dict.fromkeys(word.removesuffix("s") for word in kept))
+
+
+def _position(condition: Cause, reason: str) -> int:
+    """Return where a reason first mentions a condition."""
+    words = "|".join(filter(None, (re.escape(condition.fact), _CONDITION_WORDS.get(condition.condition))))
+    found = re.search(rf"\b(?:{words})\b", reason) if words else None
+    return found.start() if found else len(reason)
