@@ -6,7 +6,7 @@ from typing import Any, ClassVar, Literal
 
 from pydantic import PrivateAttr, model_validator
 
-from faults.chaostoolkit_fields import ActivityFields, activity_timeout_s
+from faults.chaostoolkit_fields import ActivityFields, activity_timeout_s, describe_activity
 from faults.fault import Chosen, Fault, Pool
 from faults.fields import problem
 
@@ -58,6 +58,14 @@ class Activity(Fault, ActivityFields, kind="activity", momentary=True):
     def toolkit_activity(self) -> dict[str, Any]:
         """Return the activity."""
         return self.activity
+
+    def longest_wait_s(self) -> float:
+        """Return the timeout."""
+        return self.timeout_s
+
+    def plan_headline(self, format_names: object) -> str:
+        """Name the function, program or request."""
+        return f"activity {describe_activity(self.activity)}"
 
     def choose(self, pool: Pool) -> Chosen:
         """Select no target nodes, because an activity runs outside the network."""

@@ -65,6 +65,10 @@ class Cut(LinkSetFault, kind="cut"):
                 model = model.with_links(sources, targets, PortCut.of(self.ports))
         return model
 
+    def blocked_ports(self) -> tuple[Port, ...]:
+        """Return ``ports``."""
+        return self.ports or ()
+
     def claims(self) -> frozenset[str]:
         """Require evidence that packets are dropped, on ``ports`` if they are given."""
         return frozenset({"cut" if self.ports is None else "port_cut"})

@@ -8,9 +8,9 @@ model.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from pydantic import model_validator
 
@@ -22,6 +22,9 @@ from faults.participants import Participants
 from faults.plugins import PluginError
 from faults.registry import LazyRegistry, Registry
 from faults.select import select
+
+if TYPE_CHECKING:
+    from faults.request import Request
 
 __all__ = [
     "ChoiceError",
@@ -106,6 +109,8 @@ class Fault(Values):
 
     beside: ClassVar[bool] = False
     """Whether the fault runs outside the agents. It has no targets, and its executor reports its end."""
+    verbatim_fields: ClassVar[tuple[str, ...]] = ()
+    """The fields whose values stay text as written, even if YAML would read a number."""
 
     def __init_subclass__(
         cls,
@@ -202,6 +207,42 @@ class Fault(Values):
 
     def toolkit_activity(self) -> dict[str, Any] | None:
         """Return the Chaos Toolkit activity that the step runs, if any."""
+        return None
+
+    def admin_request(self) -> Request | None:
+        """Return the request that the step sends to its targets, if any."""
+        return None
+
+    def longest_wait_s(self) -> float:
+        """Return how long a step that runs ``beside`` the agents can take."""
+        return 0.0
+
+    def plan_headline(self, format_names: Callable[[Iterable[str]], str]) -> str:
+        """Describe the fault for ``plan``. Default: empty, which lists the fields."""
+        return ""
+
+    def selects_link_sets(self) -> bool:
+        """Return whether two sets of nodes select the links, so that the target fields are unused."""
+        return False
+
+    def host_requirements(self) -> tuple[str, ...]:
+        """Return the capabilities that a host needs, beyond those that ``claims`` implies."""
+        return ()
+
+    def blocked_ports(self) -> Sequence[int | str]:
+        """Return the ports that the fault blocks between its two sides."""
+        return ()
+
+    def added_delay_s(self) -> float:
+        """Return the longest delay that the fault adds to a link."""
+        return 0.0
+
+    def twin_pairs(self, nodes: Sequence[NodeInfo]) -> Mapping[str, str]:
+        """Map each node that signs with another's keys to that other node."""
+        return {}
+
+    def required_traffic(self, chosen: Chosen) -> tuple[list[str], list[str]] | None:
+        """Return the nodes that must all send for the fault to have an effect, and their receivers."""
         return None
 
 

@@ -81,6 +81,10 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
         """Return the names of the two sets. There are none with target fields."""
         return frozenset() if self._at_nodes() else super().side_names()
 
+    def added_delay_s(self) -> float:
+        """Return the delay plus the jitter."""
+        return self.condition().delay_s + self.condition().jitter_s
+
     def claims(self) -> frozenset[str]:
         """Require evidence that packets are shaped as specified, unless every setting is zero."""
         return frozenset({"shaped" if self.condition() else "undisturbed"})

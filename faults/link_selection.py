@@ -77,6 +77,10 @@ class LinkSetFault(Fault):
         """Return the nodes that count towards the blast radius: the smaller of the two node sets."""
         return min(chosen.sides.values(), key=chosen.participants.count)
 
+    def selects_link_sets(self) -> bool:
+        """Return whether ``between`` or ``from`` is set."""
+        return self.between is not None or self.from_ is not None
+
     def side_names(self) -> frozenset[str]:
         """Return the names by which other steps refer to the fault's two node sets."""
         return frozenset({"a", "b"} if self.between is not None else {"from", "to"})

@@ -21,6 +21,7 @@ class Request(Fault, Targets, kind="request", momentary=True):
     Seatrial does not undo a request.
     """
 
+    verbatim_fields = ("command", "env")
     beside: ClassVar[bool] = True
     http: str | None = None
     """Path of the HTTP request, or of the JSON-RPC endpoint with ``rpc``."""
@@ -79,6 +80,18 @@ class Request(Fault, Targets, kind="request", momentary=True):
     def summary(self) -> str:
         """The request's method, path or command line."""
         return self.rpc or self.grpc or self.http or " ".join(map(str, self.command or ()))
+
+    def admin_request(self) -> Request:
+        """Return this request."""
+        return self
+
+    def longest_wait_s(self) -> float:
+        """Return the timeout."""
+        return self.timeout_s
+
+    def plan_headline(self, format_names: object) -> str:
+        """Name the method, path or command line."""
+        return f"request {self.summary}"
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
         """Count no node towards the blast radius."""

@@ -78,6 +78,12 @@ class Starve(Fault, Targets, kind="starve"):
             model = model.with_limits([node], limits)
         return model
 
+    def host_requirements(self) -> tuple[str, ...]:
+        """Require the controller of each limit."""
+        disk = "disk_full" if self.disk == FULL else "disk_rate"
+        limits = {"starve_cpu": self.cpu, "starve_memory": self.memory, disk: self.disk}
+        return tuple(need for need, limit in limits.items() if limit is not None)
+
     def claims(self) -> frozenset[str]:
         """Require evidence that the limits are enforced."""
         return frozenset({"starved"})

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import chain
 from typing import Any
 
@@ -42,6 +42,19 @@ class Twins(Fault, kind="twins", timed=True):
                 f"group '{self.spares}' has {len(spares)} spare nodes: it needs {len(self.of)}, one per twin"
             )
         return dict(zip(spares, self.of, strict=False))
+
+    def twin_pairs(self, nodes: Sequence[NodeInfo]) -> dict[str, str]:
+        """Return ``pairs``."""
+        return self.pairs(nodes)
+
+    def required_traffic(self, chosen: Chosen) -> tuple[list[str], list[str]]:
+        """Require every twin to send to the other nodes of its side."""
+        twins = [name for name in chosen.targets if name not in self.of]
+        return twins, [name for name in chosen.sides["b"] if name not in twins]
+
+    def plan_headline(self, format_names: Callable[[Iterable[str]], str]) -> str:
+        """Name the originals."""
+        return f"twins of {format_names(self.of)}"
 
     def choose(self, pool: Pool) -> Chosen:
         """Split the other nodes at random. The targets are the originals, followed by their twins."""

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from faults.activity import Activity
-from faults.request import Request
 from runner.plan.model import Plan, PlannedTrial
 from runner.plan.windows import trial_windows
 from runner.scenario.model import Expectation
@@ -33,8 +31,8 @@ def closes_at(plan: Plan, expectations: Iterable[Expectation]) -> float | None:
 
 def _trial_end(trial: PlannedTrial) -> float:
     """Return a fault occurrence's end time, or the deadline of an unfinished activity."""
-    if trial.awaited and isinstance(trial.fault, Activity | Request):
-        return trial.start_s + trial.fault.timeout_s + RESULT_GRACE_S
+    if trial.awaited and trial.fault.beside:
+        return trial.start_s + trial.fault.longest_wait_s() + RESULT_GRACE_S
     return trial.start_s if trial.end_s is None else trial.end_s
 
 

@@ -10,18 +10,10 @@ from typing import Any, TypeGuard, cast
 from faults.fields import Targets
 from runner.predicates import earlier_predicates, layer_split, soundness
 from runner.predicates.bounds import examine_bound, needs_of
-from runner.predicates.chain_safety import NoConflict
 from runner.predicates.evidence import Evidence, Needs
-from runner.predicates.graph import Connected, MatchesModel
-from runner.predicates.layers_agree import LayersAgree
-from runner.predicates.log import Log
 from runner.predicates.logic import applicable, conjunction, negation
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Answer, Finding, Predicate
-from runner.predicates.probe import Probe
-from runner.predicates.progress import Progress, Stalled
-from runner.predicates.propagates import Propagates
-from runner.predicates.proposals import MissedSlots, Proposed
 from runner.predicates.reported import graph_needs
 from runner.predicates.view import View
 from runner.predicates.visibility import resolution_s
@@ -78,13 +70,13 @@ def _decide(leaf: Is | Named, view: View) -> Finding:
 
 
 def _is_per_layer(predicate: Predicate) -> TypeGuard[NodePredicate]:
-    """Return whether a predicate is split by layer. A partition also cuts the links between layers."""
-    return predicate.per_layer and not (isinstance(predicate, MatchesModel) and predicate.graph == "reach")
+    return predicate.is_per_layer()
 
 
 def _parts(view: View, targets: Targets, needs: Needs) -> list[layer_split.Part]:
     # Without participants, nothing else says that the layers belong together.
-    is_joint = isinstance(targets, Connected) and not (needs.facts or view.roster.participants.declared)
+    joins = isinstance(targets, Predicate) and targets.joins_layers
+    is_joint = joins and not (needs.facts or view.roster.participants.declared)
     return layer_split.split(view, targets, needs, also_whole=is_joint)
 
 
@@ -95,8 +87,7 @@ def _examine_bound(view: View, leaf: Is) -> tuple[Evidence, Needs]:
 def _examine(view: View, written: NodePredicate) -> tuple[Evidence, Needs]:
     check = _in_head_units(view, written)
     evidence = cast(Evidence, check.examine(view))
-    if check is not written and isinstance(written, NoConflict):
-        # Forks that fill different slots still have checkpoints with the same number.
+    if check is not written and written.name == "no_conflict":
         evidence = found if (found := written.examine(view)).counterexample else evidence
     return evidence, check.needs()
 
@@ -143,7 +134,7 @@ def awaits_witness(that: That, *, negated: bool = False) -> bool:
         return any(awaits_witness(part, negated=negated) for part in that.parts)
     if isinstance(that, Not):
         return awaits_witness(that.inner, negated=not negated)
-    return (isinstance(that, Named) and isinstance(that.predicate, Log | Progress | Proposed)) is not negated
+    return (isinstance(that, Named) and that.predicate.awaits_witness) is not negated
 
 
 def is_irreversible(that: That) -> bool:
@@ -170,19 +161,15 @@ def required_nodes(that: That, view: View) -> set[str]:
 def _exempt(leaf: Is | Named, view: View) -> frozenset[str]:
     if isinstance(leaf, Is):
         return layer_split.exempt_nodes(view, needs_of(leaf.bound, leaf.graph))
-    is_split = _is_per_layer(leaf.predicate) or isinstance(leaf.predicate, MissedSlots | LayersAgree)
+    is_split = _is_per_layer(leaf.predicate) or leaf.predicate.exempts_layers
     return layer_split.exempt_nodes(view, leaf.predicate.needs()) if is_split else frozenset()
 
 
 def progress_limits(that: That, view: View, tolerate_s: float) -> tuple[ProgressLimit, ...]:
     """Return the longest halt that each required ``progress`` would let pass in the view's window."""
     allowance_s = resolution_s(view.sample_s) if view.phase == "after" else tolerate_s
-    found = (
-        leaf.predicate.limit(part.view, allowance_s)
-        for leaf in conjuncts(that)
-        if isinstance(leaf, Named) and isinstance(leaf.predicate, Progress) and view.phase != "before"
-        for part in _parts(view, leaf.predicate, leaf.predicate.needs())
-    )
+    checks = () if view.phase == "before" else _rising(that, view)
+    found = (check.halt_limit(layer, allowance_s) for check, layer in checks)
     return tuple(dict.fromkeys(limit for limit in found if limit))
 
 
@@ -192,18 +179,23 @@ def progress_due(that: That, view: View, tolerate_s: float) -> dict[str, float]:
     Each has the time from which that is a violation.
     """
     due: dict[str, float] = {}
-    for leaf in conjuncts(that):
-        if isinstance(leaf, Named) and isinstance(check := leaf.predicate, Progress):
-            for part in _parts(view, check, check.needs()):
-                for node, t in check.due_after_restarts(part.view, tolerate_s):
-                    due[node] = max(t, due.get(node, t))
+    for check, layer in _rising(that, view):
+        for node, t in check.due_after_restarts(layer, tolerate_s):
+            due[node] = max(t, due.get(node, t))
     return due
+
+
+def _rising(that: That, view: View) -> Iterator[tuple[Predicate, View]]:
+    """Yield each required predicate that needs a fact to rise, with the view of each of its layers."""
+    for check in (leaf.predicate for leaf in conjuncts(that) if isinstance(leaf, Named)):
+        if check.required_rise() and _is_per_layer(check):
+            yield from ((check, part.view) for part in _parts(view, check, check.needs()))
 
 
 def progress_fact(that: That) -> str:
     """Return the fact of a ``progress`` that is checked at every sample; empty for other expressions."""
-    predicate = that.predicate if isinstance(that, Named) else None
-    return predicate.fact if isinstance(predicate, Progress) and predicate.gain is None else ""
+    rise = that.predicate.required_rise() if isinstance(that, Named) else None
+    return rise.fact if rise and rise.gain is None else ""
 
 
 def has_where(that: That) -> bool:
@@ -235,6 +227,11 @@ def leaves(that: That) -> Iterator[Is | Named]:
         yield that
 
 
+def predicates(*expressions: That) -> list[Predicate]:
+    """Return the named predicates in some expressions."""
+    return [leaf.predicate for that in expressions for leaf in leaves(that) if isinstance(leaf, Named)]
+
+
 def expressions(scenario: Scenario) -> Iterator[That]:
     """Yield every expression of a scenario."""
     yield from (e.that for e in scenario.expect)
@@ -246,12 +243,7 @@ def expressions(scenario: Scenario) -> Iterator[That]:
 
 def patterns(scenario: Scenario) -> dict[str, str]:
     """Map each declared log pattern to the regular expression to watch for."""
-    return {
-        leaf.predicate.pattern: leaf.predicate.expression
-        for that in expressions(scenario)
-        for leaf in leaves(that)
-        if isinstance(leaf, Named) and isinstance(leaf.predicate, Log | Propagates)
-    }
+    return dict(item for one in predicates(*expressions(scenario)) for item in one.watched_patterns().items())
 
 
 def required_facts(scenario: Scenario) -> frozenset[str]:
@@ -269,13 +261,9 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
 
 def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:
     """Return the facts whose interval must be learned before their progress can be judged."""
-    throughout = {id(leaf) for e in scenario.expect if e.phase == "always" for leaf in leaves(e.that)}
-    facts = []
-    for leaf in (leaf for that in expressions(scenario) for leaf in leaves(that)):
-        if isinstance(leaf, Named) and isinstance(p := leaf.predicate, Progress | Stalled) and not p.interval:
-            exempt = p.gain if isinstance(p, Progress) else id(leaf) in throughout
-            facts += [] if exempt else [p.fact]
-    return tuple(dict.fromkeys(facts))
+    always = set(map(id, predicates(*(e.that for e in scenario.expect if e.phase == "always"))))
+    facts = (one.fact_to_pace(throughout=id(one) in always) for one in predicates(*expressions(scenario)))
+    return tuple(dict.fromkeys(filter(None, facts)))
 
 
 def random_facts(scenario: Scenario) -> frozenset[str]:
@@ -287,9 +275,4 @@ def random_facts(scenario: Scenario) -> frozenset[str]:
 
 def probes(scenario: Scenario) -> dict[str, dict[str, Any]]:
     """Return the scenario's Chaos Toolkit probe definitions by key."""
-    return {
-        leaf.predicate.key: leaf.predicate.activity
-        for that in expressions(scenario)
-        for leaf in leaves(that)
-        if isinstance(leaf, Named) and isinstance(leaf.predicate, Probe)
-    }
+    return dict(item for one in predicates(*expressions(scenario)) for item in one.toolkit_probes().items())

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from runner.judge.expressions import leaves
+from runner.judge.expressions import predicates
 from runner.judge.state.index import JournalIndex
 from runner.judge.window import Window
-from runner.predicates.progress import Progress
 from runner.predicates.share import names
 from runner.records.verdict import NodeVerdict
-from runner.scenario.model import Named
 
 
 def wall_clock_hint(window: Window, account: JournalIndex, nodes: Mapping[str, NodeVerdict]) -> str:
@@ -18,10 +16,8 @@ def wall_clock_hint(window: Window, account: JournalIndex, nodes: Mapping[str, N
 
     Return an empty string if there are no such nodes.
     """
-    asked = (leaf.predicate for leaf in leaves(window.expectation.that) if isinstance(leaf, Named))
-    if window.phase not in ("during", "after") or not any(
-        isinstance(predicate, Progress) for predicate in asked
-    ):
+    needs_rise = any(one.required_rise() for one in predicates(window.expectation.that))
+    if window.phase not in ("during", "after") or not needs_rise:
         return ""
     wrong = {
         node: trial.name

@@ -13,7 +13,7 @@ from itertools import pairwise
 from math import inf
 from typing import NamedTuple
 
-from runner.judge.expressions import awaits_witness, is_cumulative, leaves
+from runner.judge.expressions import awaits_witness, is_cumulative, predicates
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, runs, unknown
 from runner.judge.state.index import JournalIndex
 from runner.judge.window import Track, Window
@@ -21,11 +21,7 @@ from runner.judge.window_result import resolve
 from runner.predicates.block_interval import INTERVALS
 from runner.predicates.fact_history import FactHistory
 from runner.predicates.predicate import Answer, Finding, Predicate
-from runner.predicates.progress import MIN_STALL_S, IntervalPredicate, Progress, Stalled
-from runner.predicates.propagates import Propagates
-from runner.predicates.proposals import MissedSlots
-from runner.predicates.unchanged import Unchanged
-from runner.predicates.up import Up
+from runner.predicates.progress import MIN_STALL_S
 from runner.predicates.visibility import RESOLUTION_S, Span, exceeds_resolution
 from runner.scenario.model import Named, Not, That
 
@@ -237,8 +233,8 @@ class StallReview:
     def _is_counterexample(self, window: Window, track: Track, mark: SampleResult) -> bool:
         """Return whether a liveness condition failed because of a crash or a finality conflict."""
         if any(cause.kind == "fork" for cause in mark.finding.causes):
-            return any(getattr(one, "fact", "") == "finalized" for one in _predicates(track.that))
-        if not isinstance(_predicate(track.that), Up):
+            return any(getattr(one, "fact", "") == "finalized" for one in predicates(track.that))
+        if not (predicate := _predicate(track.that)) or predicate.needs().kind != "response":
             return False
         starts = [(event["node"], event["t"]) for event in self._index.life if event["event"] == "started"]
         return any(
@@ -253,8 +249,8 @@ class StallReview:
         failures, predicate = self._liveness_failures(window, track), _predicate(track.that)
         if not failures:
             return []
-        if isinstance(predicate, Unchanged):
-            return failures if self._explains_changes(window, predicate.fact) else []
+        if predicate and predicate.forbids_changes:
+            return failures if self._explains_changes(window, *predicate.needs().facts) else []
         if track.cumulative:
             return failures if self._explains_shortfall(window, predicate, failures[-1].finding) else []
         if _expects_idleness(track.that) and window.phase != "after":
@@ -281,7 +277,7 @@ class StallReview:
         allowed_s = min(RESOLUTION_S, excused_s) if window.phase == "after" else frame.tolerate_s
         if excused_s > EPSILON and free_s <= allowed_s + EPSILON:
             return True
-        if not isinstance(predicate, Progress) or window.phase == "after":
+        if not (predicate and predicate.required_rise()) or window.phase == "after":
             return False
         # An earlier stall lengthens a block gap, which exceeds the stall time only later.
         since = start - (2 if window.phase == "during" else 1) * INTERVALS * self._interval_s(predicate)
@@ -319,34 +315,23 @@ class StallReview:
         start, end = _onset(window), window.end
         spans = self._stalls.disruptions()
         free = self._stalls.free_s(start, end, spans) / max(end - start, EPSILON)
-        if isinstance(predicate, Progress) and predicate.gain:
-            gained = predicate.gain - (found.distance or 0.0)
-            return free < 0.5 or (free < 1 - EPSILON and (gained + min(1, gained)) / free > predicate.gain)
+        if predicate and (rise := predicate.required_rise()) and rise.gain:
+            gained = rise.gain - (found.distance or 0.0)
+            return free < 0.5 or (free < 1 - EPSILON and (gained + min(1, gained)) / free > rise.gain)
         if found.unit == "%":
             return 100 * (1 - free) >= (found.distance or 0.0) > 0
         return 1 - free >= WITNESS_SHARE
 
     def _memory_s(self, track: Track) -> float:
         """Return how long a condition's result reflects what happened earlier."""
-        memory_s = 0.0
-        for one in _predicates(track.that):
-            if isinstance(one, Progress) and one.rate:
-                memory_s = max(memory_s, INTERVALS * max(MIN_STALL_S, INTERVALS * self._interval_s(one)))
-            elif isinstance(one, IntervalPredicate):
-                memory_s = max(memory_s, self._interval_s(one))
-            elif isinstance(one, MissedSlots):
-                memory_s = max(memory_s, one.over.seconds(self._units))
-            elif isinstance(one, Propagates):
-                memory_s = max(memory_s, one.latency.seconds(self._units) + one.interval.seconds(self._units))
-            elif one.uses_workload:
-                memory_s = max(memory_s, RESOLUTION_S)
-        return memory_s
+        spans = (
+            RESOLUTION_S if one.uses_workload else one.lookback_s(self._memory, self._units)
+            for one in predicates(track.that)
+        )
+        return max(spans, default=0.0)
 
-    def _interval_s(self, predicate: IntervalPredicate) -> float:
-        if predicate.interval:
-            return predicate.interval.seconds(self._units)
-        learned = self._memory.interval(predicate.fact)
-        return learned.rise_s if learned else 0.0
+    def _interval_s(self, predicate: Predicate) -> float:
+        return predicate.rise_interval_s(self._memory, self._units)
 
     # -- passes
 
@@ -355,9 +340,8 @@ class StallReview:
         if not _expects_idleness(track.that):
             return False
         frame, spans = window.frame, self._stalls.disruptions()
-        (one,) = _predicates(track.that)
-        interval_s = self._interval_s(one) if isinstance(one, IntervalPredicate) else 0.0
-        needed_s = max(MIN_STALL_S, INTERVALS * interval_s)
+        (one,) = predicates(track.that)
+        needed_s = max(MIN_STALL_S, INTERVALS * self._interval_s(one))
         start = frame.opens - needed_s if window.phase == "after" else _onset(window)
         disrupted_s = sum(max(0.0, min(b, window.end) - max(a, start)) for a, b in spans)
         return disrupted_s > 0 and window.end - start - disrupted_s < needed_s - frame.sample_s
@@ -403,14 +387,10 @@ def _predicate(that: That) -> Predicate | None:
     return that.predicate if isinstance(that, Named) else None
 
 
-def _predicates(that: That) -> list[Predicate]:
-    return [leaf.predicate for leaf in leaves(that) if isinstance(leaf, Named)]
-
-
 def _is_safety(that: That) -> bool:
     """Return whether a condition forbids an event that no delay can cause on a correct network."""
     predicate = _predicate(that)
-    if isinstance(predicate, Unchanged) or (predicate is not None and predicate.name == "included"):
+    if predicate and (predicate.delay_can_violate or predicate.name == "included"):
         return False
     if is_cumulative(that):
         return not awaits_witness(that)
@@ -421,5 +401,5 @@ def _expects_idleness(that: That) -> bool:
     """Return whether nodes meet a condition by doing nothing."""
     if isinstance(that, Not):
         inner = _predicate(that.inner)
-        return inner is not None and inner.name in ("progress", "serves", "up", "propagates")
-    return isinstance(_predicate(that), Stalled)
+        return inner is not None and inner.requires_activity
+    return isinstance(that, Named) and that.predicate.requires_idleness

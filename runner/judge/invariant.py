@@ -5,13 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from runner.judge import sample_results as rules
-from runner.judge.expressions import conjuncts, leaves, progress_fact
+from runner.judge.expressions import conjuncts, predicates, progress_fact
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.window import Track, Window
-from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Answer
-from runner.predicates.share import parse_share
-from runner.scenario.model import Named
 
 
 def resolve_invariant(window: Window, track: Track) -> Resolution:
@@ -143,8 +140,7 @@ def _cumulative(window: Window, track: Track) -> Resolution:
 
 def _has_capped_share(track: Track) -> bool:
     """Return whether ``exactly`` or ``at most`` lets a later event change the result in either direction."""
-    predicates = (leaf.predicate for leaf in leaves(track.that) if isinstance(leaf, Named))
-    return any(isinstance(one, NodePredicate) and parse_share(one.share).is_capped for one in predicates)
+    return any(one.has_capped_share() for one in predicates(track.that))
 
 
 def _time(mark: SampleResult) -> float | None:

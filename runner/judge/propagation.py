@@ -7,13 +7,13 @@ from math import ceil, inf
 from statistics import median_high
 from typing import NamedTuple
 
-from runner.judge.expressions import expressions, leaves
+from runner.judge.expressions import expressions, predicates
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.predicates.arrivals import Message
 from runner.predicates.propagates import Propagates
 from runner.records.propagation import PhasePropagation, Propagation
-from runner.scenario.model import Named, Scenario
+from runner.scenario.model import Scenario
 
 CURVE_POINTS = 50
 MIN_RESOLUTION_S = 0.001
@@ -40,9 +40,7 @@ def spreads(
     scenario: Scenario, index: JournalIndex, history: History, units: Mapping[str, float]
 ) -> dict[str, Spread]:
     """Return the messages that count for the pattern of each ``propagates``."""
-    used = [
-        leaf.predicate for that in expressions(scenario) for leaf in leaves(that) if isinstance(leaf, Named)
-    ]
+    used = predicates(*expressions(scenario))
     checks = sorted((p for p in used if isinstance(p, Propagates)), key=lambda p: p.latency.seconds(units))
     longest = {check.match: check for check in checks}
     return {

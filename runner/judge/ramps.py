@@ -8,8 +8,6 @@ from runner.judge.expressions import conjuncts, is_cumulative
 from runner.judge.other_faults import EDGE_S, STOPPING_CLAIMS
 from runner.judge.state.occurrences import Occurrence
 from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.graph import Isolated
-from runner.predicates.progress import Stalled
 from runner.predicates.visibility import Span
 from runner.scenario.model import Is, Named, That
 
@@ -28,7 +26,7 @@ def _stops_nodes(occurrence: Occurrence) -> bool:
 
 def _may_require_effect(that: That, occurrence: Occurrence, bystanders: Set[str]) -> bool:
     if isinstance(that, Named):
-        return isinstance(that.predicate, Stalled | Isolated)
+        return that.predicate.describes_fault
     if not isinstance(that, Is) or that.bound.negated or that.bound.fact in (*GRAPH_FACTS, "degree"):
         return True
     # A stopped node is exempt, but a bound on other targets may describe the fault, as in 'version == v2'.

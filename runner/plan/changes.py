@@ -9,7 +9,6 @@ from functools import lru_cache
 from faults import voting
 from faults.fault import Hit, Unit
 from faults.model import NetworkModel, Status
-from faults.twins import Twins
 from runner.plan.membership import event_of, healthy_model
 from runner.plan.model import Plan, PlannedChange, PlannedPhase, PlannedTrial, Span
 from runner.plan.spans import round_time
@@ -143,8 +142,7 @@ def honest_quorum(plan: Plan) -> bool:
 
 def twin_originals(plan: Plan) -> dict[str, str]:
     """Map each twin to the validator whose keys it has."""
-    faults = [step.fault for step in plan.scenario.timeline if isinstance(step.fault, Twins)]
-    return {twin: name for fault in faults for twin, name in fault.pairs(plan.nodes).items()}
+    return dict(pair for step in plan.scenario.timeline for pair in step.fault.twin_pairs(plan.nodes).items())
 
 
 def holds_quorum(stake: float, total: float, plan: Plan) -> bool:

@@ -7,15 +7,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from pydantic import BaseModel
 
-from faults.activity import Activity
-from faults.chaostoolkit_fields import describe_activity
 from faults.fault import Chosen, Fault
 from faults.fields import Range, Targets
-from faults.link_selection import LinkSetFault
 from faults.quantities import FORMATTERS
-from faults.request import Request
 from faults.select import describe
-from faults.twins import Twins
 from runner.plan.changes import honest_quorum
 from runner.plan.model import Plan, PlannedTrial
 from runner.scenario.model import Step
@@ -64,12 +59,8 @@ def _follows(one: str, two: str) -> bool:
 
 def describe_fault(fault: Fault) -> str:
     """Describe a fault and its explicitly set fields."""
-    if isinstance(fault, Activity):
-        return f"activity {describe_activity(fault.activity)}"
-    if isinstance(fault, Twins):
-        return f"twins of {format_names(fault.of)}"
-    if isinstance(fault, Request):
-        return f"request {fault.summary}"
+    if headline := fault.plan_headline(format_names):
+        return headline
     own = _explicit_fields(fault)
     said = [
         _value(getattr(fault, name))
@@ -77,8 +68,7 @@ def describe_fault(fault: Fault) -> str:
         else f"{type(fault).model_fields[name].alias or name}: {_value(getattr(fault, name))}"
         for name in own
     ]
-    two = isinstance(fault, LinkSetFault) and (fault.between is not None or fault.from_ is not None)
-    if isinstance(fault, Targets) and not two:
+    if isinstance(fault, Targets) and not fault.selects_link_sets():
         whom = describe(Targets(**{k: getattr(fault, k) for k in Targets.model_fields}))
         whom = "all nodes" if whom == "nodes" else whom
         said.append(f"on {whom}" if not whom.startswith("{") else whom)
@@ -136,7 +126,7 @@ def _format_random_value(name: str, value: float) -> str:
 
 def describe_targets(trial: PlannedTrial, plan: Plan) -> list[str]:
     """Describe a fault occurrence's partition sides if it has any, otherwise its target nodes."""
-    if isinstance(trial.fault, Activity):
+    if trial.fault.toolkit_activity():
         return []
     count = plan.participants.count
     members = count(node.name for node in plan.nodes if not node.helper)
@@ -146,12 +136,12 @@ def describe_targets(trial: PlannedTrial, plan: Plan) -> list[str]:
         lines.insert(
             0, f"targets {count(trial.chosen.targets)} of {nodes}: {format_names(trial.chosen.targets)}"
         )
-    if isinstance(trial.fault, Twins):
-        return lines + _describe_twins(trial.fault, plan)
+    if twins := trial.fault.twin_pairs(plan.nodes):
+        return lines + _describe_twins(twins, plan)
     return lines + (describe_churn(trial) if trial.fault.timed else describe_random_values(trial.chosen))
 
 
-def _describe_twins(twins: Twins, plan: Plan) -> list[str]:
+def _describe_twins(twins: Mapping[str, str], plan: Plan) -> list[str]:
     """Name the pairs, and report whether the twins of all steps together exceed f."""
     if plan.scenario.network.quorum <= 1 / 2:
         bound = "exceed f: a majority quorum tolerates no double signing"
@@ -159,7 +149,7 @@ def _describe_twins(twins: Twins, plan: Plan) -> list[str]:
         bound = "do not exceed f: safety must hold"
     else:
         bound = "exceed f: safety is not guaranteed"
-    pairs = ", ".join(f"{twin} signs as {name}" for twin, name in twins.pairs(plan.nodes).items())
+    pairs = ", ".join(f"{twin} signs as {name}" for twin, name in twins.items())
     return [pairs, f"the twins {bound}"]
 
 
@@ -178,8 +168,8 @@ def describe_churn(trial: PlannedTrial) -> list[str]:
 
 def describe_duration(trial: PlannedTrial) -> str:
     """Describe a fault occurrence's start, end and duration."""
-    if trial.awaited and isinstance(trial.fault, Activity | Request):
-        return f"at {format_time(trial.start_s)}, for {format_time(trial.fault.timeout_s)} at most"
+    if trial.awaited and trial.fault.beside:
+        return f"at {format_time(trial.start_s)}, for {format_time(trial.fault.longest_wait_s())} at most"
     if trial.end_s == trial.start_s and not trial.pending:
         return f"at {format_time(trial.start_s)}"
     if trial.pending:

@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 
 from faults.conditions.ports import PortCut
-from faults.cut import Cut
 from faults.model import NetworkModel
 from runner.plan.model import Plan, PlannedTrial
 
@@ -21,10 +20,10 @@ def ports_of(plan: Plan) -> dict[str, Mapping[str, int]]:
 
 def port_errors(plan: Plan, trial: PlannedTrial) -> Iterator[str]:
     """Report ports that cannot be blocked: reserved ports, and names unknown to both link ends."""
-    if not isinstance(trial.fault, Cut) or trial.fault.ports is None:
+    if not (blocked := trial.fault.blocked_ports()):
         return
     ports = ports_of(plan)
-    for port in trial.fault.ports:
+    for port in blocked:
         if port in RESERVED_PORTS:
             yield f"port {port} cannot be blocked individually: Seatrial uses it to monitor links"
         if not isinstance(port, str):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from faults.link import Link
 from faults.model import LinkCondition, NetworkModel
 from faults.quantities import format_bit_rate, format_bytes, format_percent
 from faults.select import describe
@@ -116,10 +115,8 @@ def _max_delay_s(plan: Plan) -> float:
     """Return an upper bound on link delay in seconds, assuming that all faults overlap."""
     all_there = NetworkModel(tuple(n.name for n in plan.nodes), rules=plan.normal)
     normal = all_there.on_links(LinkCondition)[1].values()
-    faults = [t.fault.condition() for t in plan.trials if isinstance(t.fault, Link)]
-    return max((c.delay_s + c.jitter_s for c in normal), default=0.0) + sum(
-        c.delay_s + c.jitter_s for c in faults
-    )
+    added_s = sum(trial.fault.added_delay_s() for trial in plan.trials)
+    return max((c.delay_s + c.jitter_s for c in normal), default=0.0) + added_s
 
 
 def all_cut(plan: Plan, trial: PlannedTrial, at: float) -> bool:

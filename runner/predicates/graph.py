@@ -119,6 +119,7 @@ def vertices(view: View, targets: Targets) -> tuple[str, ...]:
 class GraphPredicate(NodePredicate):
     """A predicate on an observed or reported graph. See ``within_coverage`` for the class variables."""
 
+    report_chart = "degree"
     per_layer: ClassVar[bool] = True
     local: ClassVar[bool] = False
     stable: ClassVar[Observed | None] = None
@@ -154,6 +155,7 @@ class Connected(GraphPredicate, name="connected"):
     A single target must be connected to most of the running nodes.
     """
 
+    joins_layers = True
     stable = Observed.MATCH
 
     def examine_graph(self, view: View) -> Evidence:
@@ -195,6 +197,7 @@ class Connected(GraphPredicate, name="connected"):
 class Isolated(GraphPredicate, name="isolated"):
     """Checks that each target has no connection to any running node."""
 
+    describes_fault = True
     local = True
     stable = Observed.MISMATCH
 
@@ -229,6 +232,10 @@ class MatchesModel(GraphPredicate, name="matches_model"):
     """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections), ``reach``
     (reachability), or the name of a reported graph from ``observe``.
     """
+
+    def is_per_layer(self) -> bool:
+        """Return False for reachability, because a partition also cuts the links between layers."""
+        return self.graph != "reach"
 
     def examine_graph(self, view: View) -> Evidence:
         """Check that each target's links match the model."""

@@ -29,6 +29,7 @@ class LayersAgree(NodePredicate, name="layers_agree"):
     stopped one of the two. ``share`` counts participants.
     """
 
+    exempts_layers = True
     lag: Annotated[int, Field(ge=0)] = 1
     """Number of blocks by which the execution client may be behind. It may also be one block ahead."""
 

@@ -56,6 +56,8 @@ class Log(NodePredicate, name="log", short="text"):
     ignored. In ``during``, lines count from the start of the fault, regardless of ``within``.
     """
 
+    awaits_witness = True
+    report_chart = "log"
     cumulative: ClassVar[bool] = True
     text: Annotated[str, Field(min_length=1, max_length=500)] | None = None
     """Literal text to search for. Set either ``text`` or ``match``."""
@@ -81,6 +83,10 @@ class Log(NodePredicate, name="log", short="text"):
     def expression(self) -> str:
         """The regular expression to watch logs for."""
         return re.escape(self.text) if self.text is not None else str(self.match)
+
+    def watched_patterns(self) -> dict[str, str]:
+        """Return the pattern."""
+        return {self.pattern: self.expression}
 
     def examine(self, view: View) -> Evidence:
         """Find the targets that logged the pattern in the window, and the gaps in the other logs."""

@@ -8,7 +8,7 @@ from pydantic import Field, model_validator
 
 from faults.fields import Targets
 from runner.predicates.predicate import Predicate
-from runner.predicates.share import ShareField
+from runner.predicates.share import ShareField, parse_share
 from runner.predicates.targets import refuse_pick
 
 if TYPE_CHECKING:
@@ -29,6 +29,10 @@ class NodePredicate(Predicate, Targets):
     def _no_pick(self) -> Self:
         refuse_pick(self)
         return self
+
+    def has_capped_share(self) -> bool:
+        """Return whether ``share`` has an upper limit."""
+        return parse_share(self.share).is_capped
 
     def judged(self, view: View) -> tuple[str, ...]:
         """Return the targets to check at this instant."""

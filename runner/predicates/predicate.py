@@ -6,10 +6,10 @@ the class registers it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from enum import Enum
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
+from typing import TYPE_CHECKING, Any, ClassVar, Literal, NamedTuple
 
 from pydantic import model_validator
 
@@ -20,7 +20,9 @@ from runner.predicates.evidence import Coverage, Evidence, Needs
 from runner.records.cause import Cause
 
 if TYPE_CHECKING:
+    from runner.predicates.fact_history import FactHistory
     from runner.predicates.view import View
+    from runner.records.progress_limit import ProgressLimit
 
 _NOT_CUSTOM = "it must be a subclass of seatrial.NodeCheck or seatrial.NetworkCheck"
 _names: dict[str, type[Predicate]] = {}
@@ -71,11 +73,19 @@ class Finding(NamedTuple):
     """For a rate: the start of the period over which it was measured."""
 
 
+class RequiredRise(NamedTuple):
+    """A fact that must rise by ``gain`` in the whole window or, without one, keep rising."""
+
+    fact: str
+    gain: int | None
+
+
 class Predicate(Values):
     """Base of all named predicates: ``class Agree(Predicate, Targets, name="agree", short="fact")``.
 
     The judge retains the history of ``height``, ``head``, ``finalized`` and any fact named in a field of the
-    predicate. Other facts have only their current value.
+    predicate. Other facts have only their current value. Generic code learns what is special about a
+    predicate from the attributes and methods below, never from its class.
     """
 
     name: ClassVar[str] = ""
@@ -92,6 +102,26 @@ class Predicate(Values):
     """Whether ``fact`` stands for its blocks, so that a fact with the same blocks at the heights of ``head``
     is examined instead.
     """
+    also_in_own_unit: ClassVar[bool] = False
+    """With ``on_blocks``: whether a counterexample in the fact as written counts too."""
+    joins_layers: ClassVar[bool] = False
+    """With ``per_layer``: whether to examine all nodes together too, if no participants link the layers."""
+    exempts_layers: ClassVar[bool] = False
+    """Whether layers without the needed facts are exempt, although the predicate is not split by layer."""
+    awaits_witness: ClassVar[bool] = False
+    """Whether the predicate requires an event to occur, so that it can still become true."""
+    requires_activity: ClassVar[bool] = False
+    """Whether idle nodes meet the negation, so that a host stall could make ``not`` hold."""
+    requires_idleness: ClassVar[bool] = False
+    """Whether idle nodes meet the predicate itself."""
+    delay_can_violate: ClassVar[bool] = False
+    """Whether a host stall can violate this cumulative predicate on a correct network."""
+    forbids_changes: ClassVar[bool] = False
+    """Whether every change of ``fact`` is a violation."""
+    describes_fault: ClassVar[bool] = False
+    """Whether the predicate states a fault's effect, which the ramp of a staggered fault need not show."""
+    report_chart: ClassVar[Literal["fact", "log", "degree"]] = "fact"
+    """The chart that shows a violation in the report."""
     idle: ClassVar[frozenset[Answer]] = frozenset({Answer.VIOLATED})
     """The released form of ``Needs.when_idle``: the results that nodes produce by doing nothing."""
 
@@ -118,6 +148,58 @@ class Predicate(Values):
     def is_clean(self, view: View) -> bool:
         """Return True if a cheap check rules out a violation. False proves nothing."""
         return False
+
+    def is_per_layer(self) -> bool:
+        """Return whether the predicate is split by layer. This may depend on the fields."""
+        return self.per_layer
+
+    def has_capped_share(self) -> bool:
+        """Return whether ``exactly`` or ``at most`` lets a later event change the result either way."""
+        return False
+
+    def watched_patterns(self) -> Mapping[str, str]:
+        """Map each log pattern that the evidence needs to its regular expression."""
+        return {}
+
+    def toolkit_probes(self) -> Mapping[str, dict[str, Any]]:
+        """Return the Chaos Toolkit probes that the engine must poll, by key."""
+        return {}
+
+    def anchored_facts(self) -> tuple[str, ...]:
+        """Return the facts whose earlier blocks the engine must fetch again."""
+        return ()
+
+    def why_undecidable(self, units: Mapping[str, float], window_s: float, proposers: int | None) -> str:
+        """Explain why a window of this length, or this number of participants, can give no result."""
+        return ""
+
+    def charted_lag(self, *, of_blocks: bool) -> int | None:
+        """Return how far a node may be below the highest one, for the report's chart."""
+        return None
+
+    def lookback_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
+        """Return how long the result reflects what happened earlier."""
+        return self.rise_interval_s(memory, units)
+
+    def rise_interval_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
+        """Return the usual time between two rises of the examined fact; 0 if there is none."""
+        return 0.0
+
+    def fact_to_pace(self, *, throughout: bool) -> str:
+        """Return the fact whose interval must be learned first, if any. ``throughout`` means ``always``."""
+        return ""
+
+    def required_rise(self) -> RequiredRise | None:
+        """Return the increase that the predicate requires, if any."""
+        return None
+
+    def halt_limit(self, view: View, allowance_s: float) -> ProgressLimit | None:
+        """Return the longest halt that passes in a window that excuses failures of up to ``allowance_s``."""
+        return None
+
+    def due_after_restarts(self, view: View, allowance_s: float) -> Iterable[tuple[str, float]]:
+        """Return each target that has not risen since it came back, with the end of its allowed pause."""
+        return ()
 
     @classmethod
     def validate_custom(cls, name: str) -> None:

@@ -46,6 +46,10 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         """Return the observations needed; a lost host cannot rewrite history."""
         return Needs((self.fact,), when_idle="neither")
 
+    def anchored_facts(self) -> tuple[str, ...]:
+        """Return the examined fact."""
+        return (self.fact,)
+
     def examine(self, view: View) -> Evidence:
         """Compare each target's finalized chain with the blocks from before the fault."""
         ledger = view.memory.ledgers.get(self.fact)

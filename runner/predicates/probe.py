@@ -50,6 +50,10 @@ class Probe(Predicate, ActivityFields, name="probe"):
         """The probe's key in the journal. Identical probes share a key."""
         return key_of(self.activity)
 
+    def toolkit_probes(self) -> dict[str, dict[str, Any]]:
+        """Return this probe."""
+        return {self.key: self.activity}
+
     def examine(self, view: View) -> Evidence:
         """Use the latest response requested inside the window, unless the next one is overdue."""
         name, now = self.activity["name"], view.now.t

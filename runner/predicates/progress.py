@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections.abc import Mapping
 from math import inf
 from statistics import median
 from typing import TYPE_CHECKING, Annotated, ClassVar, NamedTuple, Self
@@ -13,7 +14,9 @@ from faults.fields import DurationField, problem
 from runner.predicates import slot_timing
 from runner.predicates.block_interval import INTERVALS, KEPT, SPREADS
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed, observed
+from runner.predicates.fact_history import FactHistory
 from runner.predicates.node_predicate import FactField, NodePredicate
+from runner.predicates.predicate import RequiredRise
 from runner.predicates.share import PercentField, parse_share
 from runner.predicates.visibility import resolution_s
 from runner.records.progress_limit import ProgressLimit
@@ -104,6 +107,11 @@ class IntervalPredicate(NodePredicate):
             longest_s = pace.longest_gap_s(view.sample_s) if pace else 0.0
         return Timing(every, max(regular.stall_s, longest_s), view.memory.possible_gaps_s.get(self.fact, 0.0))
 
+    def rise_interval_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
+        """Return the declared or learned interval."""
+        learned = memory.interval(self.fact)
+        return self.interval.seconds(units) if self.interval else learned.rise_s if learned else 0.0
+
     def lacks(self, view: View, node: str) -> NodeEvidence:
         """Describe a node that reports no numeric value for the fact."""
         return view.lacks(node, f"{self.fact} as a number or a point")
@@ -116,6 +124,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     again inside it.
     """
 
+    awaits_witness = True
+    requires_activity = True
     rate: PercentField | None = None
     """Minimum growth rate, as a percentage of the pre-fault rate. Cannot be combined with ``gain``."""
     gain: Annotated[int, Field(ge=1)] | None = None
@@ -145,6 +155,19 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         """Return the observations needed; a gain that was seen once needs no later ones."""
         return Needs((self.fact,), "current" if self.gain is None else "witness")
 
+    def required_rise(self) -> RequiredRise:
+        """Return the fact and its ``gain``."""
+        return RequiredRise(self.fact, self.gain)
+
+    def fact_to_pace(self, *, throughout: bool) -> str:
+        """Return the fact, unless its interval is declared or irrelevant."""
+        return "" if self.interval or self.gain else self.fact
+
+    def lookback_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
+        """Return one interval, or the period over which a rate is measured."""
+        interval_s = self.rise_interval_s(memory, units)
+        return INTERVALS * max(MIN_STALL_S, INTERVALS * interval_s) if self.rate else interval_s
+
     def examine(self, view: View) -> Evidence:
         """Measure how much the fact increased at each target node."""
         timing = self.timing(view)
@@ -168,7 +191,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             measured_from=view.now.t - min(r.seen_s for r in outcomes) if speed and outcomes else None,
         )
 
-    def limit(self, view: View, allowance_s: float) -> ProgressLimit | None:
+    def halt_limit(self, view: View, allowance_s: float) -> ProgressLimit | None:
         """Return the longest halt that passes in a window that excuses failures of up to ``allowance_s``."""
         timing = self.timing(view)
         if self.gain is not None or timing.interval_s is None:
@@ -181,7 +204,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
 
     def due_after_restarts(self, view: View, allowance_s: float) -> Iterator[tuple[str, float]]:
         """Yield each target that has not risen since it came back, with the end of its allowed pause."""
-        limit, series = self.limit(view, allowance_s), view.memory.series(self.fact)
+        limit, series = self.halt_limit(view, allowance_s), view.memory.series(self.fact)
         # A change in the node's first reports is its catch-up or its rollback, not progress.
         settle_s = resolution_s(view.sample_s) + view.memory.visibility.poll_interval_s(self.fact)
         for node in self.judged(view):
@@ -370,12 +393,18 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
     that does not normally increase, use ``unchanged``.
     """
 
+    requires_idleness = True
+    describes_fault = True
     gain: Annotated[int, Field(ge=0)] = 0
     """Largest increase that still counts as a stall."""
 
     def needs(self) -> Needs:
         """Return the observations needed; a lost host can cause a stall by itself."""
         return Needs((self.fact,), when_idle="holds")
+
+    def fact_to_pace(self, *, throughout: bool) -> str:
+        """Return the fact, unless its interval is declared or it must never rise."""
+        return "" if self.interval or throughout else self.fact
 
     def examine(self, view: View) -> Evidence:
         """Compare the fact's increase at each target with the increase that still counts as stalled."""

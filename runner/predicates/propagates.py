@@ -12,6 +12,7 @@ from pydantic import BeforeValidator, Field, model_validator
 from faults.fields import Duration, DurationField, problem
 from runner.predicates.arrivals import ID_PATTERN_PREFIX, Message
 from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.predicates.fact_history import FactHistory
 from runner.predicates.log import RESOLUTION_S, log_gap, regular_expression
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.share import ShareField, names, parse_share
@@ -30,6 +31,7 @@ class Propagates(NodePredicate, name="propagates", short="match"):
     delivery rate and the propagation times before, during and after the faults.
     """
 
+    requires_activity = True
     match: Annotated[str, BeforeValidator(regular_expression), Field(min_length=1, max_length=500)]
     """Regular expression whose only group captures the message ID or block hash."""
     latency: DurationField = Duration(2, "s")
@@ -54,6 +56,14 @@ class Propagates(NodePredicate, name="propagates", short="match"):
     def expression(self) -> str:
         """The regular expression to watch logs for."""
         return self.match
+
+    def watched_patterns(self) -> dict[str, str]:
+        """Return the pattern."""
+        return {self.pattern: self.expression}
+
+    def lookback_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
+        """Return the age of the oldest message that counts."""
+        return self.latency.seconds(units) + self.interval.seconds(units)
 
     def examine(self, view: View) -> Evidence:
         """Check the messages whose deadline has just passed, or else the latest one before them."""

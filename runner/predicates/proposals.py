@@ -14,6 +14,7 @@ from pydantic import BeforeValidator, Field, WithJsonSchema
 from faults.fields import NUMBER, DurationField, format_value, problem
 from runner.predicates import observations
 from runner.predicates.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
+from runner.predicates.fact_history import FactHistory
 from runner.predicates.layers import SLOT
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.slot_chain import HEAD, PARENT, PROPOSER, Period, SlotChains
@@ -82,6 +83,7 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
     reorganized away counts as missed. This needs the facts ``head`` and ``parent``, and the unit ``slot``.
     """
 
+    exempts_layers = True
     at_most: SlotLimit
     """Number or percentage of the slots that may be missed."""
     over: DurationField
@@ -90,6 +92,16 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
     def needs(self) -> Needs:
         """Return the observations needed: the present head and its parent."""
         return Needs((PARENT, HEAD))
+
+    def lookback_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
+        """Return ``over``."""
+        return self.over.seconds(units)
+
+    def why_undecidable(self, units: Mapping[str, float], window_s: float, proposers: int | None) -> str:
+        """Require a window that is longer than ``over``."""
+        if window_s > (over_s := self.over.seconds(units)):
+            return ""
+        return f"'over' is {over_s:g} s, but the window lasts only about {window_s:g} s"
 
     def examine(self, view: View) -> Evidence:
         """Count the empty slots on each target's chain by following the parents of its head."""
@@ -146,6 +158,7 @@ class Proposed(SlotPredicate, name="proposed"):
     turn. This also needs the facts ``head``, ``parent`` and ``proposer``, and the unit ``slot``.
     """
 
+    awaits_witness = True
     cumulative: ClassVar[bool] = True
     validators: Annotated[list[Annotated[int, Field(ge=0)]], Field(min_length=1)] | None = None
     """Number of validators of every participant, in order. Default: in proportion to their stake."""
@@ -157,6 +170,12 @@ class Proposed(SlotPredicate, name="proposed"):
     def needs(self) -> Needs:
         """Return the observations needed; a proposal that was seen needs no response from its proposer."""
         return Needs((HEAD, PROPOSER), "witness")
+
+    def why_undecidable(self, units: Mapping[str, float], window_s: float, proposers: int | None) -> str:
+        """Require one item of ``validators`` per participant."""
+        if not self.validators or proposers in (None, len(self.validators)):
+            return ""
+        return f"'validators' has {len(self.validators)} items for {proposers} participants"
 
     def examine(self, view: View) -> Evidence:
         """Look for a block of each target on the chains of the running beacon nodes."""

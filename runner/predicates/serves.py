@@ -85,6 +85,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     It evaluates the last second, or the last ten requests if those take longer.
     """
 
+    requires_activity = True
     share: Annotated[PercentField, Field(gt=0, le=1)] = 0.9
     """Minimum success rate, relative to the pre-fault rate. In ``before: faults`` it is absolute."""
     latency: LatencyField = 3.0

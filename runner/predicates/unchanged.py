@@ -17,6 +17,8 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
     length, and "1.10" as the number 1.1.
     """
 
+    delay_can_violate = True
+    forbids_changes = True
     cumulative: ClassVar[bool] = True
     per_layer: ClassVar[bool] = True
     on_blocks: ClassVar[bool] = True

@@ -19,6 +19,8 @@ class Up(NodePredicate, name="up"):
     stopped, if the target fields name it.
     """
 
+    requires_activity = True
+
     def needs(self) -> Needs:
         """Return the observations needed: a response, whatever its content."""
         return Needs(kind="response")

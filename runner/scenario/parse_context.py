@@ -16,7 +16,6 @@ from pydantic import BaseModel
 from faults.chaostoolkit_fields import describe_activity, local_paths
 from faults.fault import Fault
 from faults.fields import Bound, Duration, Moment, Targets, graph_criterion
-from faults.partition import Partition
 from runner.networks.inventory.host import Host
 from runner.predicates.evidence import Gap
 from runner.predicates.predicate import Predicate, catalogue
@@ -113,6 +112,10 @@ class Context:
             )
 
 
+def _reads_graph(model: BaseModel, graph: str) -> bool:
+    return graph in model.graphs_needed() if isinstance(model, Fault) else isinstance(model, Predicate | Is)
+
+
 def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
     """Record all references in a model's field values."""
     for name, value, written, where in fields_of(model, raw, loc):
@@ -120,7 +123,7 @@ def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
             _names(value, written, where, context)
         elif name in _FACT_FIELDS and isinstance(value, str) and isinstance(model, Predicate):
             context.mention("fact", value, where)
-        elif name == "graph" and isinstance(value, str) and isinstance(model, Predicate | Is | Partition):
+        elif name == "graph" and isinstance(value, str) and _reads_graph(model, value):
             context.mention("graph", value, where)
         elif name == "by" and isinstance(model, Targets) and (criterion := graph_criterion(value)):
             context.mention("graph", criterion[1], where)

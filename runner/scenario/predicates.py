@@ -16,7 +16,6 @@ from faults.fields import format_value, parse_bound
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.evidence import Gap
 from runner.predicates.predicate import Predicate, catalogue
-from runner.predicates.probe import Probe
 from runner.scenario.model import All, Is, Named, Not, That
 from runner.scenario.parse_context import Context, collect
 from runner.scenario.problems import Loc, nearest_or_all
@@ -234,13 +233,13 @@ def _named(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> Tha
     collect(made, raw, loc, context)
     for fact in made.declared_facts():
         context.mention("fact", fact, loc)
-    if isinstance(made, Probe):
-        context.record_program("probe", made.activity, loc)
-        text = f"probe: {made.activity['name']}"
+    for probe in made.toolkit_probes().values():
+        context.record_program("probe", probe, loc)
+        text = f"probe: {probe['name']}"
     if made.uses_workload:
         position = (*loc, "load") if isinstance(raw, dict) and "load" in raw else loc
         context.of_loads.append((cast("WorkloadPredicate", made), position))
-    if name in ("log", "propagates"):
+    if made.watched_patterns():
         context.free_text((*loc, "match") if isinstance(raw, dict) else loc)
         context.free_text((*loc, "text"))
     return Named(made, text)

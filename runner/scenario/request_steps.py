@@ -32,7 +32,7 @@ def check_request(request: Request, loc: Loc, context: Context) -> None:
 
 def step_queries(scenario: Scenario) -> list[Observe]:
     """Return the queries of all ``request`` steps."""
-    return [query_of(step.fault) for step in scenario.timeline if isinstance(step.fault, Request)]
+    return [query_of(request) for step in scenario.timeline if (request := step.fault.admin_request())]
 
 
 def query_of(request: Request) -> Observe:

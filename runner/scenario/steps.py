@@ -12,7 +12,6 @@ from typing import Any
 from faults.activity import Activity
 from faults.fault import Fault, catalogue
 from faults.fields import Targets
-from faults.request import Request
 from runner.scenario.model import INVALID_CONDITION, Step, StepFields, That
 from runner.scenario.parse_context import Context, collect
 from runner.scenario.predicates import read_condition
@@ -59,15 +58,15 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
             context.report.add(where, f"'{kind}' takes a mapping of its fields: {{{', '.join(own)}, …}}")
         else:
             given = raw[kind]
-            if cls is Request:
-                given = restore_source_text(given, where, ("command", "env"), context)
+            if cls.verbatim_fields:
+                given = restore_source_text(given, where, cls.verbatim_fields, context)
             fault = validate_model(cls, given, where, context.report, what=short)
         if fault is not None:
             fault = fault.of_step(name)
-            if isinstance(fault, Activity):
-                context.record_program("activity", fault.activity, where)
-            elif isinstance(fault, Request):
-                check_request(fault, where, context)
+            if activity := fault.toolkit_activity():
+                context.record_program("activity", activity, where)
+            elif request := fault.admin_request():
+                check_request(request, where, context)
             collect(fault, raw[kind], where, context)
     if fields is None:
         return draft

@@ -26,7 +26,6 @@ from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver, NetworkError, group_of
 from runner.observers import fact_parameters
 from runner.predicates.node_bounds import DEPTHS
-from runner.predicates.prefix_intact import PrefixIntact
 from runner.records.events.observations import NodeAudit, SampleEvent
 from runner.records.events.union import typed
 from runner.scenario.layers import declarations
@@ -245,10 +244,10 @@ def _pop_before(times: dict[str, float], t: float) -> dict[str, float]:
 def _watched(scenario: Scenario) -> WatchedFacts:
     """Return the facts whose blocks the scenario's expectations need read again."""
     used = [leaf for that in expressions(scenario) for leaf in leaves(that)]
-    predicates = [leaf.predicate for leaf in used if isinstance(leaf, Named)]
+    anchored = [fact for leaf in used if isinstance(leaf, Named) for fact in leaf.predicate.anchored_facts()]
     bounds = [leaf.bound for leaf in used if not isinstance(leaf, Named)]
     return WatchedFacts(
-        prefixes=_with_equivalents(scenario, [p.fact for p in predicates if isinstance(p, PrefixIntact)]),
+        prefixes=_with_equivalents(scenario, anchored),
         reorgs=frozenset("head" for bound in bounds if bound.fact in DEPTHS),
     )
 

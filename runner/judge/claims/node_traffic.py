@@ -8,7 +8,6 @@ from functools import partial
 from typing import Any
 
 from faults.conditions.ports import PortCut
-from faults.twins import Twins
 from runner.judge.claims.measurement import Measurement, Phase, Schedule
 from runner.plan.model import PlannedTrial
 
@@ -86,9 +85,7 @@ class TrafficMeasurement(Measurement):
 
 def _links(phase: Phase, trial: PlannedTrial) -> tuple[Mapping[str, Any] | None, frozenset[str]]:
     """Return the links that must carry traffic in this phase, if any, and the nodes that must all send."""
-    if isinstance(trial.fault, Twins):
-        twins = [name for name in trial.chosen.targets if name not in trial.fault.of]
-        peers = [name for name in trial.chosen.sides["b"] if name not in twins]
-        return {"blocks": [twins, peers], "cut": [[0, 1]]}, frozenset(twins)
+    if required := trial.fault.required_traffic(trial.chosen):
+        return {"blocks": list(required), "cut": [[0, 1]]}, frozenset(required[0])
     has_ports = "port_cut" in trial.fault.claims()
     return phase.state_of(trial).get(PortCut.key) if has_ports else None, frozenset()

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from faults.activity import Activity
-from faults.request import Request
 from runner.plan.model import Plan, PlanError
 from runner.plan.planner import finish
 
@@ -16,9 +14,7 @@ def worst_case_plan(plan: Plan) -> Plan:
     Stops at the first activity for which this would make the plan invalid.
     """
     while waits := [
-        (t.start_s + t.fault.timeout_s, t.name)
-        for t in plan.trials
-        if t.awaited and isinstance(t.fault, Activity | Request)
+        (t.start_s + t.fault.longest_wait_s(), t.name) for t in plan.trials if t.awaited and t.fault.beside
     ]:
         over_s, name = min(waits)
         try:

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from faults.fault import Fault
-from faults.starve import FULL, Starve
 from runner.plan.model import Plan, PlanProblem
 
 CLOCK_MACHINES = ("x86_64", "aarch64")
@@ -142,13 +141,7 @@ def last_fault_end_s(plan: Plan) -> float | None:
 
 def _fault_requirements(fault: Fault) -> Iterator[str]:
     yield from (need for claim, need in REQUIREMENT_BY_CLAIM.items() if claim in fault.claims())
-    if isinstance(fault, Starve):
-        if fault.cpu is not None:
-            yield "starve_cpu"
-        if fault.memory is not None:
-            yield "starve_memory"
-        if fault.disk is not None:
-            yield "disk_full" if fault.disk == FULL else "disk_rate"
+    yield from fault.host_requirements()
 
 
 def missing_capabilities(

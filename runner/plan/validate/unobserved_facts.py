@@ -19,7 +19,6 @@ from runner.plan.model import Plan
 from runner.predicates.block_interval import INTERVALS
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.layers import SLOT, Layers
-from runner.predicates.proposals import MissedSlots, Proposed
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Is, Named, Not, That
 from runner.scenario.name_resolution import COUNT_FACTS
@@ -158,18 +157,13 @@ def _impossible_reason(that: Is | Named, expectation: Expectation, plan: Plan) -
     mute = {k.group for k in _group_facts(network) if isinstance(fact, str) and not k.reports(fact)}
     if (named := getattr(subject, "of", None)) and mute.issuperset(named):
         return f"the nodes of {', '.join(named)} are not queried for '{fact}'"
-    if isinstance(subject, Proposed) and subject.validators and plan.participants.declared:
+    if isinstance(that, Is):
+        return ""
+    proposers = None
+    if plan.participants.declared:
         beacons = Layers(plan.nodes, declarations(network)).providers("parent")
-        count = plan.participants.count(
-            node.name for node in plan.nodes if node.name in beacons and not node.helper
-        )
-        if count != len(subject.validators):
-            return f"'validators' has {len(subject.validators)} items for {count} participants"
-    if isinstance(subject, MissedSlots):
-        over_s, window_s = subject.over.seconds(network.units), _window_s(expectation, plan)
-        if window_s <= over_s:
-            return f"'over' is {over_s:g} s, but the window lasts only about {window_s:g} s"
-    return ""
+        proposers = plan.participants.count(n.name for n in plan.nodes if n.name in beacons and not n.helper)
+    return that.predicate.why_undecidable(network.units, _window_s(expectation, plan), proposers)
 
 
 def _window_s(expectation: Expectation, plan: Plan) -> float:

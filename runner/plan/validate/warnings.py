@@ -13,7 +13,6 @@ from operator import attrgetter
 from random import Random
 
 from faults import voting
-from faults.activity import Activity
 from faults.bounds import compare
 from faults.conditions.condition import node_condition_kinds
 from faults.conditions.versions import Version
@@ -226,7 +225,7 @@ def _disturbed_recovery_windows(plan: Plan) -> Iterator[str]:
             for trial in plan.index.within(window.opens_s, window.closes_s):
                 if {trial.step, trial.name} & set(expectation.despite):
                     continue
-                if isinstance(trial.fault, Activity) and trial.fault.type == "probe":
+                if (trial.fault.toolkit_activity() or {}).get("type") == "probe":
                     continue
                 if trial.name == window.trial or not window.opens_s <= trial.start_s < window.closes_s:
                     continue

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf
-from typing import Any
+from typing import Any, cast
 
 from faults.fields import Bound, Duration
 from runner.judge.causes import subject
@@ -13,8 +13,6 @@ from runner.judge.expressions import conjuncts, leaves
 from runner.judge.state.index import JournalIndex
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.chain_safety import Agree
-from runner.predicates.graph import GraphPredicate
-from runner.predicates.log import Log
 from runner.predicates.workload import WorkloadPredicate
 from runner.records.cause import Cause
 from runner.reports.formatting import format_names
@@ -145,12 +143,13 @@ class Explainer:
                 return [Chart("degree", expected)]
             return [Chart(track, expected, self._limit(leaf.bound))]
         predicate = leaf.predicate
-        if isinstance(predicate, WorkloadPredicate):
-            return list(self._workload_charts(predicate, found, found.causes_of(leaf)))
-        if isinstance(predicate, Log):
-            return [self._log_chart(predicate, negated, found, start)]
+        if predicate.uses_workload:
+            check = cast("WorkloadPredicate", predicate)
+            return list(self._workload_charts(check, found, found.causes_of(leaf)))
+        if predicate.report_chart == "log":
+            return [self._log_chart(subject(leaf).pattern, negated, found, start)]
         expected = prefix + predicate.name + (f": {fact}" if fact else "")
-        if isinstance(predicate, GraphPredicate):
+        if predicate.report_chart == "degree":
             return [Chart("degree", expected)]
         lag = None
         if isinstance(predicate, Agree):
@@ -168,13 +167,11 @@ class Explainer:
     def _run_times(self) -> list[float]:
         return [self.index.start + t for t in self.times]
 
-    def _log_chart(self, log: Log, negated: bool, found: Violation, start: float) -> Chart:
-        since, key = self.index.start + start, f"log:{start}:{log.pattern}"
-        lines = {
-            n.name: list(self.index.logs.lines(n.name, log.pattern, since, inf)) for n in self.index.nodes
-        }
+    def _log_chart(self, pattern: str, negated: bool, found: Violation, start: float) -> Chart:
+        since, key = self.index.start + start, f"log:{start}:{pattern}"
+        lines = {n.name: list(self.index.logs.lines(n.name, pattern, since, inf)) for n in self.index.nodes}
         times = {node: [line.end for line in own] for node, own in lines.items()}
-        self.tracks[key] = count_track(key, f"Log entries with '{log.pattern}'", times, self._run_times)
+        self.tracks[key] = count_track(key, f"Log entries with '{pattern}'", times, self._run_times)
         if negated:
             matches = [
                 (node, printable(line.text)) for node in found.nodes for line in lines.get(node, [])[:1]
