@@ -59,7 +59,7 @@ def _decide(leaf: Is | Named, view: View) -> Finding:
         found, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
         return soundness.decide(found, view, needs)
     if earlier_predicates.uses_judge(type(check := leaf.predicate)):
-        return soundness.decide(earlier_predicates.examine(check, view), view, check.needs())
+        return earlier_predicates.decide(check, view)
     if _is_per_layer(check):
         found, needs = layer_split.examine(_parts(view, check, check.needs()), check, _examine)
         return soundness.decide(found, view, needs)
@@ -205,7 +205,7 @@ def has_where(that: That) -> bool:
 
 def is_clean(that: That, view: View) -> bool:
     """Return whether a cheap check shows that an expression is not violated."""
-    if not isinstance(that, Named):
+    if not isinstance(that, Named) or earlier_predicates.uses_judge(type(that.predicate)):
         return False
     check = that.predicate
     if view.memory.layers.is_plain or not _is_per_layer(check):

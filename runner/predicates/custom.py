@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 CheckResult = bool | tuple[bool, str]
 """Whether the condition is met, optionally with a description for the verdict."""
-_OWN = ("name", "short", "idle", "declared_facts", "validate_custom", "report_chart")
+_OWN = ("name", "short", "idle", "judge", "declared_facts", "validate_custom", "report_chart")
 _RESERVED = [name for name in vars(Predicate) if not name.startswith(("_", "model_")) and name not in _OWN]
 """The hooks of ``Predicate`` that change how a result is derived."""
 _MAX_TEXT = 300

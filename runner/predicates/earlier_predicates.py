@@ -1,27 +1,39 @@
-"""Runs predicates written for commit 655a1e8, whose ``judge`` returns a result instead of evidence.
+"""Runs predicates of commits 87fb3c1 and 655a1e8, whose ``judge`` returns a result instead of evidence.
 
-The result is converted to evidence, so it holds only for the nodes that were observed.
+The result is converted to evidence, so it holds only if the facts that were read are current at every target.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cache
-from typing import Any
+from itertools import product
+from typing import Any, cast
 
 from faults.fields import Targets
 from runner.predicates import observations, soundness
 from runner.predicates.block_interval import INTERVALS
 from runner.predicates.custom import NetworkCheck, NodeCheck
-from runner.predicates.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
+from runner.predicates.evidence import Evidence, Gap, NodeEvidence, Observed
+from runner.predicates.logic import conjunction
 from runner.predicates.predicate import Answer, Finding, Predicate
-from runner.predicates.share import parse_share
+from runner.predicates.share import grouped, parse_share
 from runner.predicates.view import View
 
 Judged = tuple[Answer, str]
 REMEDY = "check that 'observe' gets the facts that the predicate reads"
+EARLY_HOLDS = 2
+"""The number of default holds after a window opens for which a predicate may say that it is too early."""
 _OUTCOMES = {Answer.HELD: Observed.MATCH, Answer.VIOLATED: Observed.MISMATCH, Answer.UNKNOWN: Observed.GAP}
+
+
+def judge_by_evidence(predicate: Predicate, view: View) -> Finding:
+    """Return a built-in predicate's result, for a subclass that calls ``super().judge``."""
+    view = view._view if isinstance(view, _EarlierView) else view
+    found = predicate.examine(view)
+    parts = [found] if isinstance(found, Evidence) else found or [Evidence()]
+    return conjunction([soundness.decide(part, view, predicate.needs()) for part in parts])
 
 
 @cache
@@ -31,28 +43,79 @@ def uses_judge(cls: type[Predicate]) -> bool:
     return "examine" not in nearest and not issubclass(cls, NodeCheck | NetworkCheck)
 
 
-def examine(predicate: Any, view: View) -> Evidence:
-    """Call a predicate's ``judge``, and return its result as evidence."""
-    found: Finding = predicate.judge(_EarlierView(view))
+def decide(predicate: Predicate, view: View) -> Finding:
+    """Call a predicate's ``judge``, and derive the result from what it could have observed."""
+    reads: dict[str, set[str]] = {}
+    nodes = {
+        name: seen._replace(facts=_RecordedFacts(seen.facts, reads.setdefault(name, set())))
+        for name, seen in view.now.nodes.items()
+    }
+    try:
+        found = predicate.judge(cast(View, _EarlierView(replace(view, now=replace(view.now, nodes=nodes)))))
+        if not isinstance(found.answer, Answer):
+            raise TypeError(f"{found.answer!r} is not an Answer")
+        evidence = _evidence(predicate, found, view, _gaps(predicate, view, reads), reads)
+    except (Exception, SystemExit) as error:
+        evidence = Evidence(error=f"'{predicate.name}' raised {type(error).__name__}: {error}")
+    return soundness.decide(evidence, view, predicate.needs())
+
+
+def _gaps(predicate: Predicate, view: View, reads: Mapping[str, set[str]]) -> dict[str, NodeEvidence]:
+    """Return the nodes for which the facts that ``judge`` read are missing, stale or incomplete."""
+    facts = sorted(set(predicate.needs().facts).union(*reads.values()))
+    gaps = dict(observations.unobserved(view, facts))
+    for node in reads.keys() - gaps.keys():
+        absent = sorted(fact for fact in reads[node] if view.fact(node, fact) is None)
+        # A fact that no node has is an alternative, if the predicate found another one.
+        if lost := [f for f in absent if f in view.memory.known or len(absent) == len(reads[node])]:
+            gaps[node] = view.lacks(node, lost[0])
+    for node, fact in product(reads, ("", *facts)) if predicate.is_cumulative() else ():
+        if not fact or fact in view.memory.known:
+            gaps |= {node: gap} if (gap := observations.incomplete_history(view, node, fact)) else {}
+    return gaps
+
+
+def _evidence(
+    predicate: Predicate,
+    found: Finding,
+    view: View,
+    gaps: Mapping[str, NodeEvidence],
+    reads: Mapping[str, set[str]],
+) -> Evidence:
     evidence = Evidence(summary=found.reason, distance=found.distance, unit=found.unit, overall=found.overall)
-    if found.early:
-        return replace(evidence, pending=Gap(found.reason, "lengthen the window"))
-    if found.neutral:
-        return replace(evidence, nodes={})
-    lacking = observations.unobserved(view, predicate.needs().facts)
+    targets = view.judged(predicate) if isinstance(predicate, Targets) else view.running()
+    lacking = {node: gaps[node] for node in targets if node in gaps}
+    stands = predicate.is_cumulative()  # an event in the history needs no current observation
+    if found.answer is not Answer.VIOLATED and (found.early or found.neutral):
+        if found.early and view.now.t - view.span_start <= EARLY_HOLDS * view.lately_s:
+            return replace(evidence, pending=Gap(found.reason, "lengthen the window"))
+        return (
+            replace(evidence, gaps=(Gap(found.reason, REMEDY),)) if targets else replace(evidence, nodes={})
+        )
     share = vars(predicate).get("share", "all")
-    if found.nodes and _result(found.nodes, share) is found.answer:
+    if found.nodes and isinstance(share, str) and _result(found.nodes, share) is found.answer:
         nodes = _outcomes(found.nodes)
-        for node in nodes.keys() & lacking.keys():
-            if nodes[node][0] is not Observed.MISMATCH or not predicate.is_cumulative():
-                nodes[node] = lacking[node]
+        for node in (nodes.keys() & gaps.keys()) | lacking.keys():
+            if not (stands and node in nodes and nodes[node][0] is Observed.MISMATCH):
+                nodes[node] = gaps[node]
         return replace(evidence, nodes=nodes, share=share)
-    if found.answer is Answer.VIOLATED:
-        return replace(evidence, counterexample=found.reason or f"'{predicate.name}' is violated")
     if found.answer is Answer.UNKNOWN:
         return replace(evidence, gaps=(Gap(found.reason, REMEDY),))
-    targets = view.judged(predicate) if isinstance(predicate, Targets) else view.running()
-    return replace(evidence, nodes={n: lacking.get(n) or (Observed.MATCH, found.reason) for n in targets})
+    if found.answer is Answer.HELD:
+        return replace(evidence, nodes={n: lacking.get(n) or (Observed.MATCH, found.reason) for n in targets})
+    doubts = {n: gap for n, gap in lacking.items() if view.negated or (reads.get(n) and not stands)}
+    if doubts:
+        return replace(evidence, nodes=doubts)
+    return replace(evidence, counterexample=found.reason or f"'{predicate.name}' is violated")
+
+
+def over_nodes(nodes: Mapping[str, Judged], share: str, *, held: str, **distance: Any) -> Finding:
+    """Combine the results of single nodes. ``decide`` examines the finding that ``judge`` returns."""
+    if not nodes:
+        return soundness.NO_TARGETS
+    answer = _result(nodes, share)
+    reasons = {node: text for node, (own, text) in nodes.items() if own is answer}
+    return Finding(answer, held if answer is Answer.HELD else grouped(reasons), nodes=nodes, **distance)
 
 
 def _outcomes(nodes: Mapping[str, Judged]) -> dict[str, NodeEvidence]:
@@ -64,6 +127,24 @@ def _result(nodes: Mapping[str, Judged], share: str) -> Answer:
     held, unknown = answers.count(Answer.HELD), answers.count(Answer.UNKNOWN)
     possible = soundness.possible_results(parse_share(share), held, unknown, len(answers))
     return Answer.UNKNOWN if len(possible) == 2 else Answer.HELD if True in possible else Answer.VIOLATED
+
+
+@dataclass(frozen=True, eq=False)
+class _RecordedFacts(Mapping[str, Any]):
+    """A node's facts, which note the names that are read. These predicates do not declare their facts."""
+
+    _values: Mapping[str, Any]
+    _read: set[str]
+
+    def __getitem__(self, name: str) -> Any:
+        self._read.add(name)
+        return self._values[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._values)
+
+    def __len__(self) -> int:
+        return len(self._values)
 
 
 @dataclass(frozen=True)
@@ -104,16 +185,5 @@ class _EarlierView:
         gap = observations.incomplete_history(self._view, name, fact)
         return (Answer.UNKNOWN, gap[1]) if gap else None
 
-    def each(
-        self,
-        targets: Targets,
-        share: str,
-        judge: Callable[[str], Judged],
-        *,
-        held: str,
-        distance: float | None = None,
-        unit: str = "",
-    ) -> Finding:
-        nodes = _outcomes({node: self.silent(node) or judge(node) for node in self._view.judged(targets)})
-        evidence = Evidence(summary=held, nodes=nodes, share=share, distance=distance, unit=unit)
-        return soundness.decide(evidence, self._view, Needs())
+    def each(self, targets: Targets, share: str, judge: Callable[[str], Judged], **rest: Any) -> Finding:
+        return over_nodes({n: self.silent(n) or judge(n) for n in self._view.judged(targets)}, share, **rest)

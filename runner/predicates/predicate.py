@@ -129,6 +129,12 @@ class Predicate(Values):
         """Collect the evidence at the view's instant. Several pieces of evidence must all hold."""
         raise NotImplementedError(self.name)
 
+    def judge(self, view: View) -> Finding:
+        """Return the result. Predicates of early releases override this instead of ``examine``."""
+        from runner.predicates.earlier_predicates import judge_by_evidence
+
+        return judge_by_evidence(self, view)
+
     def needs(self) -> Needs:
         """Return the observations that the evidence depends on: by default, those of the ``fact`` field."""
         facts = tuple(fact for name in ("fact", "per") if (fact := vars(self).get(name)))

@@ -7,9 +7,10 @@ import pytest
 from faults.agent.conditions import registry
 from faults.agent.conditions.kind import ConditionKind, Reconciler
 from faults.fields import Targets
+from runner.predicates.chain_safety import Agree
 from runner.predicates.custom import NodeCheck
 from runner.predicates.predicate import Answer, Finding, Predicate
-from runner.scenario.model import Expectation, Named
+from runner.scenario.model import Expectation, Named, Not
 from tests.builders.journals import chain
 from tests.runner.judge.test_soundness import result, split
 
@@ -88,6 +89,98 @@ HEALTHY, BEHIND, SILENT = network({"synced": True}), network({"synced": False}),
 )
 def test_judge_is_called_and_holds_only_for_observed_nodes(predicate, journal, verdict):
     assert result(journal, Expectation("x", "always", Named(predicate))).verdict == verdict
+
+
+def scripted(judge, **attributes):
+    """Return a predicate with this ``judge``."""
+    body = {"__module__": __name__, "judge": lambda self, view: judge(view), **attributes}
+    return type("Scripted", (Predicate,), body)()
+
+
+def finding(is_met, **more):
+    return Finding(Answer.HELD if is_met else Answer.VIOLATED, "as examined", **more)
+
+
+def skips_silent_nodes(view):
+    return finding(True, nodes={n: (Answer.HELD, "fine") for n in view.running() if view.node(n).answers})
+
+
+def assumes_synced(view):
+    return finding(all(view.fact(n, "synced") is not False for n in view.running()))
+
+
+def reads_the_snapshot(view):
+    return finding(all(seen.facts.get("synced", True) for seen in view.now.nodes.values()))
+
+
+def reads_an_unknown_fact(view):
+    return finding(not any(view.fact(n, "errors") for n in view.running()))
+
+
+def has_a_fallback(view):
+    return finding(all((view.fact(n, "slot") or view.fact(n, "height")) is not None for n in view.running()))
+
+
+def finds_a_lagging_node(view):
+    return finding(any(view.fact(n, "synced") is False for n in view.running()))
+
+
+def compares_heights(view):
+    return finding(len({view.fact(n, "height") for n in view.running()}) == 1)
+
+
+def evades(**flag):
+    """Return a ``judge`` that has no result exactly while a node is behind."""
+    return lambda view: Finding(Answer.UNKNOWN, "later", **flag) if 12 <= view.now.t < 18 else finding(True)
+
+
+def raises_once(view):
+    return finding(1 / (view.now.t != 15) > 0)
+
+
+class Stricter(Agree):
+    def judge(self, view):
+        found = super().judge(view)
+        return assumes_synced(view) if found.answer is Answer.HELD else found
+
+
+def following(**n3):
+    return split(lambda t, node: {**chain(t), **(n3 if node == "n3" and 12 <= t < 18 else {})})
+
+
+UNREPORTED = following(synced=None)
+SOUNDNESS = {
+    "a silent node is left out": (Named(scripted(skips_silent_nodes)), SILENT, "unknown"),
+    "a missing fact passes": (Named(scripted(assumes_synced)), UNREPORTED, "unknown"),
+    "a missing fact has a default": (Named(scripted(reads_the_snapshot)), UNREPORTED, "unknown"),
+    "no node has the fact": (Named(scripted(reads_an_unknown_fact)), HEALTHY, "unknown"),
+    "only the last sample is seen": (Named(scripted(assumes_synced, cumulative=True)), SILENT, "unknown"),
+    "silence meets the negation": (Not(Named(scripted(finds_a_lagging_node))), SILENT, "unknown"),
+    "neutral with running targets": (Named(scripted(evades(neutral=True))), BEHIND, "unknown"),
+    "early in mid-window": (Named(scripted(evades(early=True))), BEHIND, "unknown"),
+    "the answer is text": (Named(scripted(lambda view: Finding("violated", ""))), HEALTHY, "unknown"),
+    "an exception at one sample": (Named(scripted(raises_once)), HEALTHY, "unknown"),
+    "a stale value is no counterexample": (Named(scripted(compares_heights)), SILENT, "unknown"),
+    "a subclass of a built-in": (Named(Stricter(fact="height")), following(synced=False), "violated"),
+}
+
+
+@pytest.mark.parametrize(("that", "journal", "verdict"), SOUNDNESS.values(), ids=SOUNDNESS)
+def test_a_careless_predicate_cannot_pass_without_evidence(that, journal, verdict):
+    assert result(journal, Expectation("x", "always", that)).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    "that",
+    [
+        *map(Named, map(scripted, (skips_silent_nodes, assumes_synced, has_a_fallback, compares_heights))),
+        Named(scripted(assumes_synced, cumulative=True)),
+        Not(Named(scripted(finds_a_lagging_node))),
+        Named(Stricter(fact="height")),
+    ],
+)
+def test_the_same_predicates_hold_on_a_healthy_network(that):
+    assert result(following(), Expectation("x", "always", that)).verdict == "held"
 
 
 @pytest.mark.parametrize(("answers", "when_idle"), [({Answer.HELD}, "holds"), ((), "neither")])
