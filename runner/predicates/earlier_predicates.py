@@ -89,9 +89,9 @@ def _evidence(
     if found.answer is not Answer.VIOLATED and (found.early or found.neutral):
         if found.early and view.now.t - view.span_start <= EARLY_HOLDS * view.lately_s:
             return replace(evidence, pending=Gap(found.reason, "lengthen the window"))
-        return (
-            replace(evidence, gaps=(Gap(found.reason, REMEDY),)) if targets else replace(evidence, nodes={})
-        )
+        if not targets:
+            return replace(evidence, nodes={})
+        found = found._replace(answer=Answer.UNKNOWN, nodes={})
     share = vars(predicate).get("share", "all")
     if found.nodes and isinstance(share, str) and _result(found.nodes, share) is found.answer:
         nodes = _outcomes(found.nodes)

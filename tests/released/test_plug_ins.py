@@ -83,7 +83,7 @@ HEALTHY, BEHIND, SILENT = network({"synced": True}), network({"synced": False}),
         (Synced(of=["n1"]), SILENT, "held"),
         (Stale(), SILENT, "unknown"),
         (Undecided(), HEALTHY, "unknown"),
-        (Rising(), HEALTHY, "held"),
+        (Rising(), split(lambda t, node: chain(t)), "held"),
         (WithHelper(), BEHIND, "violated"),
     ],
 )

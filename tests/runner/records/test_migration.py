@@ -84,4 +84,4 @@ def test_the_judge_and_the_predicates_import_no_upgrade():
     files = [
         file for name in ("judge", "predicates", "tables") for file in ROOT.glob(f"runner/{name}/**/*.py")
     ]
-    assert [file.name for file in files if "records.migration" in file.read_text()] in ([], ["scan_times.py"])
+    assert [file.name for file in files if "records.migration" in file.read_text()] == []
