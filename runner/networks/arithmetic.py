@@ -38,7 +38,13 @@ def parse(text: str) -> ast.expr | None:
 def _is_supported(tree: ast.expr) -> bool:
     if isinstance(tree, ast.BinOp):
         return type(tree.op) in _OPERATORS and _is_supported(tree.left) and _is_supported(tree.right)
-    return isinstance(tree, ast.Name) or (isinstance(tree, ast.Constant) and isinstance(tree.value, int))
+    if isinstance(tree, ast.UnaryOp):  # a negative number, which may come from a parameter
+        return isinstance(tree.op, ast.USub) and _is_integer(tree.operand)
+    return isinstance(tree, ast.Name) or _is_integer(tree)
+
+
+def _is_integer(tree: ast.expr) -> bool:
+    return isinstance(tree, ast.Constant) and isinstance(tree.value, int)
 
 
 def variables(tree: ast.expr) -> list[str]:

@@ -82,6 +82,9 @@ def test_mistakes_get_one_error_at_their_line(fields, line):
     assert [problem.line for problem in load(text(**fields), file="x.yaml").problems] == [line]
 
 
+PARAMETERS = "parameters: {keys: 4, shift: -2}"
+
+
 @pytest.mark.parametrize(
     ("written", "expanded"),
     [
@@ -89,11 +92,13 @@ def test_mistakes_get_one_error_at_their_line(fields, line):
         ("http://$el.name:8551", "http://el3:8551"),
         ("--start=$($keys*(participant-1))", "--start=8"),
         ("$((participant+keys)/2)-$($participant%2)", "3-1"),
+        ("$(shift+participant)", "1"),
+        ("$(participant-shift)", "5"),
         ("$$(date)", "$(date)"),
     ],
 )
 def test_commands_use_partners_and_arithmetic(written, expanded):
-    plan = planned(cl=f"env: {{A: '{written}', B: $keys}}", more="parameters: {keys: 4}")
+    plan = planned(cl=f"env: {{A: '{written}', B: $keys$shift}}", more=PARAMETERS)
     everyone = variables(plan)
     assert substitute(plan.scenario.network.groups[1].env["A"], everyone["cl3"], everyone) == expanded
 
