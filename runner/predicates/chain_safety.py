@@ -202,6 +202,9 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         ranked = sorted(conflicts[height].items(), key=lambda g: -len(g[1]))
         parts = _sides(ranked, ledger.said[height])
         more = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
+        first = min(conflicts, key=lambda h: (_observed_at(conflicts[h], ledger.said[h]), h))
+        if first != height:  # the violation is dated by this one
+            more += f", first seen at height {first}"
         nodes: dict[str, NodeEvidence] = {
             n: (Observed.MISMATCH, f"has {short(d, [ranked[0][0]])} at height {height}")
             for d, members in ranked[1:]
@@ -261,6 +264,11 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             distance=0.0,
             unit="heights",
         )
+
+
+def _observed_at(sides: Mapping[str, list[str]], times: Mapping[str, Mapping[str, float]]) -> float:
+    """Return the time at which a second hash was reported for a height."""
+    return sorted(min(times[digest][node] for node in nodes) for digest, nodes in sides.items())[1]
 
 
 def _sides(ranked: list[tuple[str, list[str]]], times: Mapping[str, Mapping[str, float]]) -> list[str]:

@@ -47,6 +47,17 @@ def test_what_the_end_answers_for_is_dated_where_it_was_violated_first(asked, la
     assert (found.verdict, found.reason[: len(said)]) == ("violated", said)
 
 
+def test_a_conflict_names_the_height_that_dates_it_if_a_lower_one_is_found_later():
+    def facts(t, node):
+        height = 20 if t < 12 else 10
+        return {"finalized": [height, f"{'x' if node == 'n2' and t >= 8 else 'b'}{height}"]}
+
+    journal = Journal(World(list(N), facts), until=20)
+    (found,) = judge(scenario(expect("always", {"no_conflict": "finalized"})), journal.events()).expectations
+    assert found.reason.startswith("at 3.0 s: conflict in finalized at height 10")
+    assert found.reason.endswith("at height 20")
+
+
 class Growing:
     """A journal that a run is still writing: there is more of it whenever it is read again."""
 
