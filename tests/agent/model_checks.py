@@ -12,6 +12,7 @@ import select
 import socket
 import struct
 import time
+import zlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import sqrt
@@ -359,11 +360,16 @@ def exchanged(
                 receive(until)
             for i, j in pairs:
                 head = _HEAD.pack(mark, i, j, number, time.monotonic())
-                ends[names[i]].sendto(head + _BODY, (stage.addresses[names[j]], port))
+                ends[names[i]].sendto(_with_checksum(head + _BODY), (stage.addresses[names[j]], port))
         quiet = 0.0
         while quiet < quiet_s:
             quiet = 0.0 if receive(time.monotonic() + 0.05) else quiet + 0.05
     return seen
+
+
+def _with_checksum(data: bytes) -> bytes:
+    """Append a checksum, so that a corrupted sequence number does not look like a duplicate."""
+    return data + zlib.crc32(data).to_bytes(4, "big")
 
 
 def _bound_to(address: str, port: int) -> Callable[[], socket.socket]:
@@ -392,7 +398,7 @@ def _take(one: socket.socket, link: Callable[[str], Arrivals | None], mark: byte
         late = time.monotonic() - sent
         if its != mark and data[8:] and sum(x != y for x, y in zip(its, mark, strict=True)) > 1:
             continue  # of another round
-        if its != mark or data[_HEAD.size :] != _BODY or not 0 <= late < 60:
+        if data != _with_checksum(data[:-4]):
             arrivals.bent += 1
             continue
         arrivals.copies += 1
