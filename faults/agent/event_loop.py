@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import heapq
 import itertools
+import math
 import select
 import time
 from collections.abc import Callable
@@ -15,6 +16,8 @@ Call = Callable[[], None]
 
 _FINAL_S = 0.0015
 """The final part of a timer's wait, which uses sleep because epoll has millisecond resolution."""
+_GRID_S = 0.1
+"""Approximate timers are rounded to multiples of this, so that they share wake-ups."""
 
 
 def now() -> float:
@@ -25,10 +28,11 @@ def now() -> float:
 class Timer:
     """A scheduled callback that can be cancelled."""
 
-    __slots__ = ("call",)
+    __slots__ = ("call", "is_exact")
 
     def __init__(self, call: Call) -> None:
         self.call: Call | None = call
+        self.is_exact = True
 
     def cancel(self) -> None:
         """Cancel the callback. This has no effect if it has already run."""
@@ -88,6 +92,12 @@ class Loop:
         """Schedule a callback after a delay."""
         return self.at(now() + seconds, call)
 
+    def after_about(self, seconds: float, call: Call) -> Timer:
+        """Schedule periodic work that may run 50 ms early or late, which saves most wake-ups."""
+        timer = self.at(round((now() + max(seconds, _GRID_S)) / _GRID_S) * _GRID_S, call)
+        timer.is_exact = False
+        return timer
+
     def stop(self) -> None:
         """Return from ``run`` after the present callback."""
         self._stopped = True
@@ -99,14 +109,7 @@ class Loop:
 
     def step(self, most: float = 3600.0) -> None:
         """Poll once, for at most ``most`` seconds, and run the callbacks that are due."""
-        wait = most
-        if self._timers:
-            wait = min(wait, self._timers[0][0] - now())
-        if 0 < wait <= _FINAL_S and wait < most:
-            time.sleep(wait)
-            wait = 0
-        # Round down. The next iteration sleeps for the remainder.
-        for fd, event in self._poll.poll(max(0.0, int((wait - _FINAL_S / 2) * 1000) / 1000)):
+        for fd, event in self._poll.poll(self._timeout_s(most)):
             call = self._readers.get(fd) if event & ~select.EPOLLOUT else None
             if call:
                 call()
@@ -116,6 +119,28 @@ class Loop:
             if self._timers and self._timers[0][0] <= now():
                 break  # timeline changes take priority over input
         self._due()
+
+    def _timeout_s(self, most: float) -> float:
+        """Return how long epoll may wait. Sleep instead if an exact timer is almost due."""
+        wait = min(most, self._timers[0][0] - now()) if self._timers else most
+        if 0 < wait < most and self._may_overrun():
+            return math.ceil(wait * 1000) / 1000
+        if 0 < wait <= _FINAL_S and wait < most:
+            time.sleep(wait)
+            return 0.0
+        # Round down. The next iteration sleeps for the remainder.
+        return max(0.0, int((wait - _FINAL_S / 2) * 1000) / 1000)
+
+    def _may_overrun(self) -> bool:
+        """Return whether the next timer is approximate, and no exact one follows it closely."""
+        until = self._timers[0][0] + 2 * _FINAL_S
+        places = [0]
+        for place in places:  # the heap's entries up to ``until`` form a tree at its root
+            if place < len(self._timers) and self._timers[place][0] <= until:
+                if self._timers[place][2].is_exact:
+                    return False
+                places += [2 * place + 1, 2 * place + 2]
+        return True
 
     def _due(self) -> None:
         instant = now()

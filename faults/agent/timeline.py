@@ -366,7 +366,7 @@ class Timeline:
 
     def _tick(self) -> None:
         instant = now()
-        self._loop.at(instant + _TICK_S, self._tick)
+        self._loop.after_about(_TICK_S, self._tick)
         coming = self._schedule.next_at
         if coming is not None and coming - instant < _READY_AHEAD_S:
             return  # do not delay an imminent change

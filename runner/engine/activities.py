@@ -173,6 +173,11 @@ class Activities:
                 then = partial(self._on_activity_result, trial.name, trial.step)
                 self._requests.send(trial.fault, trial.chosen.targets, then)
 
+    @property
+    def has_probes(self) -> bool:
+        """Whether ``poll_probes`` has a schedule to keep."""
+        return bool(self._probes)
+
     def poll_probes(self) -> None:
         """Run the probes that are due and not already in flight, and collect finished requests."""
         self._requests.deliver_results()

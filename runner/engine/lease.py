@@ -23,12 +23,16 @@ class LeaseRenewal:
         """Whether the agents have been given a lease."""
         return self._renewed is not None
 
+    @property
+    def due_in_s(self) -> float:
+        """The seconds until the next renewal; negative if it is overdue."""
+        if self._renewed is None:
+            return float("inf")
+        return self._renewed + self.lasts_s / RENEWALS_PER_LEASE - self._clock.now()
+
     def renew_if_due(self) -> None:
         """Renew the lease if a renewal is due. Raises LinkError."""
-        if (
-            self._renewed is not None
-            and self._clock.now() - self._renewed > self.lasts_s / RENEWALS_PER_LEASE
-        ):
+        if self.due_in_s < 0:
             self.renew()
 
     def renew(self) -> None:

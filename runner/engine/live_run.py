@@ -36,6 +36,7 @@ from runner.engine.observe.logs import LogFollower
 from runner.engine.observe.polling import Observation
 from runner.engine.observe.reachability import ReachabilityMonitor
 from runner.engine.preflight import PreflightError, check_hosts
+from runner.engine.quiet_period import QUIET_TICK_S, QuietPeriods
 from runner.engine.readiness import Readiness
 from runner.engine.scheduler import INTERACTIVE_LEAD_S, Scheduler
 from runner.engine.stall_extension import StallExtension
@@ -140,6 +141,8 @@ class LiveRun:
         )
         self._early_end = EarlyEnd(early, self._scenario, self.watch)
         self._extension = StallExtension(self.watch)
+        self._quiet_periods = QuietPeriods()
+        self._is_quiet = False
         self._timeout_s = inf
         self._opened = self._ended = self.is_down = False
         self.stalled = False
@@ -279,7 +282,8 @@ class LiveRun:
         blind = self._limit("blind") or NO_SAMPLES_TIMEOUT_S
         self.agent_events.seen = self.clock.now()
         while not self._ended:
-            self._process_events(TICK_S, at_least=1)
+            wait_s = max(TICK_S, min(QUIET_TICK_S, self.lease.due_in_s)) if self._is_quiet else TICK_S
+            self._process_events(wait_s, at_least=1)
             self.activities.poll_probes()
             self._journal_containers()
             now = self.clock.now()
@@ -297,6 +301,7 @@ class LiveRun:
             else:
                 self.if_reachable(self._tick)
         self._timeout_s = inf
+        self._set_quiet(False)
         if self.ended_by in ("plan", "decided") or self.stalled:
             run_audit(self)
 
@@ -345,6 +350,9 @@ class LiveRun:
         if self._closes[0] is not self.scheduler.plan:
             self._closes = self.scheduler.plan, closes_at(self.scheduler.plan, self._scenario.expect)
         closes, late_s = self._closes[1], self.agent_events.restart_delay_s(self.clock.now())
+        is_waiting = self.witness.busy or self.readiness.is_waiting or self.activities.has_probes
+        is_quiet = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes)
+        self._set_quiet(is_quiet and not is_waiting)
         overdue_s = -1.0 if closes is None else self.clock.timeline() - closes - late_s
         if overdue_s >= 0:
             self.process_events(0)  # whether the run must continue depends on the backlog
@@ -359,6 +367,11 @@ class LiveRun:
             self.scheduler.plan, self.clock.now(), self.clock.timeline(), self.record
         ):
             self.end(why, "")
+
+    def _set_quiet(self, quiet: bool) -> None:
+        if quiet or self._is_quiet:
+            self._is_quiet = quiet
+            self.if_reachable(lambda: self.witness.set_quiet(quiet))
 
     def after_sample(self) -> None:
         """Evaluate triggers and abort conditions against the latest observations."""
@@ -378,6 +391,7 @@ class LiveRun:
 
     def switch_plan(self, plan: Plan) -> None:
         """Switch to a new plan, and journal its new or changed fault occurrences."""
+        self._set_quiet(False)
         before = {t.name: t for t in self.scheduler.plan.trials}
         self.scheduler.set_plan(plan)
         for trial in plan.trials:

@@ -84,6 +84,11 @@ class Readiness:
 
     # -- polling
 
+    @property
+    def is_waiting(self) -> bool:
+        """Whether a node is not ready or is being set up."""
+        return bool(self._set_up) or not all(life.done for life in self._lives.values())
+
     def poll(self) -> None:
         """Collect finished checks, and poll the nodes that are not ready yet."""
         for ready, (answer, asked) in list(self._asked.items()):

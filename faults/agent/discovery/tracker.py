@@ -65,10 +65,13 @@ class NodeTracker:
         self._us = os.getpid()
         self._looked_at: dict[str, float] = {}
         self._complained: dict[str, str] = {}
-        loop.after(_EVERY_S, self._tick)
+        self._is_polling = False
 
     def register(self, node: Node) -> None:
         """Record the initial processes of a newly attached node."""
+        if not self._is_polling:
+            self._is_polling = True
+            self._loop.after(_EVERY_S, self._tick)
         members = self._nodes.members([node])[node.name]
         node.known = {m.pid: m.started for m in members}
         self._looked_at[node.name] = now()

@@ -253,6 +253,7 @@ class Monitor:
 
     def _do_silence(self, request: Request) -> None:
         self._beats.expect_silence(request.fields["cut"])
+        self._beats.set_slow(bool(request.fields.get("slow")))
         request.ok({})
 
     def _do_logs(self, request: Request) -> None:

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from faults.agent.conditions.limits.cgroup_hierarchies import read
 from faults.agent.monitor.event_loop import MonitorLoop
-from faults.agent.monitor.kernel_delays import HostDelays, KernelDelays, NodeDelays, thread_times
+from faults.agent.monitor.kernel_delays import HostDelays, KernelDelays, NodeDelays
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.process_state import known_processes
 
@@ -160,4 +160,6 @@ class HostStallDetector:
 
     def _read(self) -> Reading:
         nodes = {name: self._kernel.node(pids) for name, pids in self._sampled.items()}
-        return Reading(monotonic(), self._kernel.host(), nodes, thread_times(str(os.getpid())).waited_s)
+        host, own = self._kernel.host(), self._kernel.thread(str(os.getpid()))
+        self._kernel.close_unused()
+        return Reading(monotonic(), host, nodes, own.waited_s)

@@ -10,19 +10,15 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from faults.agent.conditions.limits.cgroup_hierarchies import (
-    CPU,
-    Hierarchy,
-    find,
-    read,
-    table,
-    with_controller,
-)
+from faults.agent.conditions.limits.cgroup_hierarchies import CPU, Hierarchy, find, read, with_controller
+from faults.agent.monitor.open_files import OpenFiles
 
 MAX_THREADS = 32
 """The most threads of one node whose run-queue delay is read."""
 _TICKS = os.sysconf("SC_CLK_TCK")
-_FULL = re.compile(r"^full .*total=([0-9]+)", re.MULTILINE)
+_CPU_COUNT = os.cpu_count() or 1
+_FULL = re.compile(rb"^full .*total=([0-9]+)", re.MULTILINE)
+_THROTTLED = re.compile(rb"^throttled_(usec|time) ([0-9]+)", re.MULTILINE)
 
 
 class HostDelays(NamedTuple):
@@ -62,6 +58,7 @@ class KernelDelays:
             self._hierarchy = None
         self._own = self._cgroups(os.getpid())
         self._cpus = len(os.sched_getaffinity(0))
+        self._files = OpenFiles()
 
     def capacity(self) -> float:
         """Return the cores that the nodes can use. A quota below one core counts as a shortage."""
@@ -69,25 +66,40 @@ class KernelDelays:
 
     def host(self) -> HostDelays:
         """Read the counters of the host and of the agent's own cgroups."""
-        throttled_s = max(map(_throttled_s, self._own), default=0.0)  # the kernel sums it over the CPUs
-        return HostDelays(throttled_s / self._cpus, _steal_s(), _pressure_s("io"), _pressure_s("memory"))
+        throttled_s = max(map(self._throttled_s, self._own), default=0.0)  # summed over the CPUs
+        io_s, memory_s = (_pressure_s(self._files.read(f"/proc/pressure/{n}")) for n in ("io", "memory"))
+        return HostDelays(throttled_s / self._cpus, _steal_s(self._files.read("/proc/stat")), io_s, memory_s)
 
     def node(self, pids: Iterable[int]) -> NodeDelays:
         """Read the counters of a node's processes. Processes that have exited are left out."""
         cpu_s: dict[int, float] = {}
         times: dict[str, ThreadTimes] = {}
         for pid in pids:
+            fields = self._files.read(f"/proc/{pid}/stat").rpartition(b")")[2].split(None, 15)
             try:
-                with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
-                    fields = file.read(1024).rpartition(b")")[2].split()
-                cpu_s[pid] = sum(map(int, fields[11:15])) / _TICKS  # with its finished children
                 threads = os.listdir(f"/proc/{pid}/task")
             except OSError:
                 continue
+            if not fields:
+                continue
+            cpu_s[pid] = sum(map(int, fields[11:15])) / _TICKS  # with its finished children
             for thread in threads[: MAX_THREADS - len(times)]:
-                times[thread] = thread_times(f"{pid}/task/{thread}")
+                times[thread] = self.thread(f"{pid}/task/{thread}")
         limits = {group for pid in list(cpu_s)[:1] for group in self._cgroups(pid)} - set(self._own)
-        return NodeDelays(cpu_s, times, sum(map(_throttled_s, limits)))
+        return NodeDelays(cpu_s, times, sum(map(self._throttled_s, limits)))
+
+    def thread(self, task: str) -> ThreadTimes:
+        """Read ``/proc/TASK/schedstat``."""
+        fields = self._files.read(f"/proc/{task}/schedstat").split()
+        return ThreadTimes(int(fields[0]) / 1e9, int(fields[1]) / 1e9) if fields else ThreadTimes(0.0, 0.0)
+
+    def close_unused(self) -> None:
+        """Close the files that have not been read since the previous call."""
+        self._files.close_unused()
+
+    def _throttled_s(self, cgroup: str) -> float:
+        found = _THROTTLED.search(self._files.read(cgroup + "/cpu.stat"))
+        return int(found[2]) / (1e6 if found[1] == b"usec" else 1e9) if found else 0.0
 
     def _cgroups(self, pid: int) -> list[str]:
         """Return the folders of a process's CPU cgroup and of its ancestors."""
@@ -99,24 +111,6 @@ class KernelDelays:
         return folders
 
 
-def thread_times(task: str) -> ThreadTimes:
-    """Read ``/proc/TASK/schedstat``."""
-    try:
-        file = os.open(f"/proc/{task}/schedstat", os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            fields = os.read(file, 128).split()
-            return ThreadTimes(int(fields[0]) / 1e9, int(fields[1]) / 1e9)
-        finally:
-            os.close(file)
-    except (OSError, IndexError):
-        return ThreadTimes(0.0, 0.0)
-
-
-def _throttled_s(cgroup: str) -> float:
-    stat = table(cgroup + "/cpu.stat")
-    return stat.get("throttled_usec", 0) / 1e6 + stat.get("throttled_time", 0) / 1e9
-
-
 def _quota(cgroup: str) -> float | None:
     """Return a cgroup's CPU limit in cores, if it has one."""
     limit = read(cgroup + "/cpu.max").split()
@@ -124,16 +118,13 @@ def _quota(cgroup: str) -> float | None:
     return int(quota) / int(period) if quota.isdecimal() and period.isdecimal() else None
 
 
-def _steal_s() -> float:
+def _steal_s(stat: bytes) -> float:
     """Return the time in which the hypervisor ran something else, as the mean over the CPUs."""
-    try:
-        with open("/proc/stat", "rb") as file:
-            return int(file.readline().split()[8]) / _TICKS / (os.cpu_count() or 1)
-    except (OSError, IndexError):
-        return 0.0
+    fields = stat.partition(b"\n")[0].split()
+    return int(fields[8]) / _TICKS / _CPU_COUNT if len(fields) > 8 else 0.0
 
 
-def _pressure_s(resource: str) -> float:
+def _pressure_s(pressure: bytes) -> float:
     """Return the time in which all tasks that were not idle waited for a resource (PSI ``full``)."""
-    found = _FULL.search(read(f"/proc/pressure/{resource}"))
+    found = _FULL.search(pressure)
     return int(found[1]) / 1e6 if found else 0.0

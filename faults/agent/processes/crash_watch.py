@@ -21,6 +21,7 @@ from faults.agent.node_state import PAUSED, Emit, Node
 from faults.agent.processes import process_info
 from faults.agent.processes.crash_rules import CRASH, HELPER, UTILITIES, Exit, classify
 from faults.agent.processes.members import ExcludedProcesses, read, start_time
+from faults.agent.processes.new_processes import NewProcesses
 
 _SCAN_S, _SLOWEST_SCAN_S = 0.1, 0.5
 _CPU_SHARE = 0.03
@@ -103,7 +104,7 @@ class CrashWatch:
         self._loop, self._emit, self._nodes, self._foreign = loop, emit, nodes, foreign
         self._next_fault = next_fault
         self._trees: dict[str, _Tree] = {}
-        self._listed: set[str] = set()
+        self._new_processes = NewProcesses()
         self._scanned = now()
         loop.after(_SCAN_S, self._tick)
 
@@ -125,7 +126,7 @@ class CrashWatch:
         before = time.thread_time()
         self._scan()
         took = time.thread_time() - before
-        self._loop.after(min(max(_SCAN_S, took / _CPU_SHARE), _SLOWEST_SCAN_S), self._tick)
+        self._loop.after_about(min(max(_SCAN_S, took / _CPU_SHARE), _SLOWEST_SCAN_S), self._tick)
 
     def _scan(self) -> None:
         for node, pid in self._candidates():
@@ -154,15 +155,14 @@ class CrashWatch:
         """Yield the known processes of attached nodes, and the new processes of local nodes."""
         local = {}
         for node in self._nodes.values():
-            place, container = node.place, node.spec.container
+            place = node.place
             if isinstance(place, NodeLocation):
-                yield from ((node, pid) for pid in node.known if not place.is_sidecar(pid, container))
+                yield from ((node, p) for p in node.known if not place.is_sidecar(p, node.spec.container))
             else:
-                local[node.place.inode] = node
-        before, self._listed = self._listed, set(os.listdir("/proc") if local else ())
-        for name in filter(str.isdecimal, self._listed - before):
+                local[place.inode] = node
+        for pid in self._new_processes.since_last_call() if local else ():
             with contextlib.suppress(OSError, KeyError):
-                yield local[os.stat(f"/proc/{name}/ns/net").st_ino], int(name)
+                yield local[os.stat(f"/proc/{pid}/ns/net").st_ino], pid
 
     def _watch(self, node: Node, pid: int) -> None:
         tree = self._trees.get(node.name)

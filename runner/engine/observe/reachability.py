@@ -99,6 +99,7 @@ class ReachabilityMonitor:
         self._patience: dict[str, Any] | None = None
         self._model = NetworkModel(names)
         self._silent: list[Pair | Probe] = []
+        self._is_slow = False
         self._checked: set[str] = set()
         self.beats: dict[Pair, bool] = {}
         self.changed_at = float("-inf")
@@ -130,6 +131,7 @@ class ReachabilityMonitor:
         ports: dict[str, Any] = {"ports": [list(p) for p in probes]} if probes else {}
         self._link.request("watch", eye=True, pairs=asked, hz=20, patience=slow, within_s=20, **ports)
         self._watched, self._probed, self._patience = wanted, probes, slow
+        self._is_slow = False
         self._expect_silence(resend=anew)
 
     def _warn_if_unverifiable(self, plan: Plan) -> None:
@@ -156,7 +158,15 @@ class ReachabilityMonitor:
         if resend or cut != self._silent:
             with suppress(LinkError):  # the cut then stays unverified
                 self._link.request("silence", eye=True, cut=cut, within_s=2)
-                self._silent = cut
+                self._silent, self._is_slow = cut, False
+
+    def set_quiet(self, quiet: bool) -> None:
+        """Slow the heartbeats down in a quiet period, if they all pass and scans report reachability."""
+        slow = quiet and self.scans_every_sample and all(self.beats.values())
+        if slow != self._is_slow:
+            with suppress(LinkError):  # the next call tries again
+                self._link.request("silence", eye=True, cut=self._silent, slow=slow, within_s=2)
+                self._is_slow = slow
 
     def forget(self, trials: Collection[str]) -> None:
         """Discard these fault occurrences' state, so that later ones with the same names are measured."""

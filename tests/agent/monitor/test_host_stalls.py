@@ -66,7 +66,7 @@ def test_other_delays_are_no_stall(nodes, host):
 def test_both_cgroup_versions_are_read(tmp_path, files):
     for name, text in files.items():
         (tmp_path / name).write_text(text)
-    assert (kernel_delays._throttled_s(str(tmp_path)), kernel_delays._quota(str(tmp_path))) == (2.5, 0.5)
+    assert (KernelDelays()._throttled_s(str(tmp_path)), kernel_delays._quota(str(tmp_path))) == (2.5, 0.5)
 
 
 def test_the_counters_of_a_live_process_are_read_and_an_exited_one_is_left_out():

@@ -57,6 +57,20 @@ def test_a_one_way_cut_is_seen_by_heartbeats_with_its_moments(lab, eye):
     assert not [e for e in eye.listen(0.3) if e["event"] == "beat"]  # the other way nothing happened
 
 
+def test_slow_heartbeats_see_a_cut_and_are_no_gap_in_observation(lab, eye):
+    eye.ask("watch", pairs=[["n0", "n1"]])
+    beat(eye, "n0", "n1", True)
+    eye.ask("silence", cut=[], slow=True)
+    events = eye.listen(2.3)
+    blind = [e for e in events if e["event"] == "blind"]
+    assert not blind or any(e["event"] == "host_stall" for e in events)
+    lab.cut((0, 1))
+    beat(eye, "n0", "n1", False)
+    eye.ask("silence", cut=[])
+    lab.heal((0, 1))
+    beat(eye, "n0", "n1", True)
+
+
 def test_the_tcp_connect_that_heartbeats_replace_would_blame_both_ways(lab, eye):
     listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
     back = lab.inside(0, lambda: socket.create_server(("", 4000)))

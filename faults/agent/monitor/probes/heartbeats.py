@@ -33,6 +33,8 @@ from faults.agent.reply import Refused
 PORT = 9
 BLIND_S = 1.0
 """A longer stall is reported as a gap in observation (``blind``)."""
+SLOW_PERIOD_S = 1.0
+"""The interval of heartbeats while no fault is near."""
 REPORT_EVERY_S = 0.25
 """The interval of ``sending`` events, which confirm heartbeats sent to other hosts."""
 _BEAT = struct.Struct(">QId")  # the pair's key, sequence number, when it was sent
@@ -83,6 +85,7 @@ class Heartbeats:
         """The time since which all heartbeats were sent on schedule."""
         self._told = 0.0
         self._period = 0.05
+        self.is_slow = False
         self._due = 0.0
         self._timer: MonitorTimer | None = None
         self._own_s = 0.0
@@ -135,7 +138,7 @@ class Heartbeats:
             self._ends.pop(key).sock.close()
         self._pairs = watched
         self.expect_silence(self._cut)
-        self._period = 1 / hz
+        self._period, self.is_slow = 1 / hz, False
         self._rearm()
         return len(wanted) + len(by_port)
 
@@ -145,6 +148,15 @@ class Heartbeats:
         for pair in self._pairs:
             port = pair.way.port if pair.way else None
             pair.cut = (pair.a, pair.b) in self._cut or (pair.a, pair.b, port) in self._cut
+
+    def set_slow(self, slow: bool) -> None:
+        """Send one heartbeat a second, or resume the full rate at once.
+
+        Heartbeats between hosts never slow down, because their receivers rely on the rate.
+        """
+        was_slow, self.is_slow = self.is_slow, slow and not self._nodes.far
+        if was_slow and not self.is_slow:
+            self._rearm()
 
     def close(self) -> None:
         """Stop all heartbeats."""
@@ -256,6 +268,9 @@ class Heartbeats:
         self._due += self._period
         if self._due < now:  # late by a period or more: skip the missed ticks
             self._due = now + self._period
+        if self.is_slow and not any(pair.waiting for pair in self._judged):
+            self._due = now + SLOW_PERIOD_S
+            self._last = self._due - self._period  # the pause is no stall
         self._timer = self._loop.at(self._due, self._tick)
 
     def _send(self, pair: Pair) -> None:

@@ -1,0 +1,41 @@
+"""Finds new processes without listing /proc while nothing forks."""
+
+from __future__ import annotations
+
+import os
+import time
+
+_RELIST_S = 1.0
+"""The longest time between listings. A virtual ``/proc/loadavg``, as under LXCFS, may never change."""
+
+
+class NewProcesses:
+    """Lists /proc only if the kernel has recently allocated a PID."""
+
+    def __init__(self) -> None:
+        self._listed: set[str] = set()
+        self._listed_at = float("-inf")
+        self._last_pids = b"", b""
+        """The latest PID at the two previous calls. A process appears in /proc after it gets its PID."""
+
+    def since_last_call(self) -> list[int]:
+        """Return the PIDs that have appeared; at first, all of them."""
+        last_pid, now = _last_pid(), time.monotonic()
+        is_unchanged = last_pid and self._last_pids == (last_pid, last_pid)
+        self._last_pids = self._last_pids[1], last_pid
+        if is_unchanged and now - self._listed_at < _RELIST_S:
+            return []
+        before, self._listed, self._listed_at = self._listed, set(os.listdir("/proc")), now
+        return [int(name) for name in self._listed - before if name.isdecimal()]
+
+
+def _last_pid() -> bytes:
+    """Return the PID that was allocated last, or nothing if the kernel does not say."""
+    try:
+        file = os.open("/proc/loadavg", os.O_RDONLY | os.O_CLOEXEC)
+        try:
+            return os.read(file, 128).rpartition(b" ")[2].strip().lstrip(b"0")
+        finally:
+            os.close(file)
+    except OSError:
+        return b""

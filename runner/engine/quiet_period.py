@@ -1,0 +1,36 @@
+"""Quiet periods: times far from any fault, in which a run uses less CPU.
+
+Samples keep their rate. Only the heartbeats that date faults and the runner's own timers slow down.
+"""
+
+from __future__ import annotations
+
+from math import inf
+
+from runner.plan.model import Plan
+
+AFTER_S = 10.0
+"""The time after a fault in which its heal is verified."""
+BEFORE_S = 3.0
+"""The time before a fault or the end of the run in which timers must be exact."""
+QUIET_TICK_S = 0.5
+
+
+class QuietPeriods:
+    """Says whether a time is in one of a plan's quiet periods."""
+
+    def __init__(self) -> None:
+        self._plan: Plan | None = None
+        self._answer, self._valid_until_s = False, 0.0
+
+    def includes(self, plan: Plan, at_s: float, closes_s: float | None) -> bool:
+        """Return whether no fault is near ``at_s``. Times are on the timeline, and never decrease."""
+        if plan is not self._plan or at_s >= self._valid_until_s:
+            self._plan = plan
+            busy = [(0.0, AFTER_S)]
+            for occurrence in plan.trials:
+                ends_s = inf if occurrence.awaited else occurrence.last_s + AFTER_S
+                busy.append((occurrence.start_s - BEFORE_S, ends_s))
+            self._answer = not any(start <= at_s < end for start, end in busy)
+            self._valid_until_s = min((t for span in busy for t in span if t > at_s), default=inf)
+        return self._answer and (closes_s is None or at_s < closes_s - BEFORE_S)
