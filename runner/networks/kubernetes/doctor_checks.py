@@ -40,7 +40,7 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         version, _ = cluster.about()
         lacks = list(rbac.missing(cluster, namespace, agent_namespace(place), mechanism))
         lacks += rbac.missing_to_deploy(cluster, agent_namespace(place), mechanism) if deploys else []
-        for_helm = list(rbac.missing_for_helm(cluster)) if deploys else []
+        for_helm = list(rbac.missing_for_helm(cluster, agent_namespace(place))) if deploys else []
     except NetworkError as error:
         yield Capability("cluster", False, True, str(error))
         return

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from runner.networks.base import NetworkError
-from runner.networks.kubernetes import namespace_lock
+from runner.networks.kubernetes import namespace_lock, trial_access
 from runner.networks.kubernetes.agent_pods import NAMESPACE
 from runner.networks.kubernetes.api_client import (
     CLAIMS,
@@ -27,7 +27,7 @@ from runner.networks.kubernetes.api_client import (
 from runner.networks.kubernetes.chaos_mesh import NETWORK_CHAOS
 
 ACCOUNT = "seatrial"
-_RBAC = "rbac.authorization.k8s.io"
+_RBAC = trial_access.BINDINGS.group
 
 
 @dataclass(frozen=True)
@@ -73,18 +73,25 @@ _OWN_NAMESPACES = Permission(
     NAMESPACES, ("create", "delete", "list"), "create and remove each trial's namespace"
 )
 _OWN_JOBS = Permission(JOBS, ("list",), "remove the agents of a killed runner")
-TO_DEPLOY = (
+_EVERYWHERE = (
     _OWN_NAMESPACES,
+    Permission(NAMESPACES, ("get",), "wait until a trial's namespace is gone"),
+    Permission(PODS, ("watch",), "follow the deployment's pods until their namespace is gone"),
+    Permission(JOBS, ("watch",), "follow the deployment's Jobs until their namespace is gone"),
+)
+"""Cluster-wide permissions for ``deploy``."""
+_IN_TRIAL = (
     *(Permission(kind, ("create",), f"create the deployment's {kind.plural}") for kind in _DEPLOYED_KINDS),
     Permission(SERVICE_ACCOUNTS, ("get",), "wait until a new namespace accepts pods"),
-    Permission(JOBS, ("get", "list", "watch"), "follow the deployment's Jobs"),
+    Permission(JOBS, ("get", "list"), "follow the deployment's Jobs"),
     Permission(PODS, ("get", "patch"), "start late nodes and upgrade nodes"),
     Permission(CLAIMS, ("delete", "get"), "wipe nodes"),
     Permission(Kind("pods/exec"), ("get", "create"), "run set-up steps"),
     Permission(LOGS, ("get",), "collect logs before teardown"),
     Permission(EVENTS, ("list",), "explain a failed deployment"),
 )
-"""Permissions for ``deploy``. They are cluster-wide, because RBAC cannot select future namespaces."""
+"""Permissions for ``deploy`` in a trial's namespace."""
+TO_DEPLOY = (*_EVERYWHERE, *_IN_TRIAL)
 _HELM_VERBS = ("create", "delete", "get", "list", "patch", "watch")
 _CHART_KINDS = (
     *_DEPLOYED_KINDS, Kind("cronjobs", "batch"), Kind("horizontalpodautoscalers", "autoscaling"),
@@ -95,9 +102,15 @@ FOR_HELM = (
     _RELEASE_RECORDS,
     *(Permission(kind, _HELM_VERBS, f"let Helm manage the chart's {kind.plural}") for kind in _CHART_KINDS),
 )
-"""Additional cluster-wide permissions for ``deploy.helm``. Helm watches hooks of every kind."""
+"""Additional permissions for ``deploy.helm`` in a trial's namespace. Helm watches hooks of every kind."""
 TO_DEPLOY_FOR_AGENTS = (_OWN_JOBS, Permission(SECRETS, ("get",), "read the Secrets in 'deploy.copy_secrets'"))
 """Permissions for ``deploy`` in the agents' namespace."""
+_FOR_DRY_RUNS = tuple(
+    Permission(kind, ("get",), f"let a chart look up {kind.plural}")
+    for kind in _CHART_KINDS
+    if kind != SECRETS
+)
+"""Optional permissions in the agents' namespace, for planning a chart that needs ``lookup``."""
 
 
 def missing(cluster: Cluster, namespace: str, agents: str, mechanism: str | None = None) -> Iterator[str]:
@@ -112,7 +125,8 @@ def missing(cluster: Cluster, namespace: str, agents: str, mechanism: str | None
 
 def missing_to_deploy(cluster: Cluster, agents: str, mechanism: str | None = None) -> Iterator[str]:
     """Describe each additional permission that the user lacks for a network with ``deploy``."""
-    yield from _lacking(cluster, (*TO_DEPLOY, *_in_network(mechanism)), "")
+    in_trial = () if _can_bind(cluster, agents) else (*_IN_TRIAL, *_in_network(mechanism))
+    yield from _lacking(cluster, (*_EVERYWHERE, *in_trial), "")
     yield from _lacking(cluster, TO_DEPLOY_FOR_AGENTS, agents)
 
 
@@ -122,17 +136,41 @@ def require_for_deployment(cluster: Cluster, agents: str) -> None:
         raise NetworkError(f"{lack}: 'seatrial kube plan-rights --deploy' prints the required RBAC rules")
 
 
-def missing_for_helm(cluster: Cluster) -> Iterator[str]:
+def grant_in_trial(cluster: Cluster, namespace: str, agents: str) -> Callable[[], str]:
+    """Bind the trial role in a new namespace, if the user needs it. Raises NetworkError.
+
+    Return a function that describes a permission until the API server has applied the binding.
+    """
+    needed = [_RELEASE_RECORDS, _IN_TRIAL[0]]
+    if not any(_lacking(cluster, needed, namespace)) or not _can_bind(cluster, agents):
+        return lambda: ""  # an administrator, or an account with the cluster-wide rules of an earlier version
+    trial_access.bind(cluster, namespace, ACCOUNT, agents)
+    return lambda: next(_lacking(cluster, _IN_TRIAL[:1], namespace), "")
+
+
+def missing_for_helm(cluster: Cluster, agents: str) -> Iterator[str]:
     """Describe each additional permission that the user lacks for a network with ``deploy.helm``."""
-    return _lacking(cluster, FOR_HELM, "")
+    return _lacking(cluster, () if _can_bind(cluster, agents) else FOR_HELM, "")
 
 
-def require_for_helm(cluster: Cluster) -> None:
+def require_for_helm(cluster: Cluster, agents: str) -> None:
     """Raise NetworkError unless Helm can keep a release record. Other kinds depend on the chart."""
-    for lack in _lacking(cluster, [_RELEASE_RECORDS], ""):
+    for lack in _lacking(cluster, () if _can_bind(cluster, agents) else [_RELEASE_RECORDS], ""):
         raise NetworkError(
             f"{lack}, which Helm needs: 'seatrial kube plan-rights --deploy' prints the required RBAC rules"
         )
+
+
+def _to_bind(agents: str) -> tuple[Permission, ...]:
+    why = "give the account the trial role in each trial's namespace; the admission policy forbids others"
+    return (
+        Permission(trial_access.BINDINGS, ("create",), why),
+        Permission(Kind("clusterroles", _RBAC), ("bind",), "bind only this role", trial_access.role(agents)),
+    )
+
+
+def _can_bind(cluster: Cluster, agents: str) -> bool:
+    return not any(_lacking(cluster, _to_bind(agents), ""))
 
 
 def _lacking(cluster: Cluster, rights: Sequence[Permission], namespace: str) -> Iterator[str]:
@@ -163,7 +201,7 @@ def as_yaml(
     import yaml
 
     rights = (*IN_NETWORK, *BY_MESH, *FOR_AGENTS, *IN_CLUSTER, *TO_DEPLOY, *FOR_HELM, *TO_DEPLOY_FOR_AGENTS)
-    whys = {(r.kind.plural, *r.verbs): r.why for r in rights}
+    whys = {(r.kind.plural, *r.verbs): r.why for r in (*_FOR_DRY_RUNS, *rights, *_to_bind(agents))}
     parts = []
     for made in manifests(namespaces, agents, mechanism, deploy=deploy):
         rules = made.pop("rules", None)
@@ -192,9 +230,11 @@ def manifests(
         out += _role_and_binding("Role", rights, agents, namespace)
     if deploy:  # separate roles, so that applying the basic ones later does not revoke them
         name = f"{agents}-deploy"
-        out += _role_and_binding("Role", TO_DEPLOY_FOR_AGENTS, agents, agents, name=name)
-        everywhere = (*TO_DEPLOY, *FOR_HELM, *_in_network(mechanism))
-        out += _role_and_binding("ClusterRole", everywhere, agents, name=name)
+        out += _role_and_binding("Role", (*TO_DEPLOY_FOR_AGENTS, *_FOR_DRY_RUNS), agents, agents, name=name)
+        in_trial = (*_IN_TRIAL, *FOR_HELM, *_in_network(mechanism))
+        out += _role_and_binding("ClusterRole", in_trial, agents, name=trial_access.role(agents))[:1]
+        out += trial_access.admission_policy(name, ACCOUNT, agents)
+        out += _role_and_binding("ClusterRole", (*_EVERYWHERE, *_to_bind(agents)), agents, name=name)
     return out + _role_and_binding("ClusterRole", IN_CLUSTER, agents)
 
 

@@ -46,6 +46,14 @@ def test_only_deploy_adds_cluster_wide_write_permissions(call):
     assert call("kube", "plan-rights").exit_code == 2
 
 
+def test_no_cluster_wide_binding_gives_access_to_secrets_or_containers():
+    made = rbac.manifests([], deploy=True)
+    bound = {o["roleRef"]["name"] for o in made if o["kind"] == "ClusterRoleBinding"}
+    roles = [o for o in made if o["kind"] == "ClusterRole" and o["metadata"]["name"] in bound]
+    granted = {(rule["resources"][0], verb) for o in roles for rule in o["rules"] for verb in rule["verbs"]}
+    assert {verb for name, verb in granted if name.startswith(("secrets", "pods", "jobs"))} == {"watch"}
+
+
 def test_a_failed_deployment_cannot_be_kept_from_inside_the_cluster(call, folder):
     for command in ("run", "gate"):
         done = call(command, "good.yaml", "--in-cluster", "--keep-failed")

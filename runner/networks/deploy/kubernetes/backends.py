@@ -74,9 +74,8 @@ class NamespaceBackend(Backend):
         resources = self._api_resources(meanwhile)
         rendered = list(self.render(resources, meanwhile))
         own = self._checked(rendered, resources)
-        self._namespace.create(
-            next((o["metadata"] for o in self._confined(rendered) if o["kind"] == "Namespace"), {}), meanwhile
-        )
+        metadata = next((o["metadata"] for o in self._confined(rendered) if o["kind"] == "Namespace"), {})
+        self._namespace.create(metadata, meanwhile, agents=agent_namespace(self.network.place))
         self._driver.watch_containers(self._namespace, self.ledger)
         for secret in self.deploy.copy_secrets or ():
             self._namespace.copy_secret(secret, agent_namespace(self.network.place))
@@ -260,7 +259,7 @@ class HelmBackend(NamespaceBackend):
     def undo_record(self) -> Mapping[str, Any]:
         """Add the release and the folder of temporary files, after checking Helm's permissions."""
         record = super().undo_record()
-        rbac.require_for_helm(self._namespace.cluster)
+        rbac.require_for_helm(self._namespace.cluster, record["agents"])
         return {**record, "release": self.deploy.release, "workspace": str(helm.workspace_of(self.name))}
 
     def create(self, run: Path, report: Report, meanwhile: Meanwhile) -> None:

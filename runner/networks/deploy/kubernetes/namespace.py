@@ -10,6 +10,8 @@ from pathlib import Path
 
 from runner.networks.base import Meanwhile, NetworkError, nothing
 from runner.networks.deploy.backend import LABEL
+from runner.networks.kubernetes import rbac
+from runner.networks.kubernetes.agent_pods import NAMESPACE
 from runner.networks.kubernetes.api_client import (
     EVENTS,
     JOBS,
@@ -38,11 +40,12 @@ class Namespace:
         self.cluster, self.name, self._within_s = cluster, name, within_s
         self._saved: set[str] = set()
 
-    def create(self, metadata: Json, meanwhile: Meanwhile) -> None:
-        """Create the namespace with this additional metadata. An existing one is never adopted."""
+    def create(self, metadata: Json, meanwhile: Meanwhile, *, agents: str = NAMESPACE) -> None:
+        """Create the namespace with this additional metadata, and gain access. None is ever adopted."""
         job = {JOB_LABEL: os.environ[JOB_VARIABLE]} if os.environ.get(JOB_VARIABLE) else {}
         own = {"name": self.name, "labels": {LABEL: self.name, **job}, "annotations": {ALLOW: "true"}}
         self.cluster.create(NAMESPACES, {"metadata": merged(metadata, own)})
+        self.wait(rbac.grant_in_trial(self.cluster, self.name, agents), meanwhile)
         pending = "the namespace has no default service account"  # pods are rejected until then
         self.wait(
             lambda: "" if self.cluster.find(SERVICE_ACCOUNTS, "default", self.name) else pending, meanwhile
