@@ -1,7 +1,9 @@
 """The rule for a deployment's containers that are not nodes, for all drivers.
 
-A failure, or a gap in watching for failures, prevents *held*. There are two excuses: a later attempt of the
-same task succeeded, or the scenario allows the container to fail. A restart alone is no excuse.
+Every container is accounted for from the deployment to the teardown. A failure, a task without a result, or
+a gap in watching prevents *held*. There are two excuses: a later attempt of the same task succeeded, or the
+scenario allows the container to fail. A restart alone is no excuse. An unfinished container that may be
+meant to keep running is a warning.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ from runner.records.events.nodes import ContainerEvent, ContainerGapEvent
 
 REMEDIES = {
     "failed": "fix the failed container (see the run's logs folder), or list it in 'deploy.may_fail'",
+    "unfinished": "raise 'deploy.within', or list a task that is meant to keep running in 'deploy.may_fail'",
     "unwatched": "check the connection to the container runtime or the cluster, and repeat the run",
 }
 _LABELS = {
@@ -24,13 +27,18 @@ _LABELS = {
     "sidecar": "sidecar",
     "service": "long-running container",
 }
-_EXCUSES = {"": "", "retried": "; a later attempt succeeded", "allowed": "; allowed by 'deploy.may_fail'"}
+_EXCUSES = {
+    "": "",
+    "retried": "; a later attempt succeeded",
+    "allowed": "; allowed by 'deploy.may_fail'",
+    "long_running": "",
+}
 
 
 def container_failures(
     events: Iterable[ContainerEvent | ContainerGapEvent], deploy: Deploy | None, zero: float | None
 ) -> tuple[ContainerFailure, ...]:
-    """Return one entry per container that failed, then the first gap. ``zero`` is the steady state's time."""
+    """Return one entry per failed or unfinished container, then the first gap. ``zero``: the steady state."""
     attempts: dict[tuple[str, str], list[ContainerEvent]] = {}
     gaps: list[ContainerFailure] = []
     for event in events:
@@ -54,7 +62,9 @@ def excused_incidents(failures: Iterable[ContainerFailure]) -> Iterator[Incident
 
 
 def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: float | None) -> ContainerFailure:
-    failed = [event for event in events if event["failed"]]
+    failed = [event for event in events if event["failed"] and not event.get("unfinished")]
+    if not failed:
+        return _unfinished(events[-1], deploy, zero)
     first, *later = [event for event in failed if event["code"] is not None] or failed[:1]
     name, owner, kind, code = first["name"], first["owner"], first["kind"], first["code"]
     excuse: Excuse = ""
@@ -62,15 +72,29 @@ def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: floa
         excuse = "retried"
     elif deploy and deploy.allows_failure(name, owner):
         excuse = "allowed"
-    subject = f"{_LABELS.get(kind, 'container')} '{f'{owner}/{name}' if owner else name}'"
     count = f" {len(later) + 1} times, first" if later else ""
     cause = ": ".join(filter(None, ("" if code is None else f"exit code {code}", first["text"])))
-    text = f"{subject} failed{count} {_when(first['t'], zero)} ({cause or 'exit code unknown'})"
+    text = f"{_subject(first)} failed{count} {_when(first['t'], zero)} ({cause or 'exit code unknown'})"
     at_s = first["t"] - (zero or 0.0)
     may_retry = bool(events[-1].get("may_retry"))
     return ContainerFailure(
         "failed", at_s, text + _EXCUSES[excuse], name, owner, kind, code, excuse, may_retry
     )
+
+
+def _unfinished(event: ContainerEvent, deploy: Deploy | None, zero: float | None) -> ContainerFailure:
+    name, owner, kind = event["name"], event["owner"], event["kind"]
+    excuse: Excuse = "" if kind in TASKS else "long_running"
+    if not excuse and deploy and deploy.allows_failure(name, owner):
+        excuse = "allowed"
+    text = f"{_subject(event)} was still running {_when(event['t'], zero)} ({event['text']})"
+    at_s = event["t"] - (zero or 0.0)
+    return ContainerFailure("unfinished", at_s, text + _EXCUSES[excuse], name, owner, kind, None, excuse)
+
+
+def _subject(event: ContainerEvent) -> str:
+    path = "/".join(filter(None, (event["owner"], event["name"])))
+    return f"{_LABELS.get(event['kind'], 'container')} '{path}'"
 
 
 def _when(t: float, zero: float | None) -> str:

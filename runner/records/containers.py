@@ -8,14 +8,14 @@ from typing import Literal
 ContainerKind = Literal["init", "job", "one_shot", "sidecar", "service"]
 TASKS: tuple[ContainerKind, ...] = ("init", "job", "one_shot")
 """The kinds of container that are meant to exit."""
-Excuse = Literal["", "retried", "allowed"]
+Excuse = Literal["", "retried", "allowed", "long_running"]
 
 
 @dataclass(frozen=True)
 class ContainerFailure:
-    """The failures of one container, or a gap in watching them. ``at_s`` counts from the steady state."""
+    """A container that failed or did not finish, or a gap in watching. ``at_s`` is from the steady state."""
 
-    cause: Literal["failed", "unwatched"]
+    cause: Literal["failed", "unfinished", "unwatched"]
     at_s: float
     text: str
     name: str = ""
@@ -26,6 +26,7 @@ class ContainerFailure:
     code: int | None = None
     """The first exit code; None if the container did not start, or if the code is unknown."""
     excuse: Excuse = ""
-    """Why the run can still hold: a later attempt succeeded, or ``deploy.may_fail`` names the container."""
+    """Why the run can still hold: a later attempt succeeded, ``deploy.may_fail`` names the container, or it
+    is unfinished but need not be a task."""
     may_retry: bool = False
     """Whether the run ended before the task had succeeded or was given up."""

@@ -31,8 +31,8 @@ CONTAINERS = {
 """Container → its workload, and its kind in the verdict."""
 MIN_FAULT_S = 2.0
 """A shorter fault could not be verified."""
-SERVE = "trap 'exit 3' USR1; trap 'exit 1' TERM; sleep 9999 & wait"
-"""Fails on SIGUSR1. Like many programs, it also exits with an error code when it is stopped."""
+SERVE = "trap 'exit 3' USR1; trap 'exit 0' USR2; trap 'exit 1' TERM; sleep 9999 & wait"
+"""Fails on SIGUSR1 and succeeds on SIGUSR2. Like many programs, it exits with an error code on SIGTERM."""
 FAIL_ONCE = "[ -f /state/$NAME ] || { : > /state/$NAME; echo broken; exit 3; }"
 
 
@@ -154,12 +154,18 @@ class Gate:
         else:
             self._execute(name, "kill -USR1 1")
 
-    def finish(self) -> tuple[int, Json]:
-        """End the trial, and return the gate's exit code and the trial's verdict."""
+    def finish(self, *, seed: str = "USR2") -> tuple[int, Json]:
+        """End the trial, and return the gate's exit code and the trial's verdict.
+
+        The Job ``seed`` gets a signal only after the final heal, so the run must wait for it.
+        """
         self.wait("container", lambda event: event["name"] == "genesis" and not event["failed"])
         began = self._project.events("model")[-1]["t"]
         self.wait("sample", lambda event: event["t"] > began + MIN_FAULT_S)
         self._execute("validator", "echo finish > /proc/1/fd/1")
+        self.wait("heal")
+        if seed and not any(event["name"] == "seed" for event in self._project.events("container")):
+            self._execute("seed", f"kill -{seed} 1")
         output, _ = self._process.communicate()
         print(output)
         (verdict,) = self._project.folder.rglob("verdict.json")
@@ -209,6 +215,19 @@ def test_a_failure_prevents_the_launch(project: Project, cluster: Cluster, phase
         code, verdict = gate.finish()
     assert code == (1 if kind is None and phase != "deployment" else 3), verdict["reasons"]
     assert unexcused(verdict) == ({(name, kind, 3)} if kind else set())
+
+
+@pytest.mark.parametrize(
+    ("signal", "cause"), [("USR1", "failed"), ("", "unfinished")], ids=["fails", "hangs"]
+)
+def test_a_job_outlasts_the_run(project: Project, cluster: Cluster, signal: str, cause: str) -> None:  # noqa: F811
+    with Gate(project, cluster, manifests("none"), FAULTS["fault"], within="90s") as gate:
+        wait_for_fault(gate, "fault")
+        code, verdict = gate.finish(seed=signal)
+    assert code == 3, verdict["reasons"]
+    assert [(one["name"], one["cause"]) for one in verdict["containers"] if not one["excuse"]] == [
+        ("seed", cause)
+    ]
 
 
 def test_an_allowed_sidecar_is_no_crash(project: Project, cluster: Cluster) -> None:  # noqa: F811

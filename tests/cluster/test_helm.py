@@ -9,19 +9,23 @@ import shutil
 import signal
 import tempfile
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from runner.campaigns.cluster import image
 from runner.devnet.image import write_image
 from runner.networks.kubernetes import api_client as api
+from runner.networks.kubernetes import kubeconfig, rbac, trial_access
 from tests.builders import chart_repository
 from tests.cluster.deployments import GOOD, NETWORK, Project, load_image, wait_until
 from tests.cluster.test_deploy import RUN, etcd_images, project  # noqa: F401 - fixtures
 from tests.cluster.test_deploy import pytestmark as deploy_marks
 from tests.networks import program_installer
 from tests.networks.conftest import needs
+
+if TYPE_CHECKING:
+    from tests.cluster.client import Cluster
 
 pytestmark = [*deploy_marks, needs("helm")]
 CHART = Path(__file__).with_name("hooks_chart")
@@ -83,9 +87,38 @@ def test_a_failed_hook_fails_the_deployment_although_its_job_is_deleted(chart: P
     assert "exited with code 3" in chart.call(*RUN, *values(failing=event), code=4)
 
 
-def test_a_failed_delete_hook_is_logged_and_leaves_nothing(chart: Project) -> None:
-    chart.call(*RUN, *values(failing="pre-delete"))
-    assert "helm uninstall failed" in log_of(chart, "deploy.log")
+@pytest.mark.parametrize(
+    ("options", "code", "excuse"),
+    [
+        ([], 3, ""),
+        (["--keep-failed"], 3, ""),
+        (["--set", "network.deploy.may_fail=pre-delete"], 0, "allowed"),
+    ],
+    ids=["plain", "kept", "allowed"],
+)
+def test_a_failed_delete_hook_prevents_held(
+    chart: Project, options: list[str], code: int, excuse: str
+) -> None:
+    chart.call(*RUN, *values(failing="pre-delete"), *options, code=code)
+    (verdict,) = chart.folder.rglob("verdict.json")
+    (found,) = json.loads(verdict.read_text())["containers"]
+    assert (found["owner"], found["code"], found["excuse"]) == ("pre-delete", 3, excuse)
+    chart.call("judge", str(verdict.parent), code=code)
+
+
+def test_the_account_has_no_access_outside_of_trials(chart: Project, cluster: Cluster) -> None:
+    with kubeconfig.preferring(str(chart.folder / "kubeconfig")):
+        account = api.Cluster(cluster.context)
+    with cluster.namespace("other") as other:
+        for request in (
+            lambda: account.list(api.SECRETS, other),
+            lambda: account.create(api.PODS, {"metadata": {"name": "p"}}, other, dry=True),
+            lambda: trial_access.bind(account, other, rbac.ACCOUNT, chart.agents),
+            lambda: account.delete(api.NAMESPACES, other),
+        ):
+            with pytest.raises(api.ApiError) as refusal:
+                request()
+            assert refusal.value.status == 403
 
 
 def test_a_hook_that_only_the_installation_renders_is_checked(chart: Project) -> None:

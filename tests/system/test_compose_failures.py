@@ -132,6 +132,28 @@ def test_an_allowed_failure_is_a_warning(docker, tmp_path):
     ]
 
 
+@pytest.mark.parametrize(
+    ("keys", "after", "code", "expected"),
+    [
+        ({}, "exit 7", 3, ("failed", "")),
+        ({"restart": "no"}, "sleep 3600", 3, ("unfinished", "")),
+        ({}, "sleep 3600", 0, ("unfinished", "long_running")),
+    ],
+    ids=["fails", "hangs", "ambiguous"],
+)
+def test_a_service_outlasts_the_run(docker, trial, tmp_path, keys, after, code, expected):
+    script = f"until [ -f /shared/healed ]; do sleep 0.2; done; sleep 2; {after}"
+    task = {"image": GOOD, "command": ["sh", "-c", script], "volumes": ["./shared:/shared:ro"], **keys}
+    (tmp_path / "shared").mkdir()
+    deploy = {"compose": "compose.yaml", "within": "60s"}
+    run = trial(write(tmp_path, {"services": {"one": SERVICE, "migrate": task}}, [], deploy=deploy), "--json")
+    run.wait_event("heal", WITHIN_S)
+    (tmp_path / "shared" / "healed").touch()
+    result = run.end(WITHIN_S)
+    assert result.code == code, result
+    assert [(one["cause"], one["excuse"]) for one in result.verdict["containers"]] == [expected]
+
+
 def test_an_optional_dependency_and_an_unhealthy_helper_are_no_node_crash(docker, trial, tmp_path):
     optional = {"seed": {"condition": "service_completed_successfully", "required": False}}
     check = {"test": ["CMD", "sh", "-c", "exit 1"], "interval": "1s", "retries": 1}

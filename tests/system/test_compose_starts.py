@@ -22,6 +22,8 @@ pytestmark = MARKS
 
 UPGRADABLE = {**NODES, "versions": {"v2": {"image": FAULTY}}}
 IDLE = "trap 'exit 0' TERM; sleep 3600 & wait"
+HELPER = {"image": GOOD, "healthcheck": {"test": ["CMD", "sh", "-c", ":"]}}
+"""The health check marks it as long-running, so that the end of a run does not wait for it."""
 CONFIGURED = f"""\
 read config < /node.toml; read secret < /run/secrets/key; read key < /node.key
 [ "$config $secret $key" = "a$ b c" ] || exit 3
@@ -70,8 +72,8 @@ def test_configs_secrets_hooks_and_sidecars_follow_each_replacement(docker, tria
     services = {
         "one": node,
         "late": {**node, "labels": {}, "volumes": ["./node.key:/node.key:ro"], "deploy": {"replicas": 2}},
-        "exporter": {"image": GOOD, "command": shell(f"{NAMESPACE}; {IDLE}"), "network_mode": "service:one"},
-        "proxy": {"image": GOOD, "command": shell(f"{NAMESPACE}; {IDLE}"), "network_mode": "service:late"},
+        "exporter": {**HELPER, "command": shell(f"{NAMESPACE}; {IDLE}"), "network_mode": "service:one"},
+        "proxy": {**HELPER, "command": shell(f"{NAMESPACE}; {IDLE}"), "network_mode": "service:late"},
     }
     files = {"configs": {"node": {"content": "a$$\n"}}, "secrets": {"key": {"environment": "NODE_KEY"}}}
     (project / "compose.yaml").write_text(json.dumps({"services": services, **files}))
@@ -103,7 +105,7 @@ def test_hooks_run_at_a_restart_only_if_compose_would_perform_it(docker, trial, 
 
 
 def test_a_replaced_node_keeps_its_references_to_other_services(docker, trial, tmp_path):
-    helper = {"image": GOOD, "command": shell(IDLE)}
+    helper = {**HELPER, "command": shell(IDLE)}
     slow_hook = [{"command": shell("sleep 10")}]
     joined = {"network_mode": "service:pod", "volumes_from": ["store:ro"], "depends_on": ["init"]}
     services = {

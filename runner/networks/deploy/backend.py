@@ -46,9 +46,11 @@ class Backend(abc.ABC):
         assert network.deploy is not None
         self.network, self.deploy, self.name, self.folder = network, network.deploy, name, folder.absolute()
         self.ledger = ContainerLedger()
-        """Receives the failures of the containers that are not nodes, from ``create`` to ``sync_ledger``."""
+        """Receives the failures of the containers that are not nodes, from ``create`` to ``close_ledger``."""
         self.is_abandoned: Callable[[], bool] = bool
         """Returns whether the run is ending early. ``sync_ledger`` must call it while it waits for long."""
+        self.report: Report = lambda text: None
+        """Shows progress."""
 
     def expand(self, text: str) -> str:
         """Expand ``$deployment`` and ``$$`` in a value of ``deploy``, or in a version's image."""
@@ -110,10 +112,14 @@ class Backend(abc.ABC):
         """Remove the resources with this deployment's ``LABEL`` and wait until they are gone. Idempotent."""
 
     def sync_ledger(self) -> None:
-        """Wait until ``ledger`` has every exit so far. A NetworkError is recorded as a gap.
+        """Wait for running tasks, and until ``ledger`` has every exit. A NetworkError is recorded as a gap.
 
         It is called once, after the final heal and before the teardown, also if ``create`` failed.
         """
+        return
+
+    def close_ledger(self) -> None:
+        """Record what the teardown has revealed, and stop watching. It is also called for a kept network."""
         return
 
     def exclusive_resources(self) -> tuple[str, ...]:
@@ -125,7 +131,7 @@ class Backend(abc.ABC):
         return []
 
     def uninstall(self, logs: Path) -> None:
-        """Run the tool's teardown before ``remove``, and log a failure. ``heal`` calls only ``remove``."""
+        """Run the tool's teardown before ``remove``, and record a failure. ``heal`` calls only ``remove``."""
         return
 
     def failure_cause(self) -> str:

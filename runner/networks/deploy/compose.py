@@ -7,7 +7,7 @@ import os
 import shutil
 import time
 from collections.abc import Callable, Mapping, Sequence
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Any
 
@@ -41,8 +41,6 @@ class ComposeBackend(Backend):
         super().__init__(network, name=name, folder=folder)
         self._engine = DockerEngine(str(network.place.get("engine", "")))
         self._project: ComposeProject
-        self._is_created = False
-        """Whether ``_project`` exists."""
         self._driver: ComposeDriver | None = None
 
     @property
@@ -103,7 +101,6 @@ class ComposeBackend(Backend):
         self._project = ComposeProject(
             self, self._engine, model, compose=compose, nodes=names, storage=storage, logs=run / "logs"
         )
-        self._is_created = True
         self._require_images(report, meanwhile)
         late = {c.labels[SERVICE] for g in self.network.groups if g.waits for c in groups[g.name].values()}
         self._start_all_but(late | compose_model.sidecars(model, late), meanwhile)
@@ -147,19 +144,30 @@ class ComposeBackend(Backend):
         return ""
 
     def sync_ledger(self) -> None:
-        """Wait for the starts in progress, and compare the recorded exits with the containers' states."""
+        """Wait for the starts and tasks in progress, and compare the exits with the containers' states."""
         if not self._is_created:
             return
         try:
             if self._driver is not None:
                 self._driver.finish_starts()
         finally:
-            self._project.exits.finish(self._project.recovered_containers())
+            self._project.settle(compose_model.tasks(self._merged))
 
     def cancel_replacements(self) -> None:
-        """Stop the starts in progress, whose hooks may take long, and stop recording exits."""
+        """Stop the starts in progress, whose hooks may take long."""
         if self._driver is not None:
             self._driver.cancel_starts()
+
+    def uninstall(self, logs: Path) -> None:
+        """Record the last exits that the removal does not cause."""
+        if self._is_created:
+            try:
+                self._project.exits.audit(self._project.containers())
+            finally:
+                self._project.close()
+
+    def close_ledger(self) -> None:
+        """Stop recording exits."""
         if self._is_created:
             self._project.close()
 
@@ -236,8 +244,16 @@ class ComposeBackend(Backend):
             raise Missing(f"Compose rejects the deployment: {last_line(result.err)}", key="deploy")
         return {"services": {}, **json.loads(result.out)}
 
+    @cached_property
+    def _merged(self) -> Model:
+        return self._config()
+
+    @property
+    def _is_created(self) -> bool:
+        return hasattr(self, "_project")
+
     def _render(self) -> Model:
-        return compose_model.isolate(self._config(), self.name)
+        return compose_model.isolate(self._merged, self.name)
 
     def _groups(self, model: Model) -> discovery.Groups:
         return discovery.match_groups(list(compose_model.containers(model)), self.network, self.name)

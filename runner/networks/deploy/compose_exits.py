@@ -23,6 +23,9 @@ RECONNECT_S = 0.5
 _SIGKILL = 137
 _TOGETHER_NS = 5 * 10**9
 """The longest time between the exit of a PID namespace's owner and the exits that it causes."""
+_AMBIGUOUS = (
+    "if it must finish, give it 'restart: \"no\"'; if not, a restart policy, a port or a health check"
+)
 
 
 class _Exit(NamedTuple):
@@ -126,6 +129,14 @@ class ExitRecorder:
             for ended in self._killed:
                 if not self._died_with_node(ended):
                     self._report(ended)
+
+    def record_unfinished(self, container: Container, *, is_task: bool) -> None:
+        """Record a container that still runs. Unless ``is_task``, it may be meant to."""
+        entry = self._entry(container.labels, container.id)
+        if is_task:
+            self._ledger.unfinished(replace(entry, kind="one_shot"))
+        else:
+            self._ledger.unfinished(replace(entry, kind="service"), _AMBIGUOUS)
 
     def _is_behind(self, container: Container) -> bool:
         has_exited = container.state in ("exited", "dead") and container.id not in self._stopped

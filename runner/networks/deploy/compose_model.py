@@ -106,6 +106,28 @@ def restart_policy(service: Model) -> str:
     return str(service.get("restart") or "no").partition(":")[0]
 
 
+def tasks(model: Model) -> dict[str, bool]:
+    """Return each service that may be meant to exit → whether the model declares that it is.
+
+    Compose has no key for tasks. ``isolate`` must not have removed the ports.
+    """
+    awaited = {
+        key
+        for service in model["services"].values()
+        for key, dependency in service.get("depends_on", {}).items()
+        if dependency.get("condition") == "service_completed_successfully"
+    }
+    found = {}
+    for key, service in model["services"].items():
+        policy, check = restart_policy(service), service.get("healthcheck", {})
+        has_check = bool(check) and not check.get("disable") and check.get("test") != ["NONE"]
+        is_server = has_check or service.get("ports") or service.get("expose") or sidecars(model, {key})
+        is_explicit = "restart" in service or "restart_policy" in service.get("deploy", {})
+        if key in awaited or (policy in ("no", "on-failure") and not is_server):
+            found[key] = key in awaited or (policy == "no" and is_explicit)
+    return found
+
+
 def sidecars(model: Model, keys: Collection[str]) -> set[str]:
     """Return the other services that run in a namespace of these services, directly or indirectly."""
     found = set(keys)

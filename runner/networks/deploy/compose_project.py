@@ -23,8 +23,12 @@ from runner.networks.docker.engine import COMMAND_TIMEOUT_S, PROJECT, SERVICE, C
 
 RETRY_S = 0.5
 ATTEMPTS = 20
-HEALTHY_WITHIN_S, HEALTH_POLL_S = 35.0, 1.0
+SETTLE_POLL_S = 1.0
+HEALTHY_WITHIN_S = 35.0
 """The wait for a helper's recovery. It is longer than Docker's default interval between health checks."""
+LONG_RUNNING_S = 60.0
+"""The age at which a service that may or may not be a task is taken for a long-running one."""
+_UNFINISHED = ("running", "restarting", "paused")
 OWNS = "-owns-"
 """Joins a deployment's name and an anonymous volume's in the name of a marker volume."""
 
@@ -70,16 +74,40 @@ class ComposeProject:
         """Inspect the project's containers. Those of ``pre_start`` hooks have only Compose's labels."""
         return self._engine.containers([f"{PROJECT}={self._name}"])
 
-    def recovered_containers(self) -> list[Container]:
-        """Inspect the containers, after giving helpers that a fault made unhealthy the time to recover."""
-        until = time.monotonic() + HEALTHY_WITHIN_S
+    def settle(self, tasks: Mapping[str, bool]) -> None:
+        """Wait for running tasks and unhealthy helpers, then record the state of all containers.
+
+        ``tasks`` is the result of ``compose_model.tasks``.
+        """
+        backend, began, reported = self._backend, time.monotonic(), set[str]()
         while True:
-            found = self.containers()
-            unhealthy = [one for one in found if one.is_unhealthy and one.name not in self._nodes]
-            services = [service_of(one.labels) for one in unhealthy]
-            if all(map(self._backend.deploy.allows_failure, services)) or time.monotonic() > until:
-                return found
-            time.sleep(HEALTH_POLL_S)
+            found, waited_s = self.containers(), time.monotonic() - began
+            others = [(service_of(one.labels), one) for one in found if one.name not in self._nodes]
+            awaited = {
+                key
+                for key, one in others
+                if waited_s < self._wait_limit_s(one, tasks.get(key))
+                and not backend.deploy.allows_failure(key)
+            }
+            if not awaited or backend.is_abandoned():
+                break
+            if awaited - reported:
+                backend.report(f"waiting for {', '.join(sorted(awaited))} to finish or become healthy")
+                reported |= awaited
+            time.sleep(SETTLE_POLL_S)
+        self.exits.finish(found)
+        for key, one in () if backend.is_abandoned() else others:
+            if key in tasks and one.state in _UNFINISHED:
+                self.exits.record_unfinished(one, is_task=tasks[key])
+
+    def _wait_limit_s(self, container: Container, is_task: bool | None) -> float:
+        """Return how long the end of the run waits for a container. None stands for a long-running one."""
+        if is_task is None or container.state not in _UNFINISHED:
+            return HEALTHY_WITHIN_S if container.is_unhealthy else 0.0
+        if is_task:
+            return self._backend.deploy.within.seconds()
+        is_young = time.time_ns() - container.started_ns < LONG_RUNNING_S * 10**9
+        return LONG_RUNNING_S if is_young else 0.0
 
     def last_output(self, container: str, until_ns: int = 0) -> str:
         """Return a container's last line of output, or "". ``until_ns`` excludes that of later starts."""

@@ -49,6 +49,7 @@ class DeployedDriver:
     def deploy(self, folder: Path, report: Report, meanwhile: Meanwhile) -> None:
         """Write the undo record, then create the network. Raises NetworkError; call ``close`` even then."""
         backend, self._run = self._backend, folder.resolve()
+        backend.report = report
         try:
             self._turn = wait_for_turn(backend.exclusive_resources(), self._run.parent, report, meanwhile)
         except OSError as error:
@@ -133,15 +134,19 @@ class DeployedDriver:
         with self._turn:
             if record is None:
                 return []
-            with suppress(NetworkError, OSError):
-                self._backend.uninstall(self._run / "logs")
-            return record.remove_deployment()
+            try:
+                with suppress(NetworkError, OSError):
+                    self._backend.uninstall(self._run / "logs")
+                return record.remove_deployment()
+            finally:
+                self._backend.close_ledger()
 
     def keep(self) -> str:
         """Leave the deployment running; return a message for the user, or "" if nothing was deployed."""
         record, self._record = self._record, None
         if record is None:
             return ""
+        self._backend.close_ledger()
         record.release()
         self._turn.close()
         return f"kept the deployment {self.name}: remove it with 'seatrial heal'"

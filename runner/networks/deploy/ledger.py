@@ -45,6 +45,14 @@ class ContainerLedger:
             self._failing.add(container)
             self._add("container", text, **asdict(container), failed=True, code=code, may_retry=may_retry)
 
+    def unfinished(self, container: Container, text: str = "its result is unknown") -> None:
+        """Record that a task still runs after the end of the run has waited for it.
+
+        The kind ``service`` marks a container that may or may not be a task.
+        """
+        with self._lock:
+            self._add("container", text, **asdict(container), failed=True, code=None, unfinished=True)
+
     def succeeded(self, container: Container) -> None:
         """Record that a task has completed, which matters only after a failed attempt."""
         with self._lock:

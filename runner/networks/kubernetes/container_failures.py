@@ -14,6 +14,7 @@ from runner.networks.description import Group
 from runner.networks.kubernetes import node_container, pods
 from runner.networks.kubernetes.api_client import Json
 from runner.networks.kubernetes.pod_status import obstacle
+from runner.networks.kubernetes.teardown_clock import TeardownClock
 from runner.records.containers import TASKS, ContainerKind
 
 PULL_POD_PREFIX = "seatrial-pull-"
@@ -32,15 +33,18 @@ class _History:
     """The IDs of the instances whose exits have been examined."""
     stopped: set[str] = field(default_factory=set)
     """The IDs of the instances that the kubelet stops because an upgrade changed their image."""
-    expects_stop: bool = False
-    """Whether the kubelet may also stop an instance that no status had shown before the upgrade."""
+    outdated: str | None = None
+    """The digest from before an upgrade, until the kubelet has acted on the new image.
+
+    An upgrade kills the pod's processes, and the kubelet may restart them once more with the old image.
+    """
 
 
 class ContainerFailures:
     """Records failures in a ledger. It is not thread-safe, except for ``signalled``.
 
     ``flush`` waits for the agents' pending events. ``output(pod, container, is_previous)`` returns a
-    container's last line.
+    container's last line. Once ``teardown`` has begun, only exits from before it count.
     """
 
     def __init__(
@@ -50,7 +54,9 @@ class ContainerFailures:
         *,
         flush: Callable[[], None],
         output: Callable[[str, str, bool], str],
+        teardown: TeardownClock | None = None,
     ) -> None:
+        self._teardown = teardown or TeardownClock()
         self._ledger, self._groups, self._flush, self._output = ledger, groups, flush, output
         self.sees_jobs = True
         """False without the permission to watch Jobs; their results are then inferred from their pods."""
@@ -65,6 +71,8 @@ class ContainerFailures:
         """Instance → its containers that have failed."""
         self._finished_jobs: dict[str, bool] = {}
         """A Job's UID → whether it completed."""
+        self._active_jobs: dict[str, Container] = {}
+        """The Jobs without a result that are neither suspended nor deleted, by UID."""
 
     def signalled(self, pod_uid: str, container: str, identity: str) -> None:
         """Record that a fault has stopped an instance of a container, whose exit is thus no failure."""
@@ -76,20 +84,28 @@ class ContainerFailures:
         if pod.name.startswith(PULL_POD_PREFIX):
             return
         self._pods[pod.uid] = item
+        self._teardown.observe(item)
         self._record_creation(item["metadata"])
         others = list(self._containers(item))
         for container, spec, status in others:
             history = self._histories.setdefault((pod.uid, container.name), _History(spec["image"]))
+            is_outdated = _is_outdated(status, history)
+            if is_outdated:
+                history.stopped.add(_id(status))
             self._examine_exits(item, container, status, history)
+            if not is_outdated:
+                history.outdated = None
             self._examine_image(pod, spec, status, history)
-        if (cause := self._disruption(item)) and pod.uid not in self._disrupted:
+        cause = "" if self._teardown.has_begun else self._disruption(item)
+        if cause and pod.uid not in self._disrupted:
             self._disrupted.add(pod.uid)
             for container in [
                 c for c, _, status in others if c.kind != "init" and not _has_succeeded(status)
             ]:
                 self._fail(container, None, cause)
         job = _job_uid(item)
-        if job and not self.sees_jobs and item.get("status", {}).get("phase") == "Succeeded":
+        has_succeeded = item.get("status", {}).get("phase") == "Succeeded" and not self._teardown.has_begun
+        if job and not self.sees_jobs and has_succeeded:
             self._complete(job)
         if is_deleted:
             del self._pods[pod.uid]
@@ -102,17 +118,33 @@ class ContainerFailures:
             c["type"]: c for c in item.get("status", {}).get("conditions", ()) if c["status"] == "True"
         }
         failure = conditions.get("Failed") or conditions.get("FailureTarget")
-        if uid in self._finished_jobs:
+        if uid in self._finished_jobs or self._teardown.has_begun:
             return
+        name = item["spec"]["template"]["spec"]["containers"][0]["name"]
+        whole = Container(name, "job", uid, _SCHEDULE_SUFFIX.sub("", item["metadata"]["name"]))
+        self._active_jobs.pop(uid, None)
         if failure:
             self._finished_jobs[uid] = False
-            name = item["spec"]["template"]["spec"]["containers"][0]["name"]
-            whole = Container(name, "job", uid, _SCHEDULE_SUFFIX.sub("", item["metadata"]["name"]))
             for container in [c for c in self._failed[uid] if c.kind == "job"] or [whole]:
                 self._fail(container, None, failure.get("message") or failure.get("reason", ""))
         elif conditions.keys() & {"Complete", "SuccessCriteriaMet"}:
             self._finished_jobs[uid] = True
             self._complete(uid)
+        elif not (is_deleted or item["spec"].get("suspend")):
+            self._active_jobs[uid] = whole
+
+    def unfinished(self) -> Iterator[Container]:
+        """Yield the Jobs without a result, and the other tasks that are in their first attempt."""
+        yield from self._active_jobs.values()
+        for item in self._pods.values():
+            pod = pods.read(item)
+            if pod.leaving or pod.is_held or (_job_uid(item) and self.sees_jobs):
+                continue
+            for container, _, status in self._containers(item):
+                is_due = "running" in status.get("state", {}) or container.kind != "init"
+                is_open = not _has_succeeded(status) and container not in self._failed[container.instance]
+                if container.kind in TASKS and is_due and is_open:
+                    yield container
 
     def unstarted(self, events: Sequence[Json]) -> Iterator[tuple[Container, str]]:
         """Yield the containers that should run but have not started, each with the cause.
@@ -184,38 +216,37 @@ class ContainerFailures:
         count = pods.exits_of(status)[0] if fresh else history.exits
         skipped, history.exits = count - history.exits - len(fresh), max(count, history.exits)
         failures = [
-            r for r in fresh if r["exitCode"] and not _was_shut_down(item, container, r, r is current)
+            record
+            for record in fresh
+            if record["exitCode"]
+            and self._teardown.precedes(item, record.get("finishedAt"))
+            and not _was_shut_down(item, container, record, record is current)
         ]
         key = item["metadata"]["uid"], container.name
         if (failures or skipped > 0) and self._group_of(pods.read(item)):
             self._flush()
         stopped = self._signalled[key] | history.stopped
-        if skipped > len(stopped - history.seen - {_id(status)}):
+        if skipped > len(stopped - history.seen - {_id(status)}) and not self._teardown.has_begun:
             self._fail(container, None, "it was restarted, and Kubernetes no longer has its exit code")
         for record in failures:
-            if _id(record) in stopped:
+            # No status has shown this instance, so only the signal can show that it was outdated.
+            is_stop = record["exitCode"] in SIGNALLED and record.get("reason") != "OOMKilled"
+            if _id(record) in stopped or (history.outdated is not None and is_stop and record is not current):
                 continue
-            if (
-                history.expects_stop
-                and record["exitCode"] in SIGNALLED
-                and record.get("reason") != "OOMKilled"
-            ):
-                history.expects_stop = False
-            else:
-                self._fail(
-                    container, record["exitCode"], self._cause(item, container, record, record is current)
-                )
-        if "running" in status.get("state", {}) and status.get("image", "").endswith(history.image):
-            history.expects_stop = False
-        if fresh and not fresh[-1]["exitCode"] and container.kind in ("init", "one_shot"):
+            self._fail(container, record["exitCode"], self._cause(item, container, record, record is current))
+        if {_id(record) for record in fresh} & history.stopped - self._signalled[key]:
+            history.outdated = None  # the kubelet stops only one instance for each upgrade
+        has_succeeded = fresh and not fresh[-1]["exitCode"] and not self._teardown.has_begun
+        if has_succeeded and container.kind in ("init", "one_shot"):
             self._ledger.succeeded(container)
 
     def _examine_image(self, pod: pods.Pod, spec: Json, status: Json, history: _History) -> None:
         before, history.image = history.image, spec["image"]
         if before != spec["image"] and not before.endswith(pods.HELD):
+            self._flush()
             history.stopped.add(_id(status))
             is_gone = _id(status) in history.seen | self._signalled[pod.uid, spec["name"]]
-            history.expects_stop = is_gone
+            history.outdated = status.get("imageID", "") if is_gone else None
 
     def _cause(self, item: Json, container: Container, record: Json, is_current: bool) -> str:
         if record.get("reason") == "OOMKilled" or container in self._failed[container.instance]:
@@ -252,6 +283,12 @@ class ContainerFailures:
 
 def _id(record: Json) -> str:
     return str(record.get("containerID", "")).rpartition("//")[2]
+
+
+def _is_outdated(status: Json, history: _History) -> bool:
+    """Check whether a container's latest instance still has the image from before an upgrade."""
+    is_renamed = status.get("image", "").endswith(history.image)
+    return status.get("imageID", "") == history.outdated and not is_renamed
 
 
 def _job_uid(item: Json) -> str:

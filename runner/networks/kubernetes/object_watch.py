@@ -34,50 +34,61 @@ class ObjectWatch:
         self._changed, self._gap = changed, gap
         self._lock = threading.Lock()
         self._stopped = threading.Event()
+        self._generation = 0
+        """Identifies the background thread whose changes count."""
         self._version = self._list()
-        threading.Thread(target=self._run, name=f"watch-{kind.plural}", daemon=True).start()
+        self._start()
 
     def stop(self) -> None:
         """Stop the background watch."""
         self._stopped.set()
 
-    def finish(self) -> None:
-        """Deliver the remaining changes and stop. A new request also replaces a connection that hangs."""
-        self.stop()
+    def catch_up(self) -> None:
+        """Deliver all changes so far. A new request also replaces a connection that hangs."""
         with self._lock:
+            self._generation += 1
             for attempts_left in reversed(range(_CATCH_UP_ATTEMPTS)):
                 try:
                     for change in self._cluster.watch(
                         self._kind, self._namespace, "", self._version, _CATCH_UP_S
                     ):
                         self._deliver(change)
-                    return
+                    break
                 except NetworkError as error:
                     if not attempts_left:
                         self._gap(str(error))
+            self._start()
 
-    def _run(self) -> None:
+    def _start(self) -> None:
+        if not self._stopped.is_set():
+            name = f"watch-{self._kind.plural}"
+            threading.Thread(target=self._run, args=(self._generation,), name=name, daemon=True).start()
+
+    def _is_current(self, generation: int) -> bool:
+        return generation == self._generation and not self._stopped.is_set()
+
+    def _run(self, generation: int) -> None:
         try:
-            while not self._stopped.is_set():
-                self._follow()
+            while self._is_current(generation):
+                self._follow(generation)
         except Exception as error:  # the thread's end must not look like a quiet namespace
             self._gap(f"the watch on {self._kind.plural} failed: {error!r}")
 
-    def _follow(self) -> None:
+    def _follow(self, generation: int) -> None:
         try:
             for change in self._cluster.watch(self._kind, self._namespace, "", self._version, WATCH_S):
                 with self._lock:
-                    if self._stopped.is_set():
+                    if not self._is_current(generation):
                         return
                     self._deliver(change)
         except NetworkError as error:
             if isinstance(error, ApiError) and error.status == _EXPIRED:
-                self._start_over()
+                self._start_over(generation)
             self._stopped.wait(PAUSE_S)
 
-    def _start_over(self) -> None:
+    def _start_over(self, generation: int) -> None:
         with self._lock:
-            if self._stopped.is_set():
+            if not self._is_current(generation):
                 return
             self._gap(
                 f"the API server no longer has all changes of {self._kind.plural} since the watch broke"

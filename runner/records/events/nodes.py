@@ -52,7 +52,7 @@ class AmbiguousEvent(Stamped):
 
 
 class ContainerEvent(Stamped):
-    """A deployment's container that is not a node failed, or a task succeeded after a failed attempt."""
+    """A deployment's container that is not a node failed or did not finish, or a retried task succeeded."""
 
     event: NotRequired[Literal["container"]]
     name: str
@@ -63,6 +63,7 @@ class ContainerEvent(Stamped):
     code: int | None
     text: str
     may_retry: NotRequired[bool]
+    unfinished: NotRequired[bool]
 
 
 class ContainerGapEvent(Stamped):

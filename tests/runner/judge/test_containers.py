@@ -30,6 +30,8 @@ def journal(*steps):
     for step in steps:
         if isinstance(step, str):
             ledger.gap(step)
+        elif step[1] == "running":
+            ledger.unfinished(step[0])
         elif step[1] == 0:
             ledger.succeeded(step[0])
         else:
@@ -59,6 +61,10 @@ CASES = {
     "allowed by name": ([(SIDECAR, 2)], ["export*"], [("failed", "allowed")]),
     "allowed by workload": ([(JOB, 1)], ["genesis"], [("failed", "allowed")]),
     "allowed elsewhere": ([(SIDECAR, 2)], ["sentry/exporter"], [("failed", "")]),
+    "unfinished": ([(JOB, "running")], None, [("unfinished", "")]),
+    "unfinished retry": ([(JOB, 1), (JOB, "running")], None, [("failed", "")]),
+    "allowed to keep running": ([(JOB, "running")], ["genesis"], [("unfinished", "allowed")]),
+    "not known to be a task": ([(SIDECAR, "running")], None, [("unfinished", "long_running")]),
     "gap": (["the watch broke"], ["*"], [("unwatched", "")]),
 }
 
@@ -85,6 +91,7 @@ def test_the_summary_names_the_container(may_fail):
     [
         ((JOB, 0), False, "launch"),
         ((JOB, 1), False, "cannot tell"),
+        ((JOB, "running"), False, "cannot tell"),
         ("the watch broke", False, "cannot tell"),
         ((SIDECAR, 1), True, "cannot tell"),
         ((replace(JOB, kind="init"), 1), False, "cannot tell"),

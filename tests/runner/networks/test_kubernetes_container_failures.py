@@ -6,13 +6,16 @@ from types import SimpleNamespace
 import pytest
 
 from runner.judge.containers import container_failures
+from runner.networks.deploy.config import Deploy
 from runner.networks.deploy.kubernetes.container_watch import ContainerWatch
+from runner.networks.deploy.kubernetes.delete_hooks import UNINSTALL, DeleteHooks
 from runner.networks.deploy.ledger import ContainerLedger
 from runner.networks.description import Group
 from runner.networks.kubernetes.api_client import JOBS, ApiError, Unreachable
 from runner.networks.kubernetes.container_failures import ContainerFailures
 from runner.networks.kubernetes.node_container import DEFAULT_CONTAINER, identify
 from runner.networks.kubernetes.pods import read
+from runner.networks.kubernetes.teardown_clock import TeardownClock
 
 GROUP = Group("nodes", (), find={"statefulset": "chain"})
 DELETED = {"deletionTimestamp": "2025-01-01T00:01:30Z", "deletionGracePeriodSeconds": 30}
@@ -85,6 +88,14 @@ def judged(ledger):
     return container_failures([{**event, "t": 0.0} for event in ledger.drain()], None, None)
 
 
+OLD, NEW = {"image": "a:1", "imageID": "sha256:1"}, {"image": "a:2", "imageID": "sha256:2"}
+UPGRADE = [
+    node(running() | OLD),
+    node(running() | OLD, image="a:2"),
+    node(exited(1) | OLD, image="a:2"),
+    node(running(1, last=1) | OLD, image="a:2"),
+]
+"""As recorded from a kubelet, which restarted the killed sidecar before it acted on the new image."""
 HISTORIES = {
     "sidecar": ([node(exited(2)), node(running(1, last=2))], [("sidecar", 2, "")]),
     "native sidecar": ([node(running(1, last=137), where="native")], [("sidecar", 137, "")]),
@@ -105,6 +116,18 @@ HISTORIES = {
     "restarted just before an upgrade": (
         ["id0", node(exited(137)), node(exited(137), image="a:2"), node(running(2, last=143), image="a:2")],
         [],
+    ),
+    "restarted with the old image": (
+        ["id0", *UPGRADE, node(running(2, last=1) | NEW, image="a:2")],
+        [],
+    ),
+    "fails after a restart with the old image": (
+        ["id0", *UPGRADE, node(running(2, last=1) | NEW, image="a:2"), node(exited(1, 2) | NEW, image="a:2")],
+        [("sidecar", 1, "")],
+    ),
+    "killed at its first start with the new image": (
+        ["id0", *UPGRADE[:-1], node(exited(137, 1) | NEW, image="a:2")],
+        [("sidecar", 137, "")],
     ),
     "deleted pod": ([node(exited(1), meta=DELETED)], []),
     "fails before the deletion": ([node(exited(1, second=59), meta=DELETED)], [("sidecar", 1, "")]),
@@ -186,6 +209,57 @@ def test_each_job_of_a_cron_job_counts():
     assert [(one.owner, one.excuse) for one in judged(ledger)] == [("backup", "")]
 
 
+UNFINISHED = {
+    "job": ([job("Pending")], ["job"]),
+    "job between attempts": ([job("Pending"), attempt(exited(1))], ["job"]),
+    "complete job": ([job("Pending"), attempt(running()), job("Complete")], []),
+    "suspended job": ([job("Suspended") | {"spec": {**job("")["spec"], "suspend": True}}], []),
+    "init": ([node(running(), where="init")], ["init"]),
+    "finished init": ([node(exited(0), where="init")], []),
+    "sidecars": ([node(running()), node(running(), where="native", name="q")], []),
+}
+
+
+@pytest.mark.parametrize(("history", "kinds"), UNFINISHED.values(), ids=UNFINISHED)
+def test_tasks_without_a_result(history, kinds):
+    failures = ContainerFailures(ContainerLedger(), [GROUP], flush=list, output=lambda *_: "")
+    for step in history:
+        (failures.update_job if "template" in step["spec"] else failures.update_pod)(step, False)
+    assert [one.kind for one in failures.unfinished()] == kinds
+
+
+@pytest.mark.parametrize("skew_s", [-40, 0, 40])
+@pytest.mark.parametrize(("second", "codes"), [(57, [1]), (60, []), (61, [])])
+def test_the_teardown_reveals_only_earlier_exits(skew_s, second, codes):
+    """The teardown begins in second 60. The host's clock is ``skew_s`` ahead of the API server's."""
+    now, ledger = [10.4], ContainerLedger()
+    clock = TeardownClock(lambda: now[0])
+    failures = ContainerFailures(ledger, [GROUP], flush=list, output=lambda *_: "", teardown=clock)
+    started = ended(0, 0, 100 + 10 + skew_s)["terminated"]["finishedAt"]
+    failures.update_pod(node(running(), startTime=started), False)
+    now[0] = 60.5
+    clock.begin()
+    now[0] = 65.0
+    failures.update_pod(node(exited(1, second=100 + second + skew_s), conditions=EVICTED), True)
+    failures.update_job(job("Failed"), True)
+    assert [one.code for one in judged(ledger)] == codes
+
+
+def test_the_failed_delete_hook_is_named():
+    def hook(name, **status):
+        metadata = {"name": name, "uid": name, "annotations": {"helm.sh/hook": "pre-delete"}}
+        return job("") | {"metadata": metadata, "status": status}
+
+    hooks = DeleteHooks()
+    for item in (hook("backup", completionTime="now"), node(exited(143)), job("Failed")):
+        hooks.update(item)
+    assert hooks.culprit() == (UNINSTALL, None)
+    for item in (pod("Job/leave", exited(3), name="q"), hook("leave")):
+        hooks.update(item)
+    container, code = hooks.culprit()
+    assert (container.owner, container.name, code) == ("leave", "c", 3)
+
+
 class ScriptedCluster:
     """Pod watches in the background get ``early`` once and then hang; the final watch gets ``late``."""
 
@@ -206,7 +280,8 @@ class ScriptedCluster:
         for step in () if kind == JOBS else self.late if is_final else iter(self._next_early, None):
             if isinstance(step, Exception):
                 raise step
-            yield {"type": "DELETED", "object": step}
+            is_running = "running" in step["status"]["containerStatuses"][0]["state"]
+            yield {"type": "MODIFIED" if is_running else "DELETED", "object": step}
         if not is_final:
             if kind != JOBS:
                 self.idle.put(version)
@@ -220,16 +295,21 @@ WATCHES = {
     "quiet": ([], [], []),
     "resumed": ([Unreachable("reset"), attempt(exited(1))], [], ["failed"]),
     "expired": ([ApiError("too old", 410)], [], ["unwatched"]),
+    "running task": ([pod("/", running()) | {"spec": attempt(running())["spec"]}], [], ["unfinished"]),
     "hanging": ([], [attempt(exited(1))], ["failed"]),
     "unreachable at the end": ([], [Unreachable("refused")], ["unwatched"]),
 }
+
+
+BACKEND = SimpleNamespace(deploy=Deploy(manifests="a", within="1ms"), is_abandoned=bool, report=print)
 
 
 def watched(cluster):
     ledger = ContainerLedger()
     watch = ContainerWatch(SimpleNamespace(cluster=cluster, name="trial"), [GROUP], ledger, list)
     cluster.idle.get(timeout=60)
-    watch.finish(is_deployed=True)
+    watch.stop()
+    watch.settle(BACKEND, is_deployed=True)
     for _ in range(2):
         cluster.released.put(None)
     return judged(ledger)

@@ -7,6 +7,7 @@ import copy
 import json
 import os
 import secrets
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
@@ -20,6 +21,7 @@ from runner.networks.base import Meanwhile, Missing, NetworkError, Report, group
 from runner.networks.deploy.backend import LABEL, Backend, Replacement
 from runner.networks.deploy.kubernetes import helm, kustomization, objects, removal, workloads
 from runner.networks.deploy.kubernetes.chart import Chart
+from runner.networks.deploy.kubernetes.container_watch import ContainerWatch
 from runner.networks.deploy.kubernetes.driver import DeployedPods, Installation
 from runner.networks.deploy.kubernetes.namespace import Namespace
 from runner.networks.deploy.kubernetes.rollout import Rollout
@@ -43,6 +45,7 @@ class NamespaceBackend(Backend):
     """A deployment in a namespace of its own; see ``Backend`` for the contract."""
 
     remove = staticmethod(removal.remove)
+    _watch: ContainerWatch | None = None
 
     @abc.abstractmethod
     def render(self, resources: ApiResources, meanwhile: Meanwhile) -> Iterator[Json]:
@@ -76,7 +79,7 @@ class NamespaceBackend(Backend):
         own = self._checked(rendered, resources)
         metadata = next((o["metadata"] for o in self._confined(rendered) if o["kind"] == "Namespace"), {})
         self._namespace.create(metadata, meanwhile, agents=agent_namespace(self.network.place))
-        self._driver.watch_containers(self._namespace, self.ledger)
+        self._watch = self._driver.watch_containers(self._namespace, self.ledger)
         for secret in self.deploy.copy_secrets or ():
             self._namespace.copy_secret(secret, agent_namespace(self.network.place))
         rollout = Rollout(
@@ -88,8 +91,19 @@ class NamespaceBackend(Backend):
         self._driver.installation = Installation(self._namespace, own, self._pull(own, rollout), run / "logs")
 
     def sync_ledger(self) -> None:
-        """Wait for the last changes of the namespace's pods and Jobs."""
-        self._driver.finish_watch(self.is_abandoned)
+        """Wait for the running tasks, and for the last changes of the namespace's pods and Jobs."""
+        if self._watch:
+            self._watch.settle(self, is_deployed=self._driver.is_attached)
+
+    def uninstall(self, logs: Path) -> None:
+        """Mark the start of the teardown, whose exits are no failures."""
+        if self._watch:
+            self._watch.begin_teardown()
+
+    def close_ledger(self) -> None:
+        """Read the final statuses of the pods."""
+        if self._watch:
+            self._watch.close()
 
     def version_digests(self) -> Mapping[str, str]:
         """Return the digests that ``create`` obtained by pulling the images."""
@@ -97,9 +111,12 @@ class NamespaceBackend(Backend):
 
     def collect_logs(self, logs: Path) -> None:
         """Store the output of all pods, and the namespace's events."""
-        nodes = {pod: node for node, pod in self._driver.pod_names().items()}
         with (logs / "deploy.log").open("a", encoding="utf-8") as file:
             file.writelines(f"{event}\n" for event in self._namespace.events())
+        self._save_pod_logs(logs)
+
+    def _save_pod_logs(self, logs: Path) -> None:
+        nodes = {pod: node for node, pod in self._driver.pod_names().items()}
         for pod in self._namespace.pods():
             name = pod["metadata"]["name"]
             self._namespace.save_logs(pod, logs / f"{nodes.get(name, name)}.log")
@@ -264,7 +281,6 @@ class HelmBackend(NamespaceBackend):
 
     def create(self, run: Path, report: Report, meanwhile: Meanwhile) -> None:
         """Download the chart if it is in a repository, and install it."""
-        self._report = report
         with helm.private_folder(helm.workspace_of(self.name)) as folder:
             self._chart.download(folder, meanwhile)
             for name, digest in self._chart.digests.items():
@@ -273,15 +289,26 @@ class HelmBackend(NamespaceBackend):
             super().create(run, report, meanwhile)
 
     def uninstall(self, logs: Path) -> None:
-        """Run ``helm uninstall``, with the chart's delete hooks."""
-        within_s = self.deploy.within.seconds()
+        """Run ``helm uninstall``, with the chart's delete hooks, and record a failure."""
+        super().uninstall(logs)
+        until = time.monotonic() + helm.UNINSTALL_WITHIN_S
+
+        def give_up() -> None:
+            if time.monotonic() > until and self.is_abandoned():
+                raise NetworkError("helm uninstall was stopped, because the run was aborted")
+
         # A post-delete hook may wait until the pods are gone.
         orphan = not any("post-delete" in objects.hooks_of(one) for one in self._rendered)
-        if failure := helm.uninstall(
-            self._namespace, self.deploy.release, within_s, self._errors, orphan=orphan
-        ):
+        release, within_s = self.deploy.release, self.deploy.within.seconds()
+        failure = helm.uninstall(
+            self._namespace, release, within_s, self._errors, orphan=orphan, meanwhile=give_up
+        )
+        if failure and self._watch:
+            container, code = self._watch.failed_hook()
+            self.ledger.failed(container, code=code, text=failure, may_retry=self.is_abandoned())
             with (logs / "deploy.log").open("a", encoding="utf-8") as file:
                 file.write(f"seatrial: {failure}\n")
+            self._save_pod_logs(logs)
 
     def helper_digests(self) -> Mapping[str, str]:
         """Return the digest of a downloaded chart. A local one is hashed with the other input files."""
@@ -311,7 +338,7 @@ class HelmBackend(NamespaceBackend):
         try:
             own += self._checked(rendered, resources, delete_hooks=True)
         except Missing as error:  # the deletion of the namespace does not need them
-            self._report(f"the chart's delete hooks will not run: {error}")
+            self.report(f"the chart's delete hooks will not run: {error}")
         for metadata in (one["metadata"] for one in own if "name" not in one["metadata"]):
             metadata["name"] = metadata["generateName"][:58] + secrets.token_hex(3)[:5]  # Helm needs a name
         return own

@@ -1,4 +1,4 @@
-"""Watches all pods and Jobs of a trial's namespace, from before the first object is created."""
+"""Watches all pods and Jobs of a trial's namespace, from before the first object to after the last."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from runner.networks.base import NetworkError
+from runner.networks.deploy.backend import Backend
+from runner.networks.deploy.kubernetes.delete_hooks import DeleteHooks
 from runner.networks.deploy.kubernetes.namespace import Namespace
 from runner.networks.deploy.ledger import Container, ContainerLedger
 from runner.networks.deploy.tools import last_line
@@ -16,9 +18,12 @@ from runner.networks.description import Group
 from runner.networks.kubernetes.api_client import EVENTS, JOBS, PODS, ApiError, Json, Kind
 from runner.networks.kubernetes.container_failures import ContainerFailures
 from runner.networks.kubernetes.object_watch import ObjectWatch
+from runner.networks.kubernetes.teardown_clock import TeardownClock
 
 START_WITHIN_S = 60.0
 """How long the end of a run waits for pods that have not started, so that a slow pull is no failure."""
+_QUIET_S = 3.0
+"""The least time from the end of a run to the teardown, so that timestamps in seconds can order the two."""
 _POLL_S = 1.0
 _FORBIDDEN = 403
 
@@ -35,7 +40,10 @@ class ContainerWatch:
     ) -> None:
         self._namespace, self._ledger = namespace, ledger
         self._lock = threading.Lock()
-        self.failures = ContainerFailures(ledger, groups, flush=flush, output=self._last_output)
+        self._teardown, self._hooks, self._quiet_until = TeardownClock(), DeleteHooks(), 0.0
+        self.failures = ContainerFailures(
+            ledger, groups, flush=flush, output=self._last_output, teardown=self._teardown
+        )
         self._watches: list[ObjectWatch] = []
         try:
             self._watches.append(self._watch(JOBS, self.failures.update_job))
@@ -49,24 +57,65 @@ class ContainerWatch:
             self.stop()
             raise
 
-    def finish(self, *, is_deployed: bool, is_abandoned: Callable[[], bool] = bool) -> None:
-        """Record the last changes. Only after a complete deployment is a container that waits a failure."""
-        until = time.monotonic() + START_WITHIN_S
-        try:
-            while (late := self._unstarted() if is_deployed else []) and time.monotonic() < until:
-                if is_abandoned():
-                    break
-                time.sleep(_POLL_S)
-        finally:
-            with ThreadPoolExecutor(len(self._watches)) as pool:
-                list(pool.map(ObjectWatch.finish, self._watches))
+    def settle(self, backend: Backend, *, is_deployed: bool) -> None:
+        """Record the state at the end of the run. After a complete deployment, first wait for the tasks."""
+        began = time.monotonic()
+        self._catch_up()
+        if not is_deployed:
+            return
+        late, running = self._await_containers(backend, began)
+        if time.monotonic() - began > _QUIET_S:
+            self._catch_up()
         for container, cause in late:
-            self._ledger.failed(container, code=None, text=cause, may_retry=is_abandoned())
+            self._ledger.failed(container, code=None, text=cause, may_retry=backend.is_abandoned())
+        if not backend.is_abandoned():
+            self._quiet_until = began + _QUIET_S
+            for container in running:
+                self._ledger.unfinished(container)
 
-    def _unstarted(self) -> list[tuple[Container, str]]:
-        events = self._namespace.cluster.list(EVENTS, self._namespace.name)[0]
+    def begin_teardown(self) -> None:
+        """Count only earlier exits from now on. A pod's final status has those not yet reported."""
+        time.sleep(max(0.0, self._quiet_until - time.monotonic()))
         with self._lock:
-            return list(self.failures.unstarted(events))
+            self._teardown.begin()
+
+    def failed_hook(self) -> tuple[Container, int | None]:
+        """Return the delete hook's container that failed, and its exit code."""
+        self._catch_up()
+        with self._lock:
+            return self._hooks.culprit()
+
+    def close(self) -> None:
+        """Record the last changes, and stop watching."""
+        self.stop()
+        if self._quiet_until:
+            self._catch_up()
+
+    def _await_containers(
+        self, backend: Backend, began: float
+    ) -> tuple[list[tuple[Container, str]], list[Container]]:
+        """Wait; return the containers that have not started, with the causes, and the unfinished tasks."""
+        deploy, reported = backend.deploy, False
+        with self._lock:  # a CronJob may always have some Job running
+            instances = {one.instance for one in self.failures.unfinished()}
+        while True:
+            events = self._namespace.cluster.list(EVENTS, self._namespace.name)[0]
+            with self._lock:
+                late = list(self.failures.unstarted(events))
+                started = instances - {container.instance for container, _ in late}
+                running = [one for one in self.failures.unfinished() if one.instance in started]
+            awaited = [one for one in running if not deploy.allows_failure(one.name, one.owner)]
+            limit_s = max(START_WITHIN_S if late else 0.0, deploy.within.seconds() if awaited else 0.0)
+            if time.monotonic() - began >= limit_s or backend.is_abandoned():
+                return late, running
+            if awaited and not reported:
+                backend.report(f"waiting for {', '.join(sorted({one.owner for one in awaited}))} to finish")
+                reported = True
+            time.sleep(_POLL_S)
+
+    def _catch_up(self) -> None:
+        with ThreadPoolExecutor(len(self._watches)) as pool:
+            list(pool.map(ObjectWatch.catch_up, self._watches))
 
     def stop(self) -> None:
         """Stop watching."""
@@ -80,6 +129,8 @@ class ContainerWatch:
     def _serialized(self, update: Callable[[Json, bool], None], item: Json, is_deleted: bool) -> None:
         with self._lock:
             update(item, is_deleted)
+            if self._teardown.has_begun:
+                self._hooks.update(item)
 
     def _last_output(self, pod: str, container: str, is_previous: bool) -> str:
         namespace = self._namespace

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -55,18 +55,19 @@ class DeployedPods(KubernetesDriver):
         self._changing = threading.Lock()
         self._container_watch: ContainerWatch | None = None
 
-    def watch_containers(self, namespace: Namespace, ledger: ContainerLedger) -> None:
+    def watch_containers(self, namespace: Namespace, ledger: ContainerLedger) -> ContainerWatch:
         """Record the failures of all other containers in a new namespace. Raises NetworkError."""
         self._container_watch = ContainerWatch(namespace, self.network.groups, ledger, self._flush_agents)
+        return self._container_watch
 
-    def finish_watch(self, is_abandoned: Callable[[], bool]) -> None:
-        """Wait until the ledger has every failure so far, and stop watching."""
-        if self._container_watch:
-            self._container_watch.finish(is_deployed=self._follower is not None, is_abandoned=is_abandoned)
+    @property
+    def is_attached(self) -> bool:
+        """Whether the deployment is complete, and the agents have been attached to its nodes."""
+        return self._follower is not None
 
     def _flush_agents(self) -> None:
         """Wait for the events that the agents have yet to send."""
-        if self._follower is not None:
+        if self.is_attached:
             with suppress(LinkError):
                 self.link.request("watched", within_s=FLUSH_WITHIN_S)
 
@@ -77,8 +78,6 @@ class DeployedPods(KubernetesDriver):
     def close(self) -> list[str]:
         """Remember the final pods, whose logs are collected next, and disconnect."""
         self._pods = {node: self._pod_of(node) for node in self._pods}
-        if self._container_watch:
-            self._container_watch.stop()
         return super().close()
 
     def replace(self, node: str, image: str | None, *, wipe: bool) -> Replacement:

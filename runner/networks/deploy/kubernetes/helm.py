@@ -20,7 +20,7 @@ from runner.networks.deploy.tools import run_tool
 from runner.networks.kubernetes.api_client import SECRETS
 
 UNINSTALL_WITHIN_S = 60.0
-"""The time for a release's delete hooks. Ctrl-C waits for them."""
+"""The time for a release's delete hooks after Ctrl-C, and in ``heal``."""
 _OVERRIDES = ("CONTEXT", "APISERVER", "TOKEN", "ASUSER", "ASGROUPS", "CAFILE", "TLS_SERVER_NAME")
 _ENVIRONMENT = {
     **{f"HELM_KUBE{name}": "" for name in _OVERRIDES},  # they would select another cluster or user
@@ -131,6 +131,7 @@ def uninstall(
     errors: ToolErrors | None = None,
     *,
     orphan: bool = False,
+    meanwhile: Meanwhile = nothing,
 ) -> str:
     """Uninstall a release if its namespace is Seatrial's; return the cause of a failure, or "".
 
@@ -145,10 +146,10 @@ def uninstall(
             return ""
         # The hooks of an incomplete release would wait for objects that were never created.
         is_deployed = any(one["metadata"]["labels"].get("status") == "deployed" for one in records)
-        helm = Helm(min(within_s, UNINSTALL_WITHIN_S), namespace.cluster.origin, errors)
+        helm = Helm(within_s, namespace.cluster.origin, errors)
         options = [f"--namespace={namespace.name}", *([] if is_deployed else ["--no-hooks"])]
         options += ["--cascade=orphan"] if orphan else []
-        helm.run("uninstall", *options, "--", release)
+        helm.run("uninstall", *options, f"--timeout={within_s:.0f}s", "--", release, meanwhile=meanwhile)
     except NetworkError as error:
         return str(error)
     return ""

@@ -33,7 +33,7 @@ def remove(name: str, record: Mapping[str, Any]) -> None:
         return
     namespace = Namespace(cluster, name, record["within_s"])
     if "release" in record:
-        helm.uninstall(namespace, record["release"], record["within_s"])
+        helm.uninstall(namespace, record["release"], min(record["within_s"], helm.UNINSTALL_WITHIN_S))
     namespace.remove(record["agents"])
 
 

@@ -13,6 +13,7 @@ from runner.networks.deploy.compose_model import (
     isolate,
     sidecars,
     single_container,
+    tasks,
 )
 from runner.networks.deploy.compose_storage import ComposeStorage, MountCopies
 from runner.networks.docker.engine import Container, DockerEngine, Mount
@@ -134,3 +135,22 @@ def test_a_sidecar_follows_the_first_replica_into_its_own_service():
     assert first["proxy"] == {"network_mode": "service:p-a-1", "depends_on": {"p-a-1": {}}}
     assert second["proxy"] == written["services"]["proxy"]
     assert images(second["p-a-2"]) == ["new", "new", "tools"]
+
+
+@pytest.mark.parametrize(
+    ("service", "other", "is_task"),
+    [
+        ({}, {}, False),
+        ({"restart": "on-failure:3"}, {}, False),
+        ({"healthcheck": {"disable": True}}, {}, False),
+        ({"restart": "no"}, {}, True),
+        ({"deploy": {"restart_policy": {"condition": "none"}}}, {}, True),
+        ({"expose": ["80"]}, {"depends_on": {"a": {"condition": "service_completed_successfully"}}}, True),
+        ({"restart": "always"}, {}, None),
+        ({"restart": "no", "ports": [{"target": 80}]}, {}, None),
+        ({"healthcheck": {"test": ["CMD", "true"]}}, {}, None),
+        ({}, {"network_mode": "service:a"}, None),
+    ],
+)
+def test_which_services_are_tasks(service, other, is_task):
+    assert tasks({"services": {"a": service, "b": other}}).get("a") is is_task

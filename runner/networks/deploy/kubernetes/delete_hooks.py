@@ -1,0 +1,49 @@
+"""Finds the hook at which ``helm uninstall`` failed, from the Jobs and pods that appeared meanwhile."""
+
+from __future__ import annotations
+
+from runner.networks.deploy.kubernetes.objects import hooks_of
+from runner.networks.deploy.ledger import Container
+from runner.networks.kubernetes.api_client import Json
+
+UNINSTALL = Container("uninstall", "job", "helm uninstall", "helm")
+"""Stands for a failure that no hook's container explains."""
+
+
+class DeleteHooks:
+    """Keeps the last version of each Job and pod. It is not thread-safe."""
+
+    def __init__(self) -> None:
+        self._objects: dict[str, Json] = {}
+
+    def update(self, item: Json) -> None:
+        """Record a version from after the start of the teardown."""
+        self._objects[item["metadata"]["uid"]] = item
+
+    def culprit(self) -> tuple[Container, int | None]:
+        """Return the container of the hook that did not succeed, and its exit code if there is one.
+
+        Helm runs one hook at a time, and stops at the first failure.
+        """
+        for uid, hook in reversed(self._objects.items()):
+            if any(event.endswith("-delete") for event in hooks_of(hook)) and not _has_succeeded(hook):
+                spec, owner = hook["spec"].get("template", hook)["spec"], hook["metadata"]["name"]
+                name, code = self._failed_container(uid) or (spec["containers"][0]["name"], None)
+                return Container(name, "job", uid, owner), code
+        return UNINSTALL, None
+
+    def _failed_container(self, hook: str) -> tuple[str, int] | None:
+        for uid, item in self._objects.items():
+            owners = {owner["uid"] for owner in item["metadata"].get("ownerReferences", ())}
+            statuses = item.get("status", {}).get("containerStatuses", ()) if hook in {uid, *owners} else ()
+            for status in statuses:
+                for key in ("state", "lastState"):
+                    code = status.get(key, {}).get("terminated", {}).get("exitCode")
+                    if code:
+                        return status["name"], code
+        return None
+
+
+def _has_succeeded(hook: Json) -> bool:
+    status = hook.get("status", {})
+    return bool(status.get("phase") == "Succeeded" or status.get("completionTime"))

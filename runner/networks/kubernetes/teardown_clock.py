@@ -1,0 +1,54 @@
+"""Dates the start of the teardown on each host's own clock, which need not agree with any other."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from datetime import datetime
+
+from runner.networks.kubernetes.api_client import Json
+
+_RESOLUTION_S = 1.0
+"""Kubernetes truncates its timestamps to seconds."""
+
+
+class TeardownClock:
+    """A kubelet's timestamp is never ahead of its host's clock, so each one bounds that clock's offset."""
+
+    def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
+        self._now = now
+        self._offsets: dict[str, float] = {}
+        """Host → a lower bound of its time minus ``now``."""
+        self._began: float | None = None
+
+    @property
+    def has_begun(self) -> bool:
+        """Whether the teardown has begun."""
+        return self._began is not None
+
+    def begin(self) -> None:
+        """Record that the teardown begins now."""
+        self._began = self._now()
+
+    def observe(self, pod: Json) -> None:
+        """Learn from the timestamps in a new version of a pod."""
+        host, status = pod["spec"].get("nodeName", ""), pod.get("status", {})
+        states = [
+            state
+            for key in ("initContainerStatuses", "containerStatuses")
+            for container in status.get(key, ())
+            for state in container.get("state", {}).values()
+        ]
+        stamps = [status.get("startTime"), *(one.get("finishedAt") or one.get("startedAt") for one in states)]
+        for stamp in filter(None, stamps):
+            offset = datetime.fromisoformat(stamp).timestamp() - self._now()
+            self._offsets[host] = max(offset, self._offsets.get(host, offset))
+
+    def precedes(self, pod: Json, stamp: str | None) -> bool:
+        """Return whether a timestamp from a pod's host is certainly earlier than the teardown."""
+        if self._began is None:
+            return True
+        offset = self._offsets.get(pod["spec"].get("nodeName", ""))
+        if not stamp or offset is None:
+            return False
+        return datetime.fromisoformat(stamp).timestamp() + _RESOLUTION_S <= self._began + offset
