@@ -207,7 +207,7 @@ class LiveRun:
             return
         finally:
             self._write_header()
-            self._journal_containers()
+            self.journal_containers()
         self._plan = replace(
             self._plan, nodes=tuple(self.driver.nodes)
         )  # now with addresses, which facts may refer to
@@ -241,15 +241,18 @@ class LiveRun:
             header["led"] = True
         self.write("run", **header)
 
-    def _journal_containers(self, *, final: bool = False) -> None:
+    def journal_containers(self, *, final: bool = False) -> bool:
+        """Journal the new events about containers that are not nodes; return whether there were any."""
         if self.deployment is None:
-            return
-        for event in self.deployment.container_events(final=final, is_abandoned=self._poll_during_sync):
+            return False
+        events = self.deployment.container_events(final=final, is_abandoned=self._poll_during_sync)
+        for event in events:
             self._write(event.pop("event"), t=self.clock.from_monotonic(event.pop("at")), **event)
+        return bool(events)
 
     def _poll_during_sync(self) -> bool:
         """Keep the lease while a back end waits for its containers; return whether it should give up."""
-        if self.lease.is_active and not self.agent_lost:
+        if self.lease.is_active and not self.agent_lost and not self.is_down:
             with suppress(LinkError):
                 self.if_reachable(self.lease.renew_if_due)
         return self.is_abandoned
@@ -285,7 +288,7 @@ class LiveRun:
             wait_s = max(TICK_S, min(QUIET_TICK_S, self.lease.due_in_s)) if self._is_quiet else TICK_S
             self._process_events(wait_s, at_least=1)
             self.activities.poll_probes()
-            self._journal_containers()
+            self.journal_containers()
             now = self.clock.now()
             if self.stop.asked:
                 self.end("interrupt", self.stop.why)
@@ -502,7 +505,7 @@ class LiveRun:
         finally:
             self._over = self.clock.now()
         confirm_coverage(self, self.logs, self._over)
-        self._journal_containers(final=True)
+        self.journal_containers(final=True)
         return left
 
     def tear_down(self) -> list[str]:
@@ -519,7 +522,8 @@ class LiveRun:
         return left
 
     def finish(self, left: list[str], *, kept: bool) -> None:
-        """Journal how the run ended."""
+        """Journal what the teardown revealed, and how the run ended."""
+        self.journal_containers()
         self.write("healed", left=left)
         why, detail = self._why
         self.write("end", why=why, detail=detail, cause=self._cause, kept=kept, over=round(self._over, 6))

@@ -154,13 +154,12 @@ def run_scenario(
         kept = live.is_listening and not stopping.asked and _is_kept(options.keep, scenario, live)
         if not kept:
             left = live.tear_down()
-            _journal_teardown(live)
         inputs.record_end(directory)
         live.finish(left + failed, kept=kept)
         verdict = judge(live.judged, live.record)
         if live.deployment and options.keep_failed and not kept and verdict.verdict == "held":
             left += live.deployment.remove()  # its teardown can still fail
-            if _journal_teardown(live):
+            if live.journal_containers():
                 verdict = judge(live.judged, live.record)
         _write(live, scenario, directory, verdict)  # Being killed during the analysis must not lose it.
         if verdict.verdict == "held":
@@ -174,14 +173,6 @@ def run_scenario(
     left += failed
     code = NOT_HEALED if left else verdict.exit_code
     return Outcome(code, live.why or "; ".join(left), directory.path, verdict)
-
-
-def _journal_teardown(live: LiveRun) -> bool:
-    """Journal what the removal of a deployment revealed about its containers; return whether it did."""
-    events = live.deployment.container_events() if live.deployment else []
-    for event in events:
-        live.write(event.pop("event"), t=live.clock.from_monotonic(event.pop("at")), **event)
-    return bool(events)
 
 
 def _release_deployment(live: LiveRun, verdict: Verdict) -> list[str]:

@@ -88,8 +88,10 @@ def _unfinished(event: ContainerEvent, deploy: Deploy | None, zero: float | None
     if not excuse and deploy and deploy.allows_failure(name, owner):
         excuse = "allowed"
     text = f"{_subject(event)} was still running {_when(event['t'], zero)} ({event['text']})"
-    at_s = event["t"] - (zero or 0.0)
-    return ContainerFailure("unfinished", at_s, text + _EXCUSES[excuse], name, owner, kind, None, excuse)
+    at_s, may_retry = event["t"] - (zero or 0.0), bool(event.get("may_retry"))
+    return ContainerFailure(
+        "unfinished", at_s, text + _EXCUSES[excuse], name, owner, kind, None, excuse, may_retry
+    )
 
 
 def _subject(event: ContainerEvent) -> str:

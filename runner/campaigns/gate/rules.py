@@ -125,9 +125,12 @@ def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
 def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule:
     """Report the failed containers of all trials, which neither ``held`` nor ``inconclusive`` may excuse.
 
-    A task has not failed if the gate itself stopped the trial between two of its attempts.
+    A task has not failed if the gate itself stopped the trial between two of its attempts, or if an aborted
+    trial could not wait for its result.
     """
-    found = [(r, one) for r in results for one in r.containers]
+    found = [
+        (r, one) for r in results for one in r.containers if not (one.may_retry and one.cause == "unfinished")
+    ]
     found += [(r, one) for r in interrupted for one in r.containers if not one.may_retry]
     return Rule("containers", gaps=[f"{r.trial}: {one.text}" for r, one in found])
 

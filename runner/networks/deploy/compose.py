@@ -41,6 +41,8 @@ class ComposeBackend(Backend):
         super().__init__(network, name=name, folder=folder)
         self._engine = DockerEngine(str(network.place.get("engine", "")))
         self._project: ComposeProject
+        self._tasks: Mapping[str, bool] = {}
+        """The services that the end of the run waits for, once the deployment is complete."""
         self._driver: ComposeDriver | None = None
 
     @property
@@ -106,6 +108,7 @@ class ComposeBackend(Backend):
         self._start_all_but(late | compose_model.sidecars(model, late), meanwhile)
         if crash := self.crash():
             raise crash
+        self._tasks = compose_model.tasks(self._merged)
 
     def _start_all_but(self, late: set[str], meanwhile: Meanwhile) -> None:
         try:
@@ -151,7 +154,7 @@ class ComposeBackend(Backend):
             if self._driver is not None:
                 self._driver.finish_starts()
         finally:
-            self._project.settle(compose_model.tasks(self._merged))
+            self._project.settle(self._tasks)
 
     def cancel_replacements(self) -> None:
         """Stop the starts in progress, whose hooks may take long."""

@@ -130,11 +130,11 @@ class ExitRecorder:
                 if not self._died_with_node(ended):
                     self._report(ended)
 
-    def record_unfinished(self, container: Container, *, is_task: bool) -> None:
+    def record_unfinished(self, container: Container, *, is_task: bool, is_cut_short: bool) -> None:
         """Record a container that still runs. Unless ``is_task``, it may be meant to."""
         entry = self._entry(container.labels, container.id)
-        if is_task:
-            self._ledger.unfinished(replace(entry, kind="one_shot"))
+        if is_task or is_cut_short:
+            self._ledger.unfinished(replace(entry, kind="one_shot"), is_cut_short=is_cut_short)
         else:
             self._ledger.unfinished(replace(entry, kind="service"), _AMBIGUOUS)
 

@@ -96,9 +96,9 @@ class ComposeProject:
                 reported |= awaited
             time.sleep(SETTLE_POLL_S)
         self.exits.finish(found)
-        for key, one in () if backend.is_abandoned() else others:
+        for key, one in others:
             if key in tasks and one.state in _UNFINISHED:
-                self.exits.record_unfinished(one, is_task=tasks[key])
+                self.exits.record_unfinished(one, is_task=tasks[key], is_cut_short=key in awaited)
 
     def _wait_limit_s(self, container: Container, is_task: bool | None) -> float:
         """Return how long the end of the run waits for a container. None stands for a long-running one."""

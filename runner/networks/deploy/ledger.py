@@ -45,13 +45,16 @@ class ContainerLedger:
             self._failing.add(container)
             self._add("container", text, **asdict(container), failed=True, code=code, may_retry=may_retry)
 
-    def unfinished(self, container: Container, text: str = "its result is unknown") -> None:
-        """Record that a task still runs after the end of the run has waited for it.
+    def unfinished(
+        self, container: Container, text: str = "its result is unknown", *, is_cut_short: bool = False
+    ) -> None:
+        """Record that a task still runs at the end. ``is_cut_short``: the run could not wait for it.
 
         The kind ``service`` marks a container that may or may not be a task.
         """
+        fields = {"failed": True, "code": None, "unfinished": True, "may_retry": is_cut_short}
         with self._lock:
-            self._add("container", text, **asdict(container), failed=True, code=None, unfinished=True)
+            self._add("container", text, **asdict(container), **fields)
 
     def succeeded(self, container: Container) -> None:
         """Record that a task has completed, which matters only after a failed attempt."""

@@ -30,8 +30,8 @@ def journal(*steps):
     for step in steps:
         if isinstance(step, str):
             ledger.gap(step)
-        elif step[1] == "running":
-            ledger.unfinished(step[0])
+        elif step[1] in ("running", "cut short"):
+            ledger.unfinished(step[0], is_cut_short=step[1] == "cut short")
         elif step[1] == 0:
             ledger.succeeded(step[0])
         else:
@@ -62,6 +62,7 @@ CASES = {
     "allowed by workload": ([(JOB, 1)], ["genesis"], [("failed", "allowed")]),
     "allowed elsewhere": ([(SIDECAR, 2)], ["sentry/exporter"], [("failed", "")]),
     "unfinished": ([(JOB, "running")], None, [("unfinished", "")]),
+    "not awaited": ([(JOB, "cut short")], None, [("unfinished", "")]),
     "unfinished retry": ([(JOB, 1), (JOB, "running")], None, [("failed", "")]),
     "allowed to keep running": ([(JOB, "running")], ["genesis"], [("unfinished", "allowed")]),
     "not known to be a task": ([(SIDECAR, "running")], None, [("unfinished", "long_running")]),
@@ -92,6 +93,7 @@ def test_the_summary_names_the_container(may_fail):
         ((JOB, 0), False, "launch"),
         ((JOB, 1), False, "cannot tell"),
         ((JOB, "running"), False, "cannot tell"),
+        ((JOB, "cut short"), False, "launch"),
         ("the watch broke", False, "cannot tell"),
         ((SIDECAR, 1), True, "cannot tell"),
         ((replace(JOB, kind="init"), 1), False, "cannot tell"),

@@ -301,15 +301,13 @@ WATCHES = {
 }
 
 
-BACKEND = SimpleNamespace(deploy=Deploy(manifests="a", within="1ms"), is_abandoned=bool, report=print)
-
-
-def watched(cluster):
-    ledger = ContainerLedger()
+def watched(cluster, *, is_abandoned=False):
+    ledger, deploy = ContainerLedger(), Deploy(manifests="a", within="1h" if is_abandoned else "1ms")
+    backend = SimpleNamespace(deploy=deploy, is_abandoned=lambda: is_abandoned, report=print)
     watch = ContainerWatch(SimpleNamespace(cluster=cluster, name="trial"), [GROUP], ledger, list)
     cluster.idle.get(timeout=60)
     watch.stop()
-    watch.settle(BACKEND, is_deployed=True)
+    watch.settle(backend, is_deployed=True)
     for _ in range(2):
         cluster.released.put(None)
     return judged(ledger)
@@ -318,6 +316,12 @@ def watched(cluster):
 @pytest.mark.parametrize(("early", "late", "causes"), WATCHES.values(), ids=WATCHES)
 def test_a_broken_watch_loses_nothing_or_is_a_gap(early, late, causes):
     assert [one.cause for one in watched(ScriptedCluster(early, late))] == causes
+
+
+def test_ctrl_c_does_not_hide_a_running_task():
+    early, late, _ = WATCHES["running task"]
+    (found,) = watched(ScriptedCluster(early, late), is_abandoned=True)
+    assert (found.cause, found.excuse, found.may_retry) == ("unfinished", "", True)
 
 
 def test_without_the_permission_for_jobs_their_pods_decide():

@@ -68,10 +68,9 @@ class ContainerWatch:
             self._catch_up()
         for container, cause in late:
             self._ledger.failed(container, code=None, text=cause, may_retry=backend.is_abandoned())
-        if not backend.is_abandoned():
-            self._quiet_until = began + _QUIET_S
-            for container in running:
-                self._ledger.unfinished(container)
+        for container in running:
+            self._ledger.unfinished(container, is_cut_short=backend.is_abandoned())
+        self._quiet_until = began + _QUIET_S
 
     def begin_teardown(self) -> None:
         """Count only earlier exits from now on. A pod's final status has those not yet reported."""
