@@ -40,7 +40,7 @@ def parse_graph(text: str, names: Collection[str]) -> GraphFile:
             raise ValueError(f"the file is in {name} format: export it as GraphML, GML or an edge list")
     if text.lstrip().startswith("<"):
         return _read("GraphML", _graphml, text)
-    if re.match(r'\s*(\{|\[\s*[\[{"])', text):
+    if re.match(r'\s*(\{|\[\s*[\[{"])', text) or re.search(r'"nodes"\s*:\s*\[', text):
         return _read("node-link JSON", _node_link, text)
     if _GML.search(text):
         return _read("GML", _gml, text)

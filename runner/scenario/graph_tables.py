@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import csv
 import re
+import unicodedata
 from collections.abc import Collection, Iterator, Sequence
+from decimal import Decimal
 from typing import NamedTuple
 
 Edges = dict[str, list[str]]
@@ -20,6 +22,8 @@ _TARGET = re.compile(
 )
 _QUOTED = re.compile(r'"[^"]*"')
 _ARROWS = frozenset({"--", "->", "<->", "-"})
+_SPREADSHEET_ERROR = re.compile(r"(?:^|[\s,;])(#(?:N/A|(?:REF|VALUE|DIV/0|NUM|NULL)!|NAME\?))(?=[\s,;]|$)")
+_FLOAT_SPELLING = re.compile(r"\d+(\.0|(\.\d+)?[eE][-+]\d+)?")
 _NAME_COLUMNS = "begin the file with a header that has the columns 'source' and 'target'"
 
 
@@ -31,7 +35,7 @@ class _Row(NamedTuple):
 
 def parse_table(text: str, names: Collection[str]) -> Edges:
     """Return the edges, with every vertex as a key. ``names`` are the nodes that the graph is for."""
-    rows = list(_rows(text, names))
+    rows = list(_rows(unicodedata.normalize("NFC", text), names))
     if any(row.has_colon for row in rows):
         return _edges(rows)
     if cause := _other_layout([row.cells for row in rows], names):
@@ -46,6 +50,11 @@ def parse_table(text: str, names: Collection[str]) -> Edges:
 def _rows(text: str, names: Collection[str]) -> Iterator[_Row]:
     for number, line in enumerate(text.split("\n"), 1):
         bare = _QUOTED.sub(lambda quoted: "_" * len(quoted[0]), line)
+        if (error := _SPREADSHEET_ERROR.search(bare)) and error.start(1) == bare.index("#"):
+            # It would pass for a comment, and the rest of the line would be lost.
+            raise ValueError(
+                f"line {number} of the file has the spreadsheet error {error[1]}: correct that cell"
+            )
         bare = re.split("[#{]", bare, maxsplit=1)[0].rstrip()  # networkx writes attributes in braces
         if bare.lstrip().startswith(("%", "//")) or re.fullmatch("sep=.?", bare):
             continue
@@ -163,9 +172,19 @@ def _not_an_edge(line: int) -> ValueError:
     return ValueError(f"line {line} of the file is not an edge: write two nodes, such as 'n1 n2'")
 
 
+def _unify_numbers(rows: Sequence[_Row]) -> Sequence[_Row]:
+    """Give each numbered vertex one spelling. pandas and R may write ``1`` in one column as ``1.0`` in another."""
+    cells = dict.fromkeys(cell for row in rows for cell in row.cells)
+    if not all(NUMBER.fullmatch(cell) and _FLOAT_SPELLING.fullmatch(cell) for cell in cells):
+        return rows
+    shortest = {Decimal(cell): cell for cell in sorted(cells, key=len, reverse=True)}
+    spelling = {cell: cell if cell.isdecimal() else shortest[Decimal(cell)] for cell in cells}
+    return [row._replace(cells=[spelling[cell] for cell in row.cells]) for row in rows]
+
+
 def _edges(rows: Sequence[_Row]) -> Edges:
     edges: Edges = {}
-    for row in rows:
+    for row in _unify_numbers(rows):
         if not all(row.cells):
             raise ValueError(f"line {row.line} of the file has an empty cell where a vertex belongs")
         for cell in row.cells:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from decimal import Decimal
 from pathlib import Path
@@ -129,12 +130,20 @@ def _assign_nodes(graph: GraphFile, names: Sequence[str]) -> dict[str, str]:
         _check_names(labels.values(), names)
         return dict(labels)
     if len(labels) != len(names):
-        raise ValueError(
-            f"the file has {len(labels)} vertices for {len(names)} nodes: change 'count', or label the "
-            "vertices with node names"
-        )
+        remedy = _look_alikes(labels.values()) or "change 'count', or label the vertices with node names"
+        raise ValueError(f"the file has {len(labels)} vertices for {len(names)} nodes: {remedy}")
     node_of = dict(zip(_sorted(labels.values()) or labels.values(), names, strict=True))
     return {vertex: node_of[label] for vertex, label in labels.items()}
+
+
+def _look_alikes(labels: Iterable[str]) -> str:
+    """Name two labels that differ only in case, width or surrounding punctuation, if there are any."""
+    seen: dict[str, str] = {}
+    for label in labels:
+        plain = unicodedata.normalize("NFKC", label).casefold().strip(" .*_`'\"")
+        if (first := seen.setdefault(plain, label)) != label:
+            return f"if {first[:60]!r} and {label[:60]!r} are one vertex, spell them alike"
+    return ""
 
 
 def _with_file(topology: Topology, graph: GraphFile, names: Sequence[str]) -> Topology:

@@ -166,3 +166,30 @@ def test_the_plan_shows_which_vertex_became_which_node(tmp_path):
     assert graph["vertices"] == {"n1": "Oslo", "n2": "Rome", "n3": "Bonn", "n4": "Riga"}
     assert (graph["edges"], graph["components"]) == (3, 1)
     assert "n2 (vertex 'Rome'): n1, n3" in formats.text(plan)
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        "source,target\n1,2.0\n1,3.0\n2,3.0\n3,4.0\n",
+        "1 2e+00\n1 3e+00\n2 3e+00\n3 4e+00\n",
+        "from,to\nOslo,K\u00f6ln\nOslo,Bonn\nKo\u0308ln,Bonn\nBonn,Bern\n",
+        "# exported with 0 #N/A cells\n1 2\n1 3\n2 3\n3 4\n",
+    ],
+)
+def test_two_spellings_of_one_vertex_are_one_vertex(content, tmp_path):
+    assert edges_of(load_file(content, tmp_path)) == KITE
+
+
+@pytest.mark.parametrize(
+    ("content", "cause"),
+    [
+        ("source,target\n#N/A,2\n1,3\n2,3\n3,4\n", "line 2"),
+        ("1: 2, #REF!, 3\n2: 3\n3: 4\n", "#REF!"),
+        ("from,to\nOslo,Rome\noslo,Bonn\nRome,Bonn\nBonn,Bern\n", "'oslo'"),
+        ('// crawl\n{"nodes": [], "links": []}', "JSON"),
+    ],
+)
+def test_a_damaged_file_is_refused_with_its_cause(content, cause, tmp_path):
+    (problem,) = load_file(content, tmp_path).problems
+    assert cause in str(problem)
