@@ -33,6 +33,8 @@ QUEUE_S = 0.5
 HEADER_FRACTION = 0.1
 """The fraction of corrupted packets that count as lost because their header is damaged."""
 PROBABILITIES = ("loss", "duplicate", "reorder", "corrupt")
+_COUNTED = ("loss", "duplicate", "corrupt")
+"""The parameters whose measurement does not depend on timing."""
 LABELS = {
     "delay_s": "delay",
     "jitter_s": "jitter",
@@ -62,6 +64,8 @@ class PacketStats:
     doubt: str = ""
     late_s: float = 0.0
     gap_s: float = 0.0
+    counts_valid: bool = False
+    """Whether ``doubt`` concerns only the timing: a packet that was read late was still counted."""
 
     @classmethod
     def read(cls, data: Mapping[str, Any], late_s: float, over_s: float) -> PacketStats:
@@ -81,6 +85,7 @@ class PacketStats:
             str(data.get("doubt") or ""),
             late_s,
             over_s / sent if sent else 0.0,
+            data.get("counts_valid") is True,
         )
 
 
@@ -139,7 +144,7 @@ def compare_parameter(part: str, case: MeasuredPair, level: float = CONFIDENCE) 
     alternative.
     """
     f = case.figures
-    if f.doubt:
+    if f.doubt and not (f.counts_valid and part in _COUNTED):
         return Match(None, f.doubt, f.doubt)
     if f.sent < MIN_PACKETS:
         return Match(None, f"{f.sent} packets sent", f"{f.sent} packets are too few for a measurement")

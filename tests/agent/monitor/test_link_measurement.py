@@ -114,6 +114,7 @@ def test_our_own_full_buffer_is_a_doubt_and_not_loss(lab, eye):
     os.kill(eye.pid, signal.SIGCONT)
     one = shown(eye.reply(number)["ok"], 0, 1)
     assert "overflowed" in one["doubt"]
+    assert not one["counts_valid"]
     flood.close()
 
 

@@ -331,8 +331,8 @@ class _Measurement:
             self._flows[index].record_arrival(data, head, number, sent, now)
 
     def _statistics(self, flow: Flow) -> dict[str, Any]:
-        figures = flow.statistics(self._stalls)
-        return {**figures, "doubt": self._warning(flow) or figures["doubt"]}
+        figures, warning = flow.statistics(self._stalls), self._warning(flow)
+        return {**figures, "doubt": warning or figures["doubt"], "counts_valid": warning is None}
 
     def _warning(self, flow: Flow) -> str | None:
         lost = dropped(self._socks[flow.b]) - self._drops[flow.b]

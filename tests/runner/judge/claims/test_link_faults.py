@@ -134,6 +134,16 @@ def test_our_own_overflow_is_no_loss():
     assert "overflowed" in found.reason
 
 
+@pytest.mark.parametrize(
+    ("parts", "received", "effective"),
+    [({"loss": 0.3}, 280, True), ({"loss": 0.3}, 400, False), ({"delay_s": 0.1}, 400, None)],
+)
+def test_packets_that_were_read_late_still_count(parts, received, effective):
+    late = figures(received=received, median=0.1004, doubt="too busy", counts_valid=True)
+    found, _ = fault(shaped(late, figures(), **parts))
+    assert found.effective is effective
+
+
 def test_delay_is_the_change_of_the_median():
     found, _ = fault(shaped(figures(median=0.1004, p90=0.101), figures(), delay_s=0.1))
     assert (found.effective, found.healed) == (True, True)
