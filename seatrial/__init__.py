@@ -22,6 +22,7 @@ _EXPORTS = {
         "SeatrialError",
         "ViolatedError",
     ),
+    "runner.api.figure": ("Figure",),
     "runner.api.gates": ("GateResult", "InCluster", "gate"),
     "runner.api.healing": ("HealReport", "heal"),
     "runner.api.searches": ("SearchResult", "explore"),
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
     from runner.api.errors import RunError as RunError
     from runner.api.errors import SeatrialError as SeatrialError
     from runner.api.errors import ViolatedError as ViolatedError
+    from runner.api.figure import Figure as Figure
     from runner.api.gates import GateResult as GateResult
     from runner.api.gates import InCluster as InCluster
     from runner.api.gates import gate as gate

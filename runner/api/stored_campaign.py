@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import os
 import warnings
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from runner.api.errors import InputError
+from runner.api.figure import Figure
 from runner.api.stored_run import Run
 from runner.campaigns.gate import state
 from runner.campaigns.gate.decision import Decision, GateOutcome
@@ -16,6 +19,9 @@ from runner.campaigns.run_discovery import find
 from runner.campaigns.summary import summarize
 from runner.reports.csv_table import EXPECTATION, tidy_table
 from runner.reports.formatting import clean
+from runner.reports.plot import plot, plot_caption
+from runner.reports.quantities import Metric, QuantityError, estimates, select
+from runner.reports.quantity_table import STATISTICS, group_table, trial_table
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -66,6 +72,47 @@ class Campaign:
 
         trials = [{**trial, "expectations": ()} for trial in self._summary["trials"]]
         return frame(*tidy_table(trials), {}).drop(columns=[c for c in EXPECTATION if c != "sampled_s"])
+
+    def table(self, *quantities: str) -> pd.DataFrame:
+        """Return the median and its confidence interval, with one row per quantity and combination.
+
+        Name quantities like ``"delivery"`` or ``"latency:after"``; the default is the main ones that were
+        measured. A censored statistic is infinite. Raises InputError.
+        """
+        from runner.api.frames import frame
+
+        groups = self._summary["groups"]
+        with _as_input_error():
+            return frame(*group_table(groups, select(groups, quantities)), dict.fromkeys(STATISTICS, "float"))
+
+    def measurements(self, *quantities: str) -> pd.DataFrame:
+        """Return one row per trial and quantity (default: all, in every phase). Raises InputError."""
+        from runner.api.frames import frame
+
+        groups = self._summary["groups"]
+        metrics: list[Metric] = list(dict.fromkeys(m for group in groups for m in estimates(group)))
+        with _as_input_error():
+            table = trial_table(
+                self._summary["trials"], select(groups, quantities) if quantities else metrics
+            )
+        return frame(*table, {"value": "float", "censored": "boolean", "limit": "float"})
+
+    def plot(self, *quantities: str, caption: bool = True) -> Figure:
+        """Plot quantities against the swept parameters. Raises InputError.
+
+        With ``caption=False``, the caption is only in ``Figure.caption``, for a paper to typeset.
+        """
+        with _as_input_error():
+            svg = plot(self._summary, quantities=quantities, caption=caption)
+            return Figure(svg, plot_caption(self._summary, quantities=quantities))
+
+
+@contextmanager
+def _as_input_error() -> Iterator[None]:
+    try:
+        yield
+    except QuantityError as error:
+        raise InputError(str(error)) from None
 
 
 class Gate(Campaign):

@@ -18,6 +18,7 @@ from runner.campaigns.gate import state
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolderError
 from runner.campaigns.history import read_history
+from runner.campaigns.measurements import measure
 from runner.campaigns.model import Result
 from runner.campaigns.trial_identity import Identity, of_run
 from runner.input_files import read_json
@@ -204,6 +205,7 @@ def _check(verdict: Verdict) -> None:
         or any(not isinstance(n, str) for n in names[1:])
     ):
         raise VerdictError("the verdict is damaged: it has invalid values")
+    measure(verdict)
 
 
 def _header(run: RunDirectory) -> dict[str, Any]:

@@ -5,15 +5,14 @@ The summary (schema 0) is the input of tables and plots, and the output of ``--j
 
 from __future__ import annotations
 
-import math
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any
 
 from runner.campaigns.gate.warnings import BRIEF
 from runner.campaigns.input_variants import Variant, assign
+from runner.campaigns.measurements import estimate, measure, measurement_to_json
 from runner.campaigns.run_discovery import FoundRuns, RunRecord, fingerprint
-from runner.campaigns.statistics import median_interval, median_of, wilson_interval
-from runner.records.verdict import ExpectationVerdict
+from runner.campaigns.statistics import wilson_interval
 from runner.reports.parameter_values import varied_factors
 
 SCHEMA = 0
@@ -34,6 +33,12 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
         # Only trials that recover end early, so a group of their own would always show 100%.
         if brief := sum(run.is_brief for run, _ in runs):
             warnings.append(f"{name}: 'brief' ended {brief} of {len(runs)} trials early: {BRIEF}")
+        spreads = [run.verdict.propagation.values() for run, _ in runs if _has_figures(run)]
+        if partial := sum(any(one.get("incomplete_logs") for one in found) for found in spreads):
+            warnings.append(
+                f"{name}: in {partial} of {len(spreads)} trials, delivery and propagation times leave out "
+                "nodes whose logs were incomplete"
+            )
     for record, own in labelled:
         key = record.scenario, tuple(own.items()), record.undisturbed
         groups.setdefault(key, []).append(record)
@@ -114,11 +119,7 @@ def _group(records: Sequence[RunRecord], values: Mapping[str, str]) -> dict[str,
     outcomes = [r.outcome for r in records]
     held, violated = outcomes.count("held"), outcomes.count("violated")
     low, high = wilson_interval(held, held + violated)
-    found: dict[str, list[ExpectationVerdict]] = {}
-    for record in filter(_has_figures, records):
-        for expectation in record.verdict.expectations:
-            if expectation.phase == "after" and expectation.verdict != "unknown":
-                found.setdefault(expectation.name, []).append(expectation)
+    quantities = estimate([measure(record.verdict) for record in records if _has_figures(record)])
     return {
         "scenario": records[0].scenario,
         "values": dict(values),
@@ -129,7 +130,8 @@ def _group(records: Sequence[RunRecord], values: Mapping[str, str]) -> dict[str,
         "inconclusive": len(records) - held - violated,
         "holds": {"low": round(low, 4), "high": round(high, 4)},
         "sampled_s": max((r.verdict.sampled_s or 0.0 for r in records), default=0.0),
-        "recoveries": {name: _recovery(several) for name, several in found.items()},
+        "recoveries": {one["of"]: _recovery(one) for one in quantities if one["quantity"] == "recovery"},
+        "quantities": quantities,
     }
 
 
@@ -138,29 +140,22 @@ def _has_figures(record: RunRecord) -> bool:
     return record.outcome != "inconclusive"
 
 
-def _recovery(found: Sequence[ExpectationVerdict]) -> dict[str, Any]:
-    """Return an expectation's recovery statistics; None means longer than ``within_s``."""
-    times = [e.recovery_s if e.verdict == "held" and e.recovery_s is not None else math.inf for e in found]
-    low, high, confidence = median_interval(times)
+def _recovery(found: Mapping[str, Any]) -> dict[str, Any]:
+    """Return an estimate of recovery under its released keys; None means longer than ``within_s``."""
     return {
-        "trials": len(times),
-        "median_s": _finite(median_of(times)),
-        "low_s": _finite(low),
-        "high_s": _finite(high),
-        "confidence": round(confidence, 4),
-        "never": sum(map(math.isinf, times)),
-        "within_s": max((e.within_s for e in found if e.within_s is not None), default=None),
-        "each_s": [_finite(t) for t in times],
+        "trials": found["trials"],
+        **{f"{key}_s": found[key] and round(found[key], 3) for key in ("median", "low", "high")},
+        "confidence": found["confidence"],
+        "never": found["censored"],
+        "within_s": found["limit"],
+        "each_s": [seconds and round(seconds, 3) for seconds in found["each"]],
     }
-
-
-def _finite(seconds: float) -> float | None:
-    return round(seconds, 3) if math.isfinite(seconds) else None
 
 
 def _trial(record: RunRecord, values: Mapping[str, str]) -> dict[str, Any]:
     verdict, header = record.verdict, record.header
     machine = header.get("machine")
+    measured = measure(verdict) if _has_figures(record) else {}
     return {
         "run": verdict.run,
         "folder": str(record.folder),
@@ -189,4 +184,5 @@ def _trial(record: RunRecord, values: Mapping[str, str]) -> dict[str, Any]:
             }
             for e in verdict.expectations
         ],
+        "measurements": [measurement_to_json(*one) for one in measured.items()],
     }

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from runner.cli.shared import console
 from runner.cli.shared.options import Csv, JsonFlag, Markdown, NoColor, Plot
 from runner.cli.shared.summary_output import print_summary, write_summary_files
 from runner.records import exit_codes
@@ -14,15 +15,17 @@ from runner.records import exit_codes
 EPILOG = (
     "\b\nExamples:\n"
     "  seatrial summary runs\n"
-    "  seatrial summary runs/*-halves --csv halves.csv --plot halves.svg\n\n"
-    "\b\nExit codes: 0 at least one run held or was violated, 2 no run can be read,\n"
-    "3 every run was inconclusive. Damaged and unfinished runs are listed, and not counted."
+    "  seatrial summary runs/*-halves --csv halves.csv --plot halves.svg\n"
+    "  seatrial summary runs --quantity delivery --quantity latency_p99:after --plot loss.svg\n\n"
+    "\b\nExit codes: 0 at least one run held or was violated, 2 no run can be read, or none measured\n"
+    "a requested quantity, 3 every run was inconclusive.\n"
+    "Damaged and unfinished runs are listed, and not counted."
 )
 
 
 def register(app: typer.Typer) -> None:
     """Add the command."""
-    app.command(epilog=EPILOG, short_help="Summarize the verdicts and recovery times of many runs.")(summary)
+    app.command(epilog=EPILOG, short_help="Summarize the verdicts and measurements of many runs.")(summary)
 
 
 def summary(
@@ -39,15 +42,31 @@ def summary(
     markdown: Markdown = None,
     json: JsonFlag = False,
     no_color: NoColor = False,
+    quantity: Annotated[
+        list[str],
+        typer.Option(
+            "--quantity",
+            metavar="NAME[:PHASE]",
+            help="Show this quantity in the tables, plot and CSV file: recovery, delivery, propagation, "
+            "propagation_50, propagation_100, outage, latency, latency_p95, latency_p99 or lost_writes. "
+            "PHASE is before, during or after. Repeatable. Default: the main quantities that were measured.",
+            show_default=False,
+        ),
+    ] = [],  # noqa: B006 - typer copies it
 ) -> None:
-    """Summarize verdicts and recovery times, grouped by scenario, parameters, files and node programs."""
+    """Summarize verdicts and measurements, grouped by scenario, parameters, files and node programs."""
     from runner.campaigns.run_discovery import find
     from runner.campaigns.summary import summarize
+    from runner.reports.quantities import QuantityError
 
     found = summarize(find(runs))
-    write_summary_files(found, csv=csv, plot=plot, markdown=markdown)
-    print_summary(found, json=json, color=not no_color)
+    conclusive = any(group["held"] or group["violated"] for group in found["groups"])
+    names = [name for text in quantity for name in text.split(",")] if conclusive else []
+    try:
+        write_summary_files(found, csv=csv, plot=plot, markdown=markdown, quantities=names)
+    except QuantityError as error:
+        console.fail(f"--quantity: {error}")
+    print_summary(found, json=json, color=not no_color, quantities=names)
     if not found["groups"]:
         raise typer.Exit(exit_codes.BAD_INPUT)
-    conclusive = any(group["held"] or group["violated"] for group in found["groups"])
     raise typer.Exit(exit_codes.HELD if conclusive else exit_codes.INCONCLUSIVE)

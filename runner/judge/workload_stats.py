@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import islice
 from math import ceil, inf
 
@@ -43,6 +44,7 @@ def _statistics(load: WorkloadHistory, account: JournalIndex) -> WorkloadVerdict
         worst = None
     (gone, sure), again = confirmed_losses(load), duplicates(load)
     named = islice(affected_writes(load, gone.lost or again), SHOWN)
+    phases = _tally_phases(load, account)
     return WorkloadVerdict(
         load.about,
         sum(s.sent for s in streams),
@@ -51,12 +53,13 @@ def _statistics(load: WorkloadHistory, account: JournalIndex) -> WorkloadVerdict
         whole.unknown + whole.missed,
         dict(sorted(whys.items(), key=lambda why: (-why[1], why[0]))),
         outage,
-        worst and ClientOutage(worst.from_s, worst.to_s, node),
-        _latencies(load, account),
+        worst and replace(worst, node=node),
+        {phase: _latency(seen) for phase, seen in phases.items() if seen.acknowledged},
         count(gone.lost) if gone.lost or (sure and not gone.coming) else None,
         count(again) if again or (sure and load.counts) else None,
         tuple(Anomaly(one.key, one.node, one.at - account.start, one.readers) for one in named),
         load.late_s(load.streams, -inf, inf),
+        tuple(p for p, seen in phases.items() if not seen.acknowledged and (seen.refused or seen.unknown)),
     )
 
 
@@ -87,11 +90,11 @@ def _outage(
     start, end = max((found.span() for found in silent), key=lambda span: span[1] - span[0], default=(0, 0))
     if (end - start) * SLOT_S < max(SHORTEST_S, GAPS * load.every / len(streams)):
         return None
-    return ClientOutage(load.at + start * SLOT_S - zero, load.at + end * SLOT_S - zero)
+    return ClientOutage(load.at + start * SLOT_S - zero, load.at + end * SLOT_S - zero, ongoing=end == slots)
 
 
-def _latencies(load: WorkloadHistory, account: JournalIndex) -> Mapping[str, Latency]:
-    """Return latencies before the first fault, during faults, and in later fault-free periods."""
+def _tally_phases(load: WorkloadHistory, account: JournalIndex) -> Mapping[str, Tally]:
+    """Count the requests before the first fault, during faults, and in later fault-free periods."""
     end = load.stopped + load.every
     faults = [
         *_merge_spans((t.start, account.closed if t.end is None else t.end) for t in account.trials.values())
@@ -99,11 +102,10 @@ def _latencies(load: WorkloadHistory, account: JournalIndex) -> Mapping[str, Lat
     edges = [load.ready or load.at, *(t for span in faults for t in span), end]
     calm = [*zip(edges[::2], edges[1::2], strict=True)]
     phases = {"before": calm[:1], "during": faults, "after": calm[1:]}
-    found = {
+    return {
         phase: tally((s, max(a, load.at), min(b, end)) for s in load.streams.values() for a, b in spans)
         for phase, spans in phases.items()
     }
-    return {phase: _latency(seen) for phase, seen in found.items() if seen.acknowledged}
 
 
 def _latency(seen: Tally) -> Latency:

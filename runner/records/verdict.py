@@ -153,6 +153,8 @@ class ClientOutage:
     from_s: float
     to_s: float
     node: str | None = None
+    ongoing: bool = False
+    """Whether it lasted until the workload ended; only written if true."""
 
 
 @dataclass(frozen=True)
@@ -198,6 +200,8 @@ class WorkloadVerdict:
     """The first lost writes or, if none were lost, the first duplicated writes."""
     late_s: float = 0.0
     """The load generator's maximum lag behind its schedule."""
+    unserved: tuple[str, ...] = ()
+    """The phases in which requests failed and none was acknowledged; only written if there are any."""
 
 
 @dataclass(frozen=True)
@@ -247,6 +251,13 @@ class Verdict:
         plain = _rounded(asdict(self))
         for load in plain["workload"].values():
             load.update({key: load[older] for key, older in _WORKLOAD_KEYS.items()})
+            for part, key in (
+                (load, "unserved"),
+                (load["outage"], "ongoing"),
+                (load["node_outage"], "ongoing"),
+            ):
+                if part and not part[key]:
+                    del part[key]
         for fault in plain["faults"]:
             if not fault["remedy"]:
                 del fault["remedy"]
@@ -328,6 +339,7 @@ def _load(data: Mapping[str, Any]) -> WorkloadVerdict:
         if known.get(key):
             known[key] = ClientOutage(**_known(ClientOutage, known[key]))
     known["latency"] = {k: Latency(**_known(Latency, v)) for k, v in known.get("latency", {}).items()}
+    known["unserved"] = tuple(known.get("unserved", ()))
     astray = [_known(Anomaly, one) for one in known.get("astray", ())]
     known["astray"] = tuple(Anomaly(**{**one, "at": tuple(one["at"])}) for one in astray)
     return WorkloadVerdict(**known)

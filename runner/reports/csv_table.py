@@ -37,7 +37,11 @@ class _Numeral(str):
 
 def render_csv(summary: Mapping[str, Any]) -> str:
     """Return the CSV text with a header row; parameter columns follow the scenario column."""
-    heading, rows = tidy_table(summary["trials"], as_written=True)
+    return csv_text(*tidy_table(summary["trials"], as_written=True))
+
+
+def csv_text(heading: Sequence[str], rows: Iterable[Iterable[object]]) -> str:
+    """Format a header and rows."""
     return csv_line(heading) + "".join(map(csv_line, rows))
 
 
@@ -45,11 +49,26 @@ def tidy_table(
     trials: Sequence[Mapping[str, Any]], *, as_written: bool = False
 ) -> tuple[list[str], list[list[object]]]:
     """Return the column names and the unescaped rows. ``as_written`` keeps the spelling of plain numbers."""
-    names = dict.fromkeys(name for trial in trials for name in trial["values"])
-    factors = [factor(name, (trial["values"].get(name, "") for trial in trials)) for name in names]
     first, *more = TRIAL
-    rows = list(_rows(trials, factors, as_written))
-    return [first, *_columns(factors), *more, *EXPECTATION, *PROVENANCE], rows
+    names, given = parameter_cells(trials, (*TRIAL, *EXPECTATION, *PROVENANCE), as_written=as_written)
+    return [first, *names, *more, *EXPECTATION, *PROVENANCE], list(_rows(trials, given))
+
+
+def parameter_cells(
+    items: Sequence[Mapping[str, Any]], taken: Sequence[str], *, as_written: bool = False
+) -> tuple[list[str], list[list[object]]]:
+    """Return the parameters' column names, and their values for each trial or group.
+
+    A name that clashes with one of the ``taken`` columns gets a prefix.
+    """
+    names = dict.fromkeys(name for item in items for name in item["values"])
+    factors = [factor(name, (item["values"].get(name, "") for item in items)) for name in names]
+    columns = [f"parameter_{f.column}" if f.column in ("scenario", *taken) else f.column for f in factors]
+    cells = [{text: _value(f, text, as_written) for text in f.texts} for f in factors]
+    return columns, [
+        [known[item["values"].get(name, "")] for name, known in zip(names, cells, strict=True)]
+        for item in items
+    ]
 
 
 def csv_line(row: Iterable[object]) -> str:
@@ -64,17 +83,8 @@ def escape_formula(value: str) -> str:
     return _FORMULA.sub(r"\1\2'", clean(value))
 
 
-def _columns(factors: Sequence[Factor]) -> list[str]:
-    """Return the parameters' column names, prefixing any that clash with a built-in column."""
-    taken = {*TRIAL, *EXPECTATION, *PROVENANCE}
-    return [f"parameter_{f.column}" if f.column in taken else f.column for f in factors]
-
-
-def _rows(
-    trials: Sequence[Mapping[str, Any]], factors: Sequence[Factor], as_written: bool
-) -> Iterator[list[object]]:
-    for trial in trials:
-        given = [_value(f, trial["values"].get(f.name, ""), as_written) for f in factors]
+def _rows(trials: Sequence[Mapping[str, Any]], values: Sequence[Sequence[object]]) -> Iterator[list[object]]:
+    for trial, given in zip(trials, values, strict=True):
         of_trial = [trial["run"], bool(trial["undisturbed"]), trial["seed"], trial["verdict"]]
         machine = trial["machine"] or {}
         made = [trial["seatrial"], _programs(trial["programs"])]
@@ -99,7 +109,7 @@ def _value(of: Factor, given: str, as_written: bool) -> object:
     number = of.numbers.get(given)
     if number is not None and as_written and not of.unit:
         return _Numeral(given)
-    return given if number is None else int(number) if number.is_integer() else number
+    return given if number is None or not of.is_exact else int(number) if number.is_integer() else number
 
 
 def _cell(value: object) -> object:

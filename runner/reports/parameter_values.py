@@ -20,6 +20,8 @@ _UNITS: Mapping[str, tuple[str, float]] = {
 }
 _NAMES = {"%": "percent", "MiB/s": "mib_per_s"}
 """Spellings of units in column names."""
+_COMMIT_HASH = re.compile(r"(?=.{7})\d+[a-f]+")
+"""A hash such as ``1234abc``, which resembles a number with a unit."""
 
 
 @dataclass(frozen=True)
@@ -35,6 +37,12 @@ class Factor:
     def is_number(self) -> bool:
         """Whether the values are numeric."""
         return bool(self.numbers)
+
+    @property
+    def is_exact(self) -> bool:
+        """Whether the numbers can stand for the values. ``1.10`` and ``007`` would lose their spelling."""
+        spellings = ((text, (f"{n:.0f}", repr(n), f"{n:f}".rstrip("0"))) for text, n in self.numbers.items())
+        return bool(self.unit) or all(text in usual for text, usual in spellings)
 
     @property
     def column(self) -> str:
@@ -62,7 +70,7 @@ def factor(name: str, texts: Iterable[str]) -> Factor:
 
 def _number(text: str) -> tuple[float, str] | None:
     match = re.fullmatch(rf"([+-]?{NUMBER}) ?([A-Za-z%][A-Za-z%/]*)?", text)
-    if match is None:
+    if match is None or _COMMIT_HASH.fullmatch(text):
         return None
     unit, size = _UNITS.get(match[2] or "", ((match[2] or "").removesuffix("s"), 1.0))
     return round(float(match[1]) * size, 9), unit

@@ -1,7 +1,7 @@
-"""Plots recovery time against sweep parameters, as a self-contained SVG for print.
+"""Plots measured quantities against sweep parameters, as a self-contained SVG for print.
 
-One parameter is the x axis, a second selects the series, and any others select panels. Each ``after``
-expectation has a row. Different scenarios are plotted side by side.
+One parameter is the x axis, a second selects the series, and any others select panels. Each quantity has a
+row. Different scenarios are plotted side by side.
 """
 
 from __future__ import annotations
@@ -9,14 +9,15 @@ from __future__ import annotations
 import itertools
 import math
 import textwrap
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any
 
 from runner.reports.formatting import format_duration
 from runner.reports.parameter_values import Factor, factor, varied_factors
 from runner.reports.plot_axes import XAxis, x_axis
 from runner.reports.plot_panel import CHAR_WIDTH, LEFT, MAX_SERIES, RIGHT, Cell, Drawing, Panel, Row, draw
+from runner.reports.quantities import Estimate, Metric, estimates, percent, precision_notes, select
 from runner.reports.svg_canvas import escape_svg
 from runner.reports.trials_table import label
 
@@ -35,29 +36,54 @@ class _Figure:
     series: Sequence[str]
 
 
-def plot(summary: Mapping[str, Any]) -> str:
-    """Render the SVG document, or a placeholder if there are no trials."""
+def plot(summary: Mapping[str, Any], *, quantities: Sequence[str] = (), caption: bool = True) -> str:
+    """Render the SVG document, or a placeholder if there are no trials. Raises QuantityError.
+
+    Without ``quantities``, plot the main ones that were measured, and the pass rate if it is informative.
+    """
+    text = plot_caption(summary, quantities=quantities) if caption else ""
+    return _document(_layout(summary, quantities), text, _name(summary))
+
+
+def plot_rows(summary: Mapping[str, Any]) -> list[str]:
+    """Render each row of the default plot as a document of its own, without the caption."""
+    figure = _layout(summary, ())
+    return [_document(replace(figure, rows=[row]), "", row.measured) for row in figure.rows]
+
+
+def _name(summary: Mapping[str, Any]) -> str:
+    return " ".join(dict.fromkeys(str(g["scenario"]) for g in summary["groups"] if not g["undisturbed"]))
+
+
+def _layout(summary: Mapping[str, Any], quantities: Sequence[str]) -> _Figure:
+    groups, metrics = _selection(summary, quantities)
+    if len({g["scenario"] for g in groups}) > 1:
+        return _side_by_side(groups, metrics)
+    has_pass_rate = not quantities and (not metrics or any(g["violated"] for g in groups))
+    return _over_parameter(groups, metrics, has_pass_rate=has_pass_rate)
+
+
+def _selection(summary: Mapping[str, Any], quantities: Sequence[str]) -> tuple[list[Group], list[Metric]]:
+    """Return the groups and metrics to plot. Control runs without faults appear only in tables."""
     groups = [g for g in summary["groups"] if not g["undisturbed"]]
-    several = len({g["scenario"] for g in groups}) > 1
-    figure = _side_by_side(groups) if several else _over_parameter(groups)
-    return _document(figure, _notes(groups), " ".join(dict.fromkeys(str(g["scenario"]) for g in groups)))
+    return groups, select(groups, quantities)
 
 
-def _side_by_side(groups: Sequence[Group]) -> _Figure:
-    """Lay out one category per scenario and expectation."""
+def _side_by_side(groups: Sequence[Group], metrics: Sequence[Metric]) -> _Figure:
+    """Lay out a row per quantity, with one category per scenario and expectation, pattern or workload."""
     shown = [f.name for f in varied_factors(g["values"] for g in groups)]
-    cells = [
-        _recovery_cell(r, f"{label(g, shown, alone=False)}: {name}")
-        for g in groups
-        for name, r in g["recoveries"].items()
-    ]
-    limits = [r for g in groups for r in g["recoveries"].values()]
-    over = Factor("", tuple(dict.fromkeys(c.at for c in cells)), {})
-    row = Row("recovery (s)", [Panel("", [(0, cells)])], _limit(limits))
-    return _Figure(over, [row] if cells else [], [])
+    rows = []
+    for name, phase in dict.fromkeys((m.name, m.phase) for m in metrics):
+        own = [m for m in metrics if (m.name, m.phase) == (name, phase)]
+        found = [(g, m, one) for g in groups for m, one in estimates(g).items() if m in own]
+        cells = [_estimate_cell(one, f"{label(g, shown, alone=False)}: {m.of}") for g, m, one in found]
+        title = Metric(name, "", phase).title(())
+        rows.append(_row(title, own[0], [one for _, _, one in found], [Panel("", [(0, cells)])]))
+    names = dict.fromkeys(cell.at for row in rows for cell in row.panels[0].cells)
+    return _Figure(Factor("", tuple(names), {}), rows, [])
 
 
-def _over_parameter(groups: Sequence[Group]) -> _Figure:
+def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_pass_rate: bool) -> _Figure:
     factors = varied_factors(g["values"] for g in groups)
     name = groups[0]["scenario"] if groups else ""
     over = max(factors, key=lambda f: (f.is_number, len(f.texts)), default=factor("", [name]))
@@ -65,7 +91,7 @@ def _over_parameter(groups: Sequence[Group]) -> _Figure:
     series = next((f for f in others if len(f.texts) <= MAX_SERIES), None)
     apart = [f for f in others if f is not series]
     rows = []
-    for measured in _metrics(groups):
+    for metric in [*metrics, *([None] if has_pass_rate else [])]:
         panels = []
         for chosen in itertools.product(*(f.texts for f in apart)):
             here = [
@@ -74,99 +100,95 @@ def _over_parameter(groups: Sequence[Group]) -> _Figure:
             ]  # fmt: skip
             title = ", ".join(f"{f.name} = {t or '–'}" for f, t in zip(apart, chosen, strict=True))
             if here:
-                panels.append(_panel(here, measured, title, over, series))
-        rows.append(_row(groups, measured, panels))
+                panels.append(_panel(here, metric, title, over, series))
+        if metric is None:
+            rows.append(Row("trials that held (%)", panels, top=100.0))
+        else:
+            found = [one for g in groups if (one := estimates(g).get(metric))]
+            rows.append(_row(metric.title(metrics), metric, found, panels))
     names = [f"{series.name} = {t or '–'}" for t in series.texts] if series else []
     return _Figure(over, rows, names)
 
 
-def _metrics(groups: Sequence[Group]) -> list[str]:
-    """Return the row names: each ``after`` expectation, plus "" for the pass rate if informative."""
-    names = list(dict.fromkeys(name for g in groups for name in g["recoveries"]))
-    return [*names, *([""] if not names or any(g["violated"] for g in groups) else [])]
-
-
-def _panel(groups: Sequence[Group], measured: str, title: str, over: Factor, series: Factor | None) -> Panel:
+def _panel(
+    groups: Sequence[Group], metric: Metric | None, title: str, over: Factor, series: Factor | None
+) -> Panel:
     found = []
     for style, value in enumerate(series.texts if series else [""]):
         own = [g for g in groups if series is None or g["values"].get(series.name, "") == value]
         own.sort(key=lambda g: over.index_of(_at(g, over)))
-        cells = [c for g in own if (c := _cell(g, measured, _at(g, over)))]
+        cells = [c for g in own if (c := _cell(g, metric, _at(g, over)))]
         found.append((style, cells))
     return Panel(title, found)
 
 
-def _row(groups: Sequence[Group], measured: str, panels: Sequence[Panel]) -> Row:
-    if not measured:
-        return Row("trials that held (%)", panels, top=100.0)
-    found = [g["recoveries"][measured] for g in groups if measured in g["recoveries"]]
-    what = measured if measured.startswith("after ") else f"of {measured}"
-    return Row(f"recovery {what} (s)", panels, _limit(found))
+def _row(title: str, metric: Metric, found: Sequence[Estimate], panels: Sequence[Panel]) -> Row:
+    """Build a row. Its censored trials are labelled with their limit if they all share one."""
+    limits = {one["limit"] for one in found if one["censored"]}
+    top = 100.0 if metric.quantity.unit == "%" else None
+    return Row(title, panels, limits.pop() if len(limits) == 1 else None, top)
 
 
 def _at(group: Group, over: Factor) -> str:
     return str(group["values"].get(over.name, "") if over.name else over.texts[0])
 
 
-def _cell(group: Group, measured: str, at: str) -> Cell | None:
-    if measured:
-        found = group["recoveries"].get(measured)
-        return _recovery_cell(found, at) if found else None
-    told, holds = group["held"] + group["violated"], group["holds"]
-    if not told:
+def _cell(group: Group, metric: Metric | None, at: str) -> Cell | None:
+    """Return a group's estimate of a metric or, without one, its pass rate."""
+    if metric is not None:
+        found = estimates(group).get(metric)
+        return _estimate_cell(found, at) if found else None
+    conclusive, holds = group["held"] + group["violated"], group["holds"]
+    if not conclusive:
         return None
-    return Cell(at, 100 * group["held"] / told, 100 * holds["low"], 100 * holds["high"])
+    return Cell(at, 100 * group["held"] / conclusive, 100 * holds["low"], 100 * holds["high"])
 
 
-def _recovery_cell(found: Mapping[str, Any], at: str) -> Cell:
-    return Cell(at, found["median_s"], found["low_s"], found["high_s"], found["each_s"], found["trials"] > 1)
+def _estimate_cell(found: Estimate, at: str) -> Cell:
+    return Cell(at, found["median"], found["low"], found["high"], found["each"], found["trials"] > 1)
 
 
-def _limit(recoveries: Sequence[Mapping[str, Any]]) -> float | None:
-    """Return the deadline of the trials that never recovered, if they all share one."""
-    limits = {r["within_s"] for r in recoveries if r["never"]}
-    return limits.pop() if len(limits) == 1 else None
-
-
-def _notes(groups: Sequence[Group]) -> list[str]:
-    """Return the sentences of the caption."""
-    found = [r for g in groups for r in g["recoveries"].values()]
-    several = [r["confidence"] for r in found if r["trials"] > 1]
-    trials = sorted({g["held"] + g["violated"] for g in groups})
+def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> str:
+    """Explain the marks of ``plot``, and count the trials. Raises QuantityError."""
+    groups, metrics = _selection(summary, quantities)
+    if not groups:
+        return "There are no trials to show."
+    found = [(m, one) for g in groups for m, one in estimates(g).items() if m in metrics]
     out = [
         "Rings: trials; filled marks: medians" if found else "Filled marks: percentage of trials that held"
     ]
-    if several:
-        out[0] += f" with confidence intervals (at least {min(several):.0%})"
-    if any(r["never"] for r in found):
-        out.append("Open triangles: not recovered within the limit")
-    if trials:
-        many = f"{trials[0]}" if len(trials) == 1 else f"{trials[0]} to {trials[-1]}"
-        out.append(f"{many} trials for each value" if trials != [1] else "One trial for each value")
-    if silent := sum(g["inconclusive"] for g in groups):
-        out.append(f"Inconclusive trials: {silent}")
-    if sampled := max((g["sampled_s"] for g in groups), default=0.0):
+    if several := [one["confidence"] for _, one in found if one["trials"] > 1]:
+        out[0] += f" with confidence intervals (at least {percent(min(several))})"
+    if censored := dict.fromkeys(m.quantity.censored for m, one in found if one["censored"]):
+        out.append(f"Open triangles: {', or '.join(censored)}")
+    trials = sorted({g["held"] + g["violated"] for g in groups} | {one["trials"] for _, one in found})
+    many = f"{trials[0]}" if len(trials) == 1 else f"{trials[0]} to {trials[-1]}"
+    out.append(f"{many} trials for each value" if trials != [1] else "One trial for each value")
+    if inconclusive := sum(g["inconclusive"] for g in groups):
+        out.append(f"Inconclusive trials: {inconclusive}")
+    sampled = max(g["sampled_s"] for g in groups)
+    if sampled and any(m.name == "recovery" for m in metrics):
         out.append(f"Sampling interval: {format_duration(sampled)}")
-    return out if groups else ["There are no trials to show"]
+    return ". ".join([*out, *precision_notes(groups, metrics)]) + "."
 
 
-def _document(figure: _Figure, notes: Sequence[str], name: str) -> str:
-    columns = min(max([1, *(len(row.panels) for row in figure.rows)]), COLUMNS)
+def _document(figure: _Figure, caption: str, name: str) -> str:
     wide = max(WIDTH, LEFT + RIGHT + CATEGORY * len(figure.over.texts) if not figure.over.is_number else 0)
+    lines = _lines(figure.rows, is_narrow=wide == WIDTH)
+    width = wide * max(map(len, lines), default=1)
     turn, foot = _x_label_layout(figure.over, wide)
     on = Drawing()
-    y = _legend(on, figure.series, wide * columns)
-    for row in figure.rows:
-        for line in _lines(row.panels, columns):
-            for column, panel in enumerate(line):
-                left, right = wide * column, wide * (column + 1) - RIGHT
-                axis: XAxis = x_axis(figure.over, left + LEFT, right)
-                draw(row, panel, on, axis, x=left, y=y, right=right, bottom=y + HEIGHT, turn=turn)
-            y += HEIGHT + foot
-    for text in textwrap.wrap(". ".join(notes) + ".", int(wide * columns / CHAR_WIDTH)):
+    y = _legend(on, figure.series, width)
+    for line in lines:
+        for column, (row, panel) in enumerate(line):
+            left, right = wide * column, wide * (column + 1) - RIGHT
+            axis: XAxis = x_axis(figure.over, left + LEFT, right)
+            draw(row, panel, on, axis, x=left, y=y, right=right, bottom=y + HEIGHT, turn=turn)
+        y += HEIGHT + foot
+    for text in textwrap.wrap(caption, int(width / CHAR_WIDTH)):
         y += 12
         on.text(4, y, text, "start", "#595959")
-    body, width = "\n".join(on.parts), wide * columns
+    body = "\n".join(on.parts)
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width:.0f} {y + 8:.0f}" width="{width:.0f}" '
         f'height="{y + 8:.0f}" role="img" font-family="Helvetica, Arial, sans-serif" font-size="10">\n'
@@ -196,6 +218,9 @@ def _legend(on: Drawing, names: Sequence[str], width: float) -> float:
     return y + 4 if names else 0.0
 
 
-def _lines(panels: Sequence[Panel], columns: int) -> Iterator[Sequence[Panel]]:
-    for start in range(0, len(panels), columns):
-        yield panels[start : start + columns]
+def _lines(rows: Sequence[Row], *, is_narrow: bool) -> list[Sequence[tuple[Row, Panel]]]:
+    """Arrange the panels in lines. Rows of one narrow panel are paired, which fills the width of a page."""
+    runs, columns = [[(row, panel) for panel in row.panels] for row in rows], COLUMNS
+    if is_narrow and all(len(run) == 1 for run in runs):
+        runs, columns = [[one for run in runs for one in run]], 2
+    return [run[start : start + columns] for run in runs for start in range(0, len(run), columns)]

@@ -1,12 +1,13 @@
 """Draws one plot panel: the axes and, per parameter value, trials, median and confidence interval.
 
-Censored trials (no recovery before the deadline) are an open triangle in a strip at the top. Series differ in
-marker shape and dash pattern, so the plot works in greyscale.
+Censored trials, such as those that never recovered, are an open triangle in a strip at the top. Series differ
+in marker shape and dash pattern, so the plot works in greyscale.
 """
 
 from __future__ import annotations
 
 import math
+import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
@@ -15,7 +16,7 @@ from runner.reports.formatting import truncate
 from runner.reports.plot_axes import Scale, XAxis, y_axis
 from runner.reports.svg_canvas import escape_svg
 
-LEFT, RIGHT, TOP, STRIP = 46.0, 8.0, 18.0, 18.0
+LEFT, RIGHT, TOP, STRIP = 56.0, 8.0, 18.0, 18.0
 """Margins around the axes, and the height of the strip for censored trials."""
 CHAR_WIDTH = 5.4
 """Approximate width of a character."""
@@ -36,7 +37,7 @@ MAX_SERIES = len(_SHAPES)
 
 @dataclass(frozen=True)
 class Cell:
-    """The data at one x value. None means no recovery, or an unknown pass rate."""
+    """The data at one x value. None means censored."""
 
     at: str
     middle: float | None
@@ -73,17 +74,17 @@ class Row:
 
     @property
     def has_censored(self) -> bool:
-        """Whether any trial in this row missed its recovery deadline."""
+        """Whether any trial in this row is censored."""
         cells = [cell for panel in self.panels for cell in panel.cells]
         return any(v is None for c in cells for v in (c.middle, c.high, *c.each))
 
     def uncensored(self) -> list[float]:
-        """Return the plotted values, except those of trials that missed their recovery deadline."""
+        """Return the plotted values, except the censored ones."""
         cells = [cell for panel in self.panels for cell in panel.cells]
         return [v for c in cells for v in (c.middle, c.low, c.high, *c.each) if v is not None]
 
     def censored_label(self) -> str:
-        """Return the label of the plot strip for trials that missed their recovery deadline."""
+        """Return the label of the plot strip for censored trials."""
         limit = self.limit_s
         return "never" if limit is None or limit < max(self.uncensored(), default=0.0) else f"> {limit:g}"
 
@@ -126,18 +127,28 @@ def draw(
     on.text((left + right) / 2, y + 11, truncate(panel.title, int((right - left) / CHAR_WIDTH)))
     for tick in scale.ticks():
         on.line(left, scale.at(tick), right, scale.at(tick), FAINT, 'stroke-width=".6"')
-        on.text(left - 5, scale.at(tick) + 3.5, f"{tick:.4g}", "end")
+        on.text(left - 5, scale.at(tick) + 3.5, f"{tick:g}" if tick < 1e5 else f"{tick / 1000:g}k", "end")
     if row.has_censored:
         on.line(left, top, right, top, SOFT, 'stroke-dasharray="2 2" stroke-width=".8"')
         on.text(left - 5, top - STRIP / 2 + 3.5, row.censored_label(), "end")
     on.line(left, bottom, right, bottom)
     on.line(left, roof, left, bottom)
-    on.text(x + 10, (roof + bottom) / 2, truncate(row.measured, int((bottom - roof) / CHAR_WIDTH)), turn=-90)
+    _draw_y_title(on, row.measured, x, roof, bottom)
     _draw_x_axis(on, axis, bottom, (left + right) / 2, turn=turn)
     apart = min(16.0, axis.gap / (len(panel.series) + 0.5))
     for place, (style, cells) in enumerate(panel.series):
         moved = apart * (place - (len(panel.series) - 1) / 2)
         _series(on, axis, scale, style, cells, moved, top - STRIP / 2)
+
+
+def _draw_y_title(on: Drawing, title: str, x: float, top: float, bottom: float) -> None:
+    """Draw the y-axis title on up to two lines. A longer one loses its middle, so that the unit remains."""
+    width = int((bottom - top) / CHAR_WIDTH)
+    lines = textwrap.wrap(title, width)
+    if len(lines) > 2:
+        lines = [truncate(title, width), title[-width:]]
+    for number, line in enumerate(lines):
+        on.text(x + 10 + 11 * number, (top + bottom) / 2, line, turn=-90)
 
 
 def _draw_x_axis(on: Drawing, axis: XAxis, bottom: float, middle: float, *, turn: bool) -> None:
@@ -192,9 +203,9 @@ def _join(on: Drawing, axis: XAxis, scale: Scale, style: int, cells: Sequence[Ce
 
 
 def _trials(on: Drawing, cell: Cell, x: float, scale: Scale, colour: str, over: float) -> None:
-    """Draw a ring for each recovered trial, and one open triangle with a count for the others.
+    """Draw a ring for each observed value, and one open triangle with a count for the others.
 
-    A single recovered trial is skipped, because it equals the median.
+    A single observed value is skipped, because it equals the median.
     """
     alone = len(cell.each) == 1
     if alone and cell.middle is not None:

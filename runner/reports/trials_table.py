@@ -5,16 +5,20 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from runner.reports import quantity_table
 from runner.reports.formatting import Paint, clean, count, format_duration, truncate
 from runner.reports.gate import escape_markdown
 from runner.reports.parameter_values import varied_factors
+from runner.reports.quantities import Metric, estimates, percent, precision_notes, select
 
 HEADING = ("trials", "held", "pass rate", "expectation", "recovered after", "never")
 MAX_SKIPPED = 8
 
 
-def render_text(summary: Mapping[str, Any], *, width: int = 80, paint: Paint | None = None) -> str:
-    """Format the table as text, followed by notes and unreadable runs."""
+def render_text(
+    summary: Mapping[str, Any], *, width: int = 80, paint: Paint | None = None, quantities: Sequence[str] = ()
+) -> str:
+    """Format the tables as text, followed by notes and unreadable runs. Raises QuantityError."""
     paint = paint or Paint()
     table = rows(summary)
     held_width = max(8, *(len(row[1]) for row in [HEADING, *table]))
@@ -32,7 +36,10 @@ def render_text(summary: Mapping[str, Any], *, width: int = 80, paint: Paint | N
         ).rstrip()
 
     lines = [paint(line(HEADING), "dim"), *map(line, table)] if table else []
-    said = notes(summary)
+    for title, body in quantity_tables(summary, quantities).items():
+        heading, *figures = _align([("", *quantity_table.HEADING), *body], width)
+        lines += ["", f"  {paint(title, 'bold')}", paint(heading, "dim"), *figures]
+    said = notes(summary, quantities=quantities)
     unread = [f"skipped: {clean(u['path'])}: {clean(u['why'])}" for u in summary["unread"]]
     if len(unread) > MAX_SKIPPED:
         unread = [
@@ -42,14 +49,54 @@ def render_text(summary: Mapping[str, Any], *, width: int = 80, paint: Paint | N
     return "\n".join([*lines, *([""] if table and (said or unread) else []), *said, *unread]) + "\n"
 
 
-def markdown(summary: Mapping[str, Any]) -> str:
-    """Format the table and its notes as Markdown."""
-    lines = [f"| {' | '.join(HEADING)} |", "|---" * len(HEADING) + "|"]
-    lines += [f"| {' | '.join(map(escape_markdown, row))} |" for row in rows(summary)]
-    said = [*notes(summary), *(f"skipped: {u['path']}: {u['why']}" for u in summary["unread"])]
+def _align(table: Sequence[Sequence[str]], width: int) -> list[str]:
+    """Align a label and figures in columns, shortening the label if the line would be too long."""
+    first, *sizes = (max(map(len, column)) for column in zip(*table, strict=True))
+    first = min(first, max(width - 2 - sum(size + 2 for size in sizes), 12))
+    return [
+        f"  {truncate(name, first):<{first}}  " + "  ".join(map(str.rjust, figures, sizes))
+        for name, *figures in table
+    ]
+
+
+def markdown(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> str:
+    """Format the tables and their notes as Markdown. Raises QuantityError."""
+    lines = _markdown_table(HEADING, rows(summary))
+    for title, body in quantity_tables(summary, quantities).items():
+        lines += ["", *_markdown_table((escape_markdown(title), *quantity_table.HEADING), body)]
+    said = notes(summary, quantities=quantities)
+    said += [f"skipped: {u['path']}: {u['why']}" for u in summary["unread"]]
     return (
         "\n".join([*lines, *([""] if said else []), *(f"- {escape_markdown(note)}" for note in said)]) + "\n"
     )
+
+
+def _markdown_table(heading: Sequence[str], body: Sequence[Sequence[str]]) -> list[str]:
+    lines = [f"| {' | '.join(heading)} |", "|---" * len(heading) + "|"]
+    return [*lines, *(f"| {' | '.join(map(escape_markdown, row))} |" for row in body)]
+
+
+def quantity_tables(
+    summary: Mapping[str, Any], quantities: Sequence[str] = ()
+) -> dict[str, list[tuple[str, ...]]]:
+    """Return a table per metric, by title. Each row has a group's label and ``quantity_table.HEADING``."""
+    groups, metrics = summary["groups"], _tabulated(summary, quantities)
+    shown = [f.name for f in varied_factors(g["values"] for g in groups)]
+    alone = len({g["scenario"] for g in groups}) == 1
+    tables = {}
+    for metric in metrics:
+        scenarios = {g["scenario"] for g in groups if metric in estimates(g)}
+        tables[metric.title(metrics)] = [
+            (label(g, shown, alone=alone), *quantity_table.cells(g, metric))
+            for g in groups
+            if g["scenario"] in scenarios
+        ]
+    return tables
+
+
+def _tabulated(summary: Mapping[str, Any], quantities: Sequence[str]) -> list[Metric]:
+    """Select the metrics that get a table of their own. The main table already has the recovery times."""
+    return [m for m in select(summary["groups"], quantities) if quantities or m.name != "recovery"]
 
 
 def label(group: Mapping[str, Any], shown: Sequence[str], *, alone: bool) -> str:
@@ -92,8 +139,8 @@ def _time(seconds: float | None) -> str:
     return "never" if seconds is None else format_duration(seconds)
 
 
-def notes(summary: Mapping[str, Any]) -> list[str]:
-    """Return the table's footnotes."""
+def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list[str]:
+    """Return the tables' footnotes."""
     groups = summary["groups"]
     silent = sum(g["inconclusive"] for g in groups)
     sampled = max((g["sampled_s"] for g in groups), default=0.0)
@@ -104,9 +151,21 @@ def notes(summary: Mapping[str, Any]) -> list[str]:
         for g in summary.get("gates", ())
     ]
     if several:
-        out.append(f"recovered after: median and its confidence interval (at least {min(several):.0%})")
-    if sampled:
+        out.append(f"recovered after: median and its confidence interval (at least {percent(min(several))})")
+    if sampled and any(g["recoveries"] for g in groups):
         out.append(f"recovery times are accurate to the sampling interval, {format_duration(sampled)}")
+    out += _quantity_notes(groups, _tabulated(summary, quantities))
     if silent:
         out.append(f"inconclusive: {count(silent, 'trial')}, shown as +N and left out of all figures")
     return out
+
+
+def _quantity_notes(groups: Sequence[Mapping[str, Any]], metrics: Sequence[Metric]) -> list[str]:
+    found = [(m, one) for g in groups for m, one in estimates(g).items() if m in metrics]
+    out = [text[0].lower() + text[1:] for text in precision_notes(groups, metrics)]
+    if several := [one["confidence"] for _, one in found if one["trials"] > 1]:
+        out.append(
+            f"interval: confidence interval of the median over trials (at least {percent(min(several))})"
+        )
+    censored = dict.fromkeys(m.quantity for m, one in found if one["censored"])
+    return [*out, *(f"censored {quantity.label}: {quantity.censored}" for quantity in censored)]

@@ -4,29 +4,42 @@ from __future__ import annotations
 
 import json as jsonlib
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from runner.cli.shared import campaign_output, console
+from runner.api import output
+from runner.cli.shared import console
 
 
 def write_summary_files(
-    found: Mapping[str, Any], *, csv: Path | None, plot: Path | None, markdown: Path | None
+    found: Mapping[str, Any],
+    *,
+    csv: Path | None,
+    plot: Path | None,
+    markdown: Path | None,
+    quantities: Sequence[str] = (),
 ) -> None:
-    """Write the requested reports."""
-    from runner.reports import csv_table, trials_table
+    """Write the requested reports. Raises QuantityError before it writes any."""
+    from runner.reports import csv_table, quantity_table, trials_table
     from runner.reports import plot as plots
+    from runner.reports.quantities import select
 
-    if csv is not None:
-        campaign_output.write(csv, csv_table.render_csv(found))
+    metrics = select(found["groups"], quantities)
     if plot is not None:
-        campaign_output.write(plot, plots.plot(found))
+        output.write(plot, plots.plot(found, quantities=quantities))
+    if csv is not None and quantities:
+        table = quantity_table.trial_table(found["trials"], metrics, as_written=True)
+        output.write(csv, csv_table.csv_text(*table))
+    elif csv is not None:
+        output.write(csv, csv_table.render_csv(found))
     if markdown is not None:
-        campaign_output.append(markdown, trials_table.markdown(found))
+        output.append(markdown, trials_table.markdown(found, quantities=quantities))
 
 
-def print_summary(found: Mapping[str, Any], *, json: bool, color: bool) -> None:
+def print_summary(
+    found: Mapping[str, Any], *, json: bool, color: bool, quantities: Sequence[str] = ()
+) -> None:
     """Print the summary to stdout."""
     from runner.reports import trials_table
 
@@ -34,6 +47,5 @@ def print_summary(found: Mapping[str, Any], *, json: bool, color: bool) -> None:
         console.out(jsonlib.dumps(found, indent=2, ensure_ascii=False))
         return
     width, _ = console.size()
-    console.out(
-        trials_table.render_text(found, width=width, paint=console.paint(sys.stdout, wanted=color)), end=""
-    )
+    paint = console.paint(sys.stdout, wanted=color)
+    console.out(trials_table.render_text(found, width=width, paint=paint, quantities=quantities), end="")

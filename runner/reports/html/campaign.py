@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import quote
 
 from runner.reports import gate as gates
-from runner.reports import plot, trials_table
+from runner.reports import plot, quantity_table, trials_table
 from runner.reports.formatting import count, format_duration
 from runner.reports.html import FILE
 from runner.reports.html.dot_plot import dot_plots
@@ -41,7 +41,8 @@ def render_gate_report(gate: Mapping[str, Any]) -> str:
         notes=gates.notes(gate),
         spreads=rows,
         recovery_ticks=ticks,
-        plot="",
+        plots=[],
+        tables={},
         trials=[
             _trial(
                 trial, _trial_label(trial["series"], str(trial["number"]), trial), f"trials/{trial['run']}"
@@ -81,7 +82,10 @@ def render_runs_report(
         notes=trials_table.notes(summary),
         spreads=rows,
         recovery_ticks=ticks,
-        plot=base64.b64encode(plot.plot(summary).encode()).decode() if shown else "",
+        plots=_plots(summary) if shown and not search else [],
+        caption=plot.plot_caption(summary),
+        tables=trials_table.quantity_tables(summary),
+        table_heading=quantity_table.HEADING,
         trials=[
             _trial(
                 trial,
@@ -93,6 +97,11 @@ def render_runs_report(
             for trial in summary["trials"]
         ],
     )
+
+
+def _plots(summary: Mapping[str, Any]) -> list[str]:
+    """Return the plot in base64, as one image per row, so that a narrow screen can stack them."""
+    return [base64.b64encode(svg.encode()).decode() for svg in plot.plot_rows(summary)]
 
 
 def _times(recovery: Mapping[str, Any]) -> Times:
@@ -117,7 +126,7 @@ def _trial(trial: Mapping[str, Any], name: str, folder: str) -> dict[str, Any]:
         "name": name,
         "page": quote(f"{folder}/{FILE}"),
         "verdict": trial["verdict"],
-        "why": "; ".join(trial["reasons"]),
+        "reasons": trial["reasons"],
         "took": format_duration(trial["took_s"]),
         "seed": trial["seed"],
     }

@@ -123,3 +123,12 @@ def test_workload_results_are_written_and_read_under_both_key_names():
         assert written[key]
         assert written.pop(older) == written[key]
     assert Verdict.from_json(data) == expected
+
+
+@pytest.mark.parametrize(
+    ("until", "ongoing", "unserved"), [(25, False, ("during",)), (99, True, ("during", "after"))]
+)
+def test_an_outage_that_never_ends_and_phases_without_service_are_marked(until, ongoing, unserved):
+    found = figures(answer=lambda node, due: ("refused", "refused") if 14 <= due < until + 1 else ("ok", 4.0))
+    assert (found.outage.ongoing, found.unserved) == (ongoing, unserved)
+    assert figures().unserved == ()

@@ -1,0 +1,33 @@
+"""A plot that displays in a notebook and saves as a vector graphic."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from runner.api.errors import InputError
+
+
+@dataclass(frozen=True)
+class Figure:
+    """An SVG document, and a caption that explains its marks and gives the numbers of trials."""
+
+    svg: str = field(repr=False)
+    caption: str
+
+    def _repr_svg_(self) -> str:
+        return self.svg
+
+    def save(self, file: str | os.PathLike[str]) -> None:
+        """Write the figure to an ``.svg`` file. Raises InputError."""
+        path = Path(file).expanduser()
+        if path.suffix.lower() != ".svg":
+            raise InputError(
+                f"{file}: figures are SVG files: save as .svg, and convert with 'rsvg-convert -f pdf'"
+            )
+        try:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(self.svg, encoding="utf-8")
+        except OSError as error:
+            raise InputError(f"{file}: the figure cannot be written: {error.strerror}") from None

@@ -1,0 +1,131 @@
+"""Reduces each trial to one value per quantity, and estimates their median over a group of trials. Pure.
+
+The trial is the statistical unit: the messages and requests of one trial are not independent.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from runner.campaigns.statistics import median_interval, median_of
+from runner.records.propagation import Propagation
+from runner.records.verdict import Verdict, VerdictError, WorkloadVerdict
+from runner.reports.quantities import PHASES, QUANTITIES, Metric
+
+CENSORED = math.inf
+"""A censored value ranks above all observed values."""
+
+
+@dataclass(frozen=True)
+class Measurement:
+    """One trial's value. ``limit`` is the bound that a censored value exceeds, if it is known."""
+
+    value: float
+    limit: float | None = None
+    resolution: float = 0.0
+
+    def __post_init__(self) -> None:
+        if math.isnan(self.value + (self.limit or 0.0) + self.resolution):
+            raise ValueError("not a number")
+
+
+def measure(verdict: Verdict) -> dict[Metric, Measurement]:
+    """Return everything that a trial measured. Raises VerdictError if a figure is damaged."""
+    try:
+        found = _recoveries(verdict)
+        for pattern, spread in verdict.propagation.items():
+            found.update(_propagation(pattern, spread))
+        for name, load in verdict.workload.items():
+            found.update(_workload(name, load))
+    except (TypeError, KeyError, AttributeError, ValueError, ArithmeticError) as error:
+        raise VerdictError(f"the verdict is damaged: invalid figures ({error!r})") from None
+    return found
+
+
+def _recoveries(verdict: Verdict) -> dict[Metric, Measurement]:
+    found: dict[Metric, Measurement] = {}
+    for one in verdict.expectations:
+        if one.phase == "after" and one.verdict != "unknown":
+            seconds = one.recovery_s if one.verdict == "held" and one.recovery_s is not None else CENSORED
+            metric = Metric("recovery", one.name)
+            if metric not in found or seconds > found[metric].value:  # expectations can share a name
+                found[metric] = Measurement(seconds, one.within_s, verdict.sampled_s or 0.0)
+    return found
+
+
+def _propagation(pattern: str, spread: Propagation) -> Iterator[tuple[Metric, Measurement]]:
+    for phase in (phase for phase in PHASES if phase in spread["phases"]):
+        seen = spread["phases"][phase]
+        percent = 100 * seen["deliveries"] / seen["expected_deliveries"]
+        yield Metric("delivery", pattern, phase), Measurement(percent)
+        times = {
+            "propagation_50": seen["reach_50_s"],
+            "propagation": seen["reach_90_s"],
+            "propagation_100": seen["reach_100_s"],
+        }
+        for name, seconds in times.items():
+            ms = CENSORED if seconds is None else 1000 * seconds
+            yield Metric(name, pattern, phase), Measurement(ms, None, 1000 * spread["resolution_s"])
+
+
+def _workload(name: str, load: WorkloadVerdict) -> Iterator[tuple[Metric, Measurement]]:
+    if not load.sent:
+        return
+    outage = load.outage
+    seconds = outage.to_s - outage.from_s if outage else 0.0
+    is_ongoing = outage is not None and outage.ongoing
+    yield Metric("outage", name), Measurement(CENSORED, seconds) if is_ongoing else Measurement(seconds)
+    for phase in PHASES:
+        if seen := load.latency.get(phase):
+            values = seen.p50_ms, seen.p95_ms, seen.p99_ms
+        elif phase in load.unserved:
+            values = CENSORED, CENSORED, CENSORED
+        else:
+            continue
+        for quantity, ms in zip(("latency", "latency_p95", "latency_p99"), values, strict=True):
+            yield Metric(quantity, name, phase), Measurement(ms)
+    if load.lost is not None:
+        yield Metric("lost_writes", name), Measurement(load.lost)
+
+
+def measurement_to_json(metric: Metric, one: Measurement) -> dict[str, Any]:
+    """Return an item of a trial's ``measurements``."""
+    is_censored = one.value == CENSORED
+    limit = _finite(one.limit) if is_censored else None
+    return {**_identity(metric), "value": _finite(one.value), "censored": is_censored, "limit": limit}
+
+
+def estimate(trials: Sequence[Mapping[Metric, Measurement]]) -> list[dict[str, Any]]:
+    """Return a group's ``quantities`` from the measurements of its conclusive trials. None means censored."""
+    order = list(QUANTITIES)
+    metrics = sorted(dict.fromkeys(m for trial in trials for m in trial), key=lambda m: order.index(m.name))
+    return [_estimate(m, [trial[m] for trial in trials if m in trial]) for m in metrics]
+
+
+def _estimate(metric: Metric, found: Sequence[Measurement]) -> dict[str, Any]:
+    values = [one.value for one in found]
+    low, high, confidence = median_interval(values)
+    return {
+        **_identity(metric),
+        "trials": len(values),
+        "censored": values.count(CENSORED),
+        "median": _finite(median_of(values)),
+        "low": _finite(low),
+        "high": _finite(high),
+        "confidence": round(confidence, 4),
+        "worst": _finite(min(values) if metric.name == "delivery" else max(values)),
+        "limit": _finite(min((one.limit for one in found if one.limit is not None), default=None)),
+        "resolution": max(one.resolution for one in found),
+        "each": [_finite(value) for value in values],
+    }
+
+
+def _identity(metric: Metric) -> dict[str, str]:
+    return {"quantity": metric.name, "of": metric.of, "phase": metric.phase, "unit": metric.quantity.unit}
+
+
+def _finite(value: float | None) -> float | None:
+    return round(float(value), 6) if value is not None and math.isfinite(value) else None

@@ -1,0 +1,155 @@
+"""The quantities that a trial measures: their names, units and formats, and their selection for display."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from runner.reports.formatting import clean, format_duration
+from runner.scenario.problems import nearest_or_all
+
+PHASES = {"before": "before faults", "during": "during faults", "after": "after faults"}
+Group = Mapping[str, Any]
+Estimate = Mapping[str, Any]
+"""An item of a group's ``quantities`` in the summary."""
+
+
+class QuantityError(ValueError):
+    """A requested quantity does not exist, or no conclusive trial measured it."""
+
+
+@dataclass(frozen=True)
+class Quantity:
+    """A number that each trial contributes once. ``source`` is what a scenario needs to measure it."""
+
+    label: str
+    unit: str
+    source: str
+    censored: str = ""
+    """The meaning of a censored value."""
+    has_phases: bool = False
+    is_default: bool = True
+
+    def format(self, value: float) -> str:
+        """Format a value without its unit. A loss never rounds to 100%."""
+        if self.unit == "%":
+            return f"{math.floor(round(value * 100, 6)) / 100:g}"
+        return f"{value:.0f}" if value >= 1000 else f"{value:.4g}"
+
+
+def _propagation(share: str, *, is_default: bool = False) -> Quantity:
+    censored = f"the median message never reached {share} of the nodes"
+    return Quantity(f"time to {share} of nodes", "ms", "a 'propagates' check", censored, True, is_default)
+
+
+def _latency(percentile: str, *, is_default: bool = False) -> Quantity:
+    censored = "no request was acknowledged"
+    return Quantity(f"{percentile} latency", "ms", "a workload", censored, True, is_default)
+
+
+QUANTITIES = {
+    "recovery": Quantity("recovery", "s", "an 'after' expectation", "not recovered within the limit"),
+    "delivery": Quantity("delivery", "%", "a 'propagates' check", has_phases=True),
+    "propagation_50": _propagation("50%"),
+    "propagation": _propagation("90%", is_default=True),
+    "propagation_100": _propagation("100%"),
+    "outage": Quantity("longest outage", "s", "a workload", "the outage lasted until the workload ended"),
+    "latency": _latency("p50", is_default=True),
+    "latency_p95": _latency("p95"),
+    "latency_p99": _latency("p99"),
+    "lost_writes": Quantity("lost writes", "", "a workload with 'find'"),
+}
+
+
+class Metric(NamedTuple):
+    """A quantity of one expectation, pattern or workload (``of``), in one phase if it has phases."""
+
+    name: str
+    of: str
+    phase: str = ""
+
+    @classmethod
+    def from_json(cls, item: Mapping[str, Any]) -> Metric:
+        """Return the metric of an estimate or a measurement in the summary."""
+        return cls(item["quantity"], item["of"], item["phase"])
+
+    @property
+    def quantity(self) -> Quantity:
+        """The definition of the metric's quantity."""
+        return QUANTITIES[self.name]
+
+    def title(self, among: Sequence[Metric]) -> str:
+        """Return the axis or table title. It names the subject if ``among`` has several."""
+        subject = f"of {self.of}" if any(m.name == self.name and m.of != self.of for m in among) else ""
+        if self.name == "recovery" and self.of:
+            subject = self.of if self.of.startswith("after ") else f"of {self.of}"
+        unit = f"({self.quantity.unit})" if self.quantity.unit else ""
+        return clean(" ".join(filter(None, (self.quantity.label, subject, PHASES.get(self.phase), unit))))
+
+
+def estimates(group: Group) -> dict[Metric, Estimate]:
+    """Return a group's estimates. The summary of an earlier version has only ``recoveries``."""
+    if "quantities" in group:
+        return {Metric.from_json(one): one for one in group["quantities"]}
+    return {
+        Metric("recovery", name): {
+            **{key.removesuffix("_s"): value for key, value in one.items()},
+            "censored": one["never"],
+            "limit": one["within_s"],
+        }
+        for name, one in group["recoveries"].items()
+    }
+
+
+def select(groups: Sequence[Group], names: Sequence[str] = ()) -> list[Metric]:
+    """Return the metrics for names such as ``delivery`` or ``latency:after``. Raises QuantityError.
+
+    Without names, return the main quantities that were measured. The default phase is ``during``, or the
+    first one that was measured.
+    """
+    measured = list(dict.fromkeys(metric for group in groups for metric in estimates(group)))
+    if not names:
+        names = [n for n, one in QUANTITIES.items() if one.is_default and any(m.name == n for m in measured)]
+    return list(dict.fromkeys(metric for text in names for metric in _select(measured, text)))
+
+
+def _select(measured: Sequence[Metric], text: str) -> list[Metric]:
+    name, phase = _parse(text)
+    found = [metric for metric in measured if metric.name == name]
+    if not found:
+        others = ", ".join(dict.fromkeys(metric.name for metric in measured)) or "nothing"
+        needs = QUANTITIES[name].source
+        raise QuantityError(f"no conclusive trial measured '{name}', which needs {needs}; measured: {others}")
+    if not phase:
+        order = ("during", "before", "after", "")
+        best = {m.of: m for m in sorted(found, key=lambda m: order.index(m.phase), reverse=True)}
+        return [metric for metric in found if best[metric.of] == metric]
+    if not (chosen := [metric for metric in found if metric.phase == phase]):
+        others = ", ".join(dict.fromkeys(f"{name}:{metric.phase}" for metric in found))
+        raise QuantityError(f"no conclusive trial measured '{name}' {PHASES[phase]}; measured: {others}")
+    return chosen
+
+
+def _parse(text: object) -> tuple[str, str]:
+    name, _, phase = clean(text).strip().partition(":")
+    if name not in QUANTITIES:
+        raise QuantityError(f"unknown quantity '{name}'{nearest_or_all(name, QUANTITIES)}")
+    if phase and not QUANTITIES[name].has_phases:
+        raise QuantityError(f"the quantity '{name}' has no phases: remove ':{phase}'")
+    if phase and phase not in PHASES:
+        raise QuantityError(f"unknown phase '{phase}' of '{name}'{nearest_or_all(phase, PHASES)}")
+    return name, phase
+
+
+def precision_notes(groups: Sequence[Group], metrics: Sequence[Metric]) -> list[str]:
+    """State the resolution of the propagation times among ``metrics``."""
+    timed = [m for m in metrics if m.name.startswith("propagation")]
+    found = [one["resolution"] for g in groups for m, one in estimates(g).items() if m in timed]
+    return [f"Resolution of propagation times: {format_duration(max(found) / 1000)}"] if found else []
+
+
+def percent(confidence: float) -> str:
+    """Format a confidence level without overstating it: 0.9375 is 93%."""
+    return f"{math.floor(round(100 * confidence, 6))}%"

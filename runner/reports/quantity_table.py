@@ -1,0 +1,68 @@
+"""Tabulates measured quantities: per group of trials for reading and for pandas, and per trial."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from runner.reports.csv_table import parameter_cells
+from runner.reports.quantities import Estimate, Group, Metric, estimates
+
+Table = tuple[list[str], list[list[object]]]
+HEADING = ("trials", "median", "interval", "worst", "censored")
+_METRIC = ("quantity", "of", "phase", "unit")
+STATISTICS = ("median", "low", "high", "confidence", "worst")
+_GROUP_COLUMNS = (*_METRIC, "trials", "censored", "unmeasured", "inconclusive", *STATISTICS, "undisturbed")
+_TRIAL_COLUMNS = ("run", "undisturbed", "seed", "verdict", *_METRIC, "value", "censored", "limit")
+
+
+def cells(group: Group, metric: Metric) -> tuple[str, ...]:
+    """Format a group's estimate, matching ``HEADING``."""
+    found, conclusive = estimates(group).get(metric), group["held"] + group["violated"]
+    measured = found["trials"] if found else 0
+    trials = str(measured) if measured == conclusive else f"{measured} of {conclusive}"
+    trials += f" +{group['inconclusive']}" if group["inconclusive"] else ""
+    if found is None:
+        return trials, "–", "–", "–", "–"
+    median, low, high, worst = (_format(metric, found, key) for key in ("median", "low", "high", "worst"))
+    return trials, median, f"{low} to {high}" if measured > 1 else "–", worst, str(found["censored"] or "–")
+
+
+def _format(metric: Metric, found: Estimate, key: str) -> str:
+    if found.get(key) is not None:
+        return metric.quantity.format(found[key])
+    # A median between an observed and a censored value need not exceed the limit.
+    is_bounded = found["limit"] is not None and not (
+        key == "median" and 2 * found["censored"] == found["trials"]
+    )
+    return f">{metric.quantity.format(found['limit'])}" if is_bounded else "censored"
+
+
+def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
+    """Return one row per metric and group. Censored statistics are infinite, and unknown ones are None."""
+    names, given = parameter_cells(groups, _GROUP_COLUMNS)
+    rows = []
+    for metric in metrics:
+        for group, values in zip(groups, given, strict=True):
+            found = estimates(group).get(metric)
+            measured, censored = (found["trials"], found["censored"]) if found else (0, 0)
+            counts = measured, censored, group["held"] + group["violated"] - measured, group["inconclusive"]
+            numbers = [found and (float("inf") if found[k] is None else found[k]) for k in STATISTICS]
+            about = *metric, metric.quantity.unit
+            rows.append([group["scenario"], *values, *about, *counts, *numbers, group["undisturbed"]])
+    return ["scenario", *names, *_GROUP_COLUMNS], rows
+
+
+def trial_table(
+    trials: Sequence[Mapping[str, Any]], metrics: Sequence[Metric], *, as_written: bool = False
+) -> Table:
+    """Return one row per trial and metric. Inconclusive trials have rows without values."""
+    names, given = parameter_cells(trials, _TRIAL_COLUMNS, as_written=as_written)
+    rows = []
+    for trial, values in zip(trials, given, strict=True):
+        measured = {Metric.from_json(one): one for one in trial["measurements"]}
+        about = [trial["scenario"], *values, *(trial[k] for k in ("run", "undisturbed", "seed", "verdict"))]
+        for metric in metrics:
+            found = [measured.get(metric, {}).get(key) for key in ("value", "censored", "limit")]
+            rows.append([*about, *metric, metric.quantity.unit, *found])
+    return ["scenario", *names, *_TRIAL_COLUMNS], rows

@@ -1,0 +1,192 @@
+"""Every measured quantity is estimated over conclusive trials, in tables, plots and DataFrames."""
+
+import csv
+import json
+import math
+from fractions import Fraction
+from xml.etree import ElementTree
+
+import pytest
+from typer.testing import CliRunner
+
+import seatrial
+from runner.campaigns.statistics import median_interval
+from runner.cli.app import app
+from runner.records.verdict import (
+    ClientOutage,
+    ExpectationVerdict,
+    Latency,
+    Verdict,
+    WorkloadVerdict,
+)
+
+INF = math.inf
+
+
+def verdict(*, outcome="held", recovery=1.0, delivered=1000, reach=0.05, outage=None, latency=4.0, lost=0):
+    """Build a verdict with every quantity. None is censored, except for ``outage`` and ``lost``."""
+    result = "violated" if recovery is None else "held"
+    during = {"messages": 100, "deliveries": delivered, "expected_deliveries": 1000, "curve": []}
+    during |= {"reach_50_s": 0.02, "reach_90_s": reach, "reach_100_s": None}
+    phases = {"before": {**during, "deliveries": 1000}, "during": during}
+    latencies = {"before": Latency(1, 2, 3)} | ({"during": Latency(latency, 50, 90)} if latency else {})
+    load = WorkloadVerdict(
+        "", 10, 10, 0, 0, outage=outage, latency=latencies, lost=lost, unserved=() if latency else ("during",)
+    )
+    return Verdict(
+        "0", "", {"name": "study"}, 1, outcome, 0,
+        expectations=(ExpectationVerdict("after split", "after", result, "", 15.0, recovery),),
+        sampled_s=0.5,
+        workload={"writes": load},
+        propagation={"got (.+)": {"phases": phases, "resolution_s": 0.001, "incomplete_logs": []}},
+    )  # fmt: skip
+
+
+@pytest.fixture
+def store(tmp_path):
+    """Return a function that stores trials of one parameter value."""
+
+    def store(value, *verdicts):
+        for one in verdicts:
+            folder = tmp_path / f"run-{len(list(tmp_path.iterdir())):02}"
+            folder.mkdir()
+            (folder / "verdict.json").write_text(json.dumps({**one.to_json(), "run": folder.name}))
+            (folder / "scenario.yaml").write_text(f"resolved: {{parameters: {{x: '{value}'}}}}\n")
+            (folder / "journal.jsonl").write_text('{"t": 0, "event": "run", "schema": 0}\n')
+        return seatrial.open_sweep(tmp_path)
+
+    return store
+
+
+@pytest.fixture
+def study(store):
+    store("0%", verdict(), verdict(), verdict())
+    return store(
+        "50%",
+        verdict(recovery=2.0, delivered=900, reach=0.08, outage=ClientOutage(1, 3), latency=9.0, lost=None),
+        verdict(recovery=3.0, delivered=800, reach=0.09, outage=ClientOutage(1, 5), latency=7.0, lost=4),
+        verdict(
+            outcome="violated", recovery=None, delivered=100, reach=None,
+            outage=ClientOutage(1, 21, ongoing=True), latency=None, lost=0,
+        ),
+        verdict(outcome="inconclusive", recovery=0.0, reach=0.001, latency=0.1),
+    )  # fmt: skip
+
+
+def summary(sweep, *arguments):
+    return CliRunner().invoke(app, ["summary", str(sweep.folder), *map(str, arguments)])
+
+
+def texts(svg):
+    return [e.text for e in ElementTree.fromstring(svg).iter("{http://www.w3.org/2000/svg}text")]
+
+
+def test_censored_trials_count_and_inconclusive_trials_do_not(study):
+    table = study.table().query("x_percent == 50").set_index("quantity")
+    columns = ["trials", "censored", "unmeasured", "inconclusive", "median", "low", "high", "worst"]
+    assert {name: list(row) for name, row in table[columns].iterrows()} == {
+        "recovery": [3, 1, 0, 1, 3, 2, INF, INF],
+        "delivery": [3, 0, 0, 1, 80, 10, 90, 10],
+        "propagation": [3, 1, 0, 1, 90, 80, INF, INF],
+        "outage": [3, 1, 0, 1, 4, 2, INF, INF],
+        "latency": [3, 1, 0, 1, 9, 7, INF, INF],
+        "lost_writes": [2, 0, 1, 1, 2, 0, 4, 4],
+    }
+    assert list(table.confidence) == [0.75] * 5 + [0.5]
+
+
+def test_a_phase_or_a_variant_can_be_selected(study):
+    table = study.table("delivery:before", "latency_p99", "propagation_100")
+    assert list(table["median"]) == [100, 100, 90, 90, INF, INF]
+
+
+def test_each_trial_has_a_row(study):
+    rows = study.measurements("outage").query("x_percent == 50")
+    assert rows[["value", "limit"]].fillna(-1).values.tolist() == [[2, -1], [4, -1], [-1, 20], [-1, -1]]
+    assert (list(rows.censored[:3]), rows.censored.isna().sum()) == ([False, False, True], 1)
+    assert len(study.measurements()) == 7 * 17
+
+
+def test_a_combination_without_a_conclusive_trial_keeps_its_row(store):
+    store("1", verdict())
+    table = store("2", verdict(outcome="inconclusive")).table("delivery")
+    assert table[["x", "trials", "inconclusive"]].values.tolist() == [[1, 1, 0], [2, 0, 1]]
+    assert list(table["median"].isna()) == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [
+        (["1.10", "1.9"], None),
+        (["007", "12"], None),
+        (["1234abc", "7654abc"], None),
+        (["123456d", "654321d"], None),
+        (["12345678901234567891", "22345678901234567891"], None),
+        (["0.00001", "1.0", "2.5"], [0.00001, 1, 2.5]),
+    ],
+)
+def test_text_stays_text_in_data_frames(store, values, expected):
+    for value in values:
+        sweep = store(value, verdict())
+    for frame in (sweep.table("outage"), sweep.measurements("outage"), sweep.trials(), sweep.expectations()):
+        assert list(frame.x) == (expected or values)
+
+
+def test_the_figure_shows_the_selected_quantities(study, tmp_path):
+    figure = study.plot("delivery", "outage")
+    assert {"delivery during faults (%)", "longest outage (s)", "> 20"} <= set(texts(figure._repr_svg_()))
+    assert "recovery" not in figure.svg
+    assert (figure.svg.count('r="1.9"'), figure.svg.count("l3 5.4h-6z")) == (11, 1)
+    assert "Inconclusive trials: 1" in figure.caption
+    assert "Rings" not in study.plot("delivery", caption=False).svg
+    figure.save(tmp_path / "paper" / "a.svg")
+    assert (tmp_path / "paper" / "a.svg").read_text() == figure.svg
+    with pytest.raises(seatrial.InputError):
+        figure.save(tmp_path / "a.pdf")
+
+
+def test_the_command_line_shows_the_same_figures(study, tmp_path):
+    files = {kind: tmp_path / f"out.{kind}" for kind in ("csv", "plot", "markdown")}
+    result = summary(study, "--quantity", "outage", *(f"--{kind}={file}" for kind, file in files.items()))
+    assert result.exit_code == 0
+    assert "x=50% 3 +1 4 2 to >20 >20 1" in " ".join(result.stdout.split())
+    assert "delivery" not in result.stdout
+    assert "longest outage" in files["markdown"].read_text()
+    assert files["plot"].read_text() == study.plot("outage").svg
+    rows = list(csv.DictReader(files["csv"].read_text().splitlines()))
+    assert [row["censored"] for row in rows] == [*["false"] * 5, "true", ""]
+    assert "delivery during faults" in summary(study).stdout
+
+
+@pytest.mark.parametrize(
+    "name", ["delivry", "outage:during", "delivery:later", "delivery:after", "lost_writes"]
+)
+def test_an_unknown_or_unmeasured_quantity_is_refused(store, tmp_path, name):
+    sweep = store("1", verdict(lost=None))
+    for method in (sweep.table, sweep.plot, sweep.measurements):
+        with pytest.raises(seatrial.InputError):
+            method(name)
+    assert summary(sweep, "--quantity", name, "--csv", tmp_path / "a.csv").exit_code == 2
+    assert not (tmp_path / "a.csv").exists()
+
+
+def test_a_loss_never_rounds_to_full_delivery(store):
+    lines = summary(store("1", verdict(delivered=999.99)), "--quantity", "delivery").stdout
+    assert "99.99" in lines.split()
+
+
+def test_a_run_with_damaged_figures_is_skipped(store):
+    store("1", verdict())
+    with pytest.warns(UserWarning, match="damaged"):
+        sweep = store("1", verdict(delivered="all"))
+    assert list(sweep.table("delivery").trials) == [1]
+
+
+@pytest.mark.parametrize("n", range(6, 80))
+def test_the_interval_is_the_narrowest_that_covers_the_median(n):
+    def coverage(rank):
+        return sum(Fraction(math.comb(n, below), 2**n) for below in range(rank, n - rank + 1))
+
+    low, high, confidence = median_interval(range(1, n + 1))
+    assert (high, confidence) == (n + 1 - low, pytest.approx(float(coverage(low))))
+    assert coverage(low) >= Fraction(95, 100) > coverage(low + 1)
