@@ -173,7 +173,7 @@ def _not_an_edge(line: int) -> ValueError:
 
 
 def _unify_numbers(rows: Sequence[_Row]) -> Sequence[_Row]:
-    """Give each numbered vertex one spelling. pandas and R may write ``1`` in one column as ``1.0`` in another."""
+    """Give each numbered vertex one spelling: pandas may write ``1`` in one column and ``1.0`` in another."""
     cells = dict.fromkeys(cell for row in rows for cell in row.cells)
     if not all(NUMBER.fullmatch(cell) and _FLOAT_SPELLING.fullmatch(cell) for cell in cells):
         return rows
