@@ -25,7 +25,7 @@ def commands():
     return re.findall(r"```sh\n(.+?)\n```", README, re.S)
 
 
-def test_the_readme_has_one_command_for_a_trial_and_one_for_the_tests():
+def test_readme_starts_with_the_first_trial_command_and_the_ci_test_command():
     trial, tests = commands()[:2]
     assert "seatrial run scenarios/devnet/first.yaml" in trial
     assert tests in (ROOT / ".ci/run").read_text()
@@ -46,7 +46,7 @@ def anchors(page):
 
 
 @pytest.mark.parametrize("page", PAGES, ids=named)
-def test_links_lead_somewhere(page):
+def test_relative_links_and_anchors_resolve(page):
     text = re.sub(r"```.*?```", "", page.read_text(), flags=re.S)
     for target in re.findall(r"\]\(([^)\s]+)\)", text):
         if "://" in target:
@@ -63,7 +63,7 @@ SPEAKS_OF_OTHERS = {"CHANGELOG.md", "writing-a-fault.md"}
 
 
 @pytest.mark.parametrize("page", [p for p in PAGES if p.name not in SPEAKS_OF_OTHERS], ids=named)
-def test_files_that_are_named_are_there(page):
+def test_documented_file_paths_exist(page):
     for name in re.findall(r"`((?:runner|faults|tests|docs|scenarios)/[\w./-]+)`", page.read_text()):
         assert (ROOT / name).exists(), name
 
@@ -93,13 +93,13 @@ def scenarios():
 
 
 @pytest.mark.parametrize("text", [*scenarios()])
-def test_scenarios_of_the_documents_are_ones(text):
+def test_documented_scenarios_are_valid(text):
     from runner.scenario import load
 
     assert load(text).problems == []
 
 
-def test_the_gate_of_the_documents_is_one(tmp_path):
+def test_documented_gate_file_is_valid(tmp_path):
     from runner.campaigns.gate.gate_file import read_gate
 
     (gate,) = re.findall(r"```yaml\n(seatrial: 1\ngate:.+?)```", (ROOT / "docs/ci.md").read_text(), re.S)
@@ -120,8 +120,8 @@ def shown(page):
 
 
 @pytest.mark.parametrize("page", [p for p in PAGES if "reference" not in p.parts], ids=named)
-def test_commands_of_the_documents_are_ones(page):
-    """They are there, with these options, and so are the files that come along."""
+def test_documented_commands_exist(page):
+    """Their options and the scenario files that they name must also exist."""
     for words in shown(page):
         command, rest = typer.main.get_command(app), list(words)
         while hasattr(command, "commands") and rest:
@@ -133,8 +133,8 @@ def test_commands_of_the_documents_are_ones(page):
             assert not word.startswith("scenarios/") or list(ROOT.glob(word)), words
 
 
-def test_messages_that_are_explained_are_ones():
-    """What the troubleshooting page quotes is said by the code; ``…`` stands for what differs."""
+def test_troubleshooting_messages_exist_in_the_source():
+    """In a quoted message, ``…`` stands for a variable part."""
     source = "\n".join(p.read_text() for room in ("runner", "faults") for p in ROOT.glob(f"{room}/**/*.py"))
     source = re.sub(r'"\s*\n\s*f?"', "", source)
     tables = (ROOT / "docs/troubleshooting.md").read_text().split("## Unexpected verdicts")[0]

@@ -157,7 +157,7 @@ BESIDE = {"activity", "request", "twins"}
 """Steps without an agent mechanism of their own. Twins combine a partition and a start."""
 
 
-def test_every_fault_has_an_entry_with_all_its_fields() -> None:
+def test_every_fault_has_test_cases_that_cover_all_its_fields() -> None:
     assert CASES.keys() | STORAGE | BESIDE == catalogue().keys()
     for kind in CASES:
         fault = catalogue()[kind]
@@ -190,7 +190,7 @@ ALL = [
 
 
 @pytest.mark.parametrize(("ground", "kind", "case"), ALL)
-def test_it_holds_and_nothing_of_it_is_left(
+def test_fault_takes_effect_and_is_fully_removed(
     ground: str, kind: str, case: Case, stage: Stage, request: pytest.FixtureRequest
 ) -> None:
     rng = random.Random(f"{SEED} {request.node.name}")

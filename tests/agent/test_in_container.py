@@ -143,7 +143,7 @@ STATE: dict[str, Any] = {
 }
 
 
-def test_containers_are_hit_and_nothing_is_left(network: Network) -> None:
+def test_faults_apply_to_neighbouring_containers_and_are_fully_removed(network: Network) -> None:
     before = network.snapshot()
     with network.agent() as agent:
         found = agent.ask("attach", nodes=network.described())["nodes"]
@@ -172,7 +172,7 @@ def test_containers_are_hit_and_nothing_is_left(network: Network) -> None:
     assert not network.state.exists()
 
 
-def test_an_agent_whose_container_is_killed_leaves_what_the_next_undoes(network: Network) -> None:
+def test_heal_undoes_the_faults_of_an_agent_whose_container_was_killed(network: Network) -> None:
     before = network.snapshot("n1", "n2")
     agent = network.agent()
     try:

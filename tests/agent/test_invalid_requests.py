@@ -96,13 +96,15 @@ def spoilt(good: Any) -> Iterator[Any]:
             yield from ([*good[:i], bad, *good[i + 1 :]] for bad in spoilt(part))
 
 
-def test_every_request_is_tried() -> None:
+def test_every_request_handler_has_a_test_case() -> None:
     handlers = {name.removeprefix("_do_") for name in dir(Server) if name.startswith("_do_")}
     assert handlers - {"bye"} == set(GOOD)
 
 
 @pytest.mark.parametrize("do", GOOD)
-def test_odd_fields_get_one_reply(do: str, tmp_path: Path) -> None:
+def test_request_with_invalid_fields_gets_a_reply_and_the_agent_keeps_working(
+    do: str, tmp_path: Path
+) -> None:
     with Agent() as agent:
         agent.ask("renew", lease=60)
         agent.ask("create", nodes=[node(n, "sleep", "99", data=str(tmp_path)) for n in ("a", "b")])

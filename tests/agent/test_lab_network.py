@@ -13,7 +13,7 @@ from tests.builders.agent_lab import Lab, answers
 pytestmark = pytest.mark.lab
 
 
-def test_addresses_skip_the_ends_of_a_net() -> None:
+def test_node_addresses_never_end_in_0_or_255() -> None:
     assert [address(i) for i in (1, 2, 254, 255, 508, 509)] == [
         "10.77.0.1",
         "10.77.0.2",
@@ -30,13 +30,13 @@ def test_addresses_skip_the_ends_of_a_net() -> None:
             address(beyond)
 
 
-def test_everybody_reaches_everybody(anyones: Agent) -> None:
+def test_all_nodes_reach_each_other(anyones: Agent) -> None:
     lab = Lab(anyones, 5)
     assert lab.reach(lab.everything()) == lab.everything()
     lab.close()
 
 
-def test_a_node_sees_one_interface_its_loopback_and_no_ipv6(lab: Lab) -> None:
+def test_node_has_only_eth0_and_loopback_and_no_ipv6(lab: Lab) -> None:
     assert lab.inside("n1", socket.if_nameindex) == [(1, "lo"), (2, "eth0")]
 
     def loopback() -> bool:
@@ -53,15 +53,15 @@ def test_a_node_sees_one_interface_its_loopback_and_no_ipv6(lab: Lab) -> None:
         lab.inside("n1", sixth)
 
 
-def test_nodes_are_added_to_a_lab_that_runs(agent: Agent) -> None:
+def test_nodes_can_be_added_to_a_running_lab(agent: Agent) -> None:
     assert agent.ask("create", nodes=[node("a")]) == {"addresses": {"a": "10.77.0.1"}}
     assert agent.ask("create", nodes=[node("b")]) == {"addresses": {"b": "10.77.0.2"}}
     agent.ask("start", nodes=["a", "b"])
     assert answers(agent, "b", "10.77.0.1")
 
 
-def test_many_nodes_at_once(agent: Agent) -> None:
-    """More than one message, batch and /24 hold."""
+def test_hundreds_of_nodes_created_in_one_request_reach_each_other(agent: Agent) -> None:
+    """The nodes exceed one netlink message, one batch and one /24."""
     made = agent.ask("create", nodes=[node(f"n{i}") for i in range(1, 421)])["addresses"]
     assert made["n420"] == address(420)
     for one in ("n1", "n255", "n420"):
@@ -78,15 +78,15 @@ def test_many_nodes_at_once(agent: Agent) -> None:
         ([{"run": ["x"]}], "'name' is missing"),
     ],
 )
-def test_what_cannot_be_created_is_refused_in_words(agent: Agent, nodes: list, said: str) -> None:
+def test_invalid_create_request_is_rejected_with_a_reason(agent: Agent, nodes: list, said: str) -> None:
     with pytest.raises(Refused, match=said) as refused:
         agent.ask("create", nodes=nodes)
     assert refused.value.kind == "refused"
     assert agent.ask("members") == {}
 
 
-def test_what_the_machine_can_is_tried_once(agent: Agent) -> None:
-    """Clocks are compared by ``hello`` all the time: it starts nothing."""
+def test_capabilities_are_probed_only_once(agent: Agent) -> None:
+    """``hello`` is sent constantly to compare clocks, so it must not start a process."""
     agent.ask("hello")
     agent.ask("create", nodes=[node(name, "sleep", "100") for name in "abc"])
     pids = [agent.ask("start", nodes=[name])["pids"][name] for name in "ab"]

@@ -14,8 +14,8 @@ FILES = sorted(Path(faults.agent.__file__).parent.rglob("*.py"))
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: str(path.relative_to(FILES[0].parent)))
-def test_its_syntax_is_known_there(path: Path) -> None:
-    """And unions of types are only annotations there, which nobody evaluates."""
+def test_agent_source_parses_on_the_oldest_supported_python(path: Path) -> None:
+    """Type unions with ``|`` may appear only in annotations, which are not evaluated."""
     tree = ast.parse(path.read_text(), feature_version=OLDEST)
     evaluated = [node.value for node in tree.body if isinstance(node, ast.Assign)]
     evaluated += [node for node in ast.walk(tree) if isinstance(node, ast.Call)]

@@ -134,7 +134,9 @@ def stage(ground: str, kept: StagePool) -> Iterator[Stage]:
 
 @pytest.mark.parametrize("example", range(EXAMPLES))
 @pytest.mark.parametrize("ground", list(STAGES))
-def test_the_kernel_agrees_with_the_model(ground: str, example: int, stage: Stage) -> None:
+def test_kernel_state_matches_the_model_under_random_overlapping_faults(
+    ground: str, example: int, stage: Stage
+) -> None:
     rng = random.Random(f"{SEED} {ground} {example}")
     healthy = NetworkModel(NAMES)
     assert agrees(stage, healthy) == []

@@ -35,34 +35,34 @@ def busy(agent: Agent) -> set[int]:
     return everybody
 
 
-def test_end_of_input_ends_everything(anyones: Agent) -> None:
+def test_closing_stdin_terminates_all_processes(anyones: Agent) -> None:
     everybody = busy(anyones)
     anyones.close()
     assert all_gone(everybody)
     assert anyones.process.returncode == 0
 
 
-def test_end_of_input_ends_everything_even_if_the_agent_stands_still(agent: Agent) -> None:
+def test_closing_stdin_terminates_all_processes_even_if_the_agent_is_stopped(agent: Agent) -> None:
     everybody = busy(agent)
     os.kill(host_pid(agent, agent.ask("hello")["pid"]), signal.SIGSTOP)
     agent.process.stdin.close()
     assert all_gone(everybody)
 
 
-def test_killing_the_agent_ends_everything(anyones: Agent) -> None:
+def test_killing_the_agent_terminates_all_processes(anyones: Agent) -> None:
     everybody = busy(anyones)
     os.kill(host_pid(anyones, anyones.ask("hello")["pid"]), signal.SIGKILL)
     assert all_gone(everybody)
 
 
-def test_killing_the_outer_process_ends_everything(anyones: Agent) -> None:
+def test_killing_the_outer_process_terminates_all_processes(anyones: Agent) -> None:
     everybody = busy(anyones)
     anyones.process.kill()
     assert all_gone(everybody)
 
 
-def test_killing_the_runner_ends_everything(tmp_path: Path) -> None:
-    """A program that starts an agent with a node and is killed with SIGKILL."""
+def test_killing_the_runner_terminates_all_processes(tmp_path: Path) -> None:
+    """The runner is a program that starts an agent with one node and then receives SIGKILL."""
     found = tmp_path / "found"
     program = f"""
         import time
@@ -86,7 +86,7 @@ def test_killing_the_runner_ends_everything(tmp_path: Path) -> None:
     assert all_gone(everybody)
 
 
-def test_bye_heals_ends_and_says_what_is_left(anyones: Agent) -> None:
+def test_bye_heals_reports_leftovers_and_exits(anyones: Agent) -> None:
     everybody = busy(anyones)
     assert anyones.ask("bye") == {"left": []}
     assert anyones.event("began", key="bye")["problems"] == []
@@ -94,14 +94,14 @@ def test_bye_heals_ends_and_says_what_is_left(anyones: Agent) -> None:
     assert all_gone(everybody)
 
 
-def test_an_interrupt_from_the_terminal_is_the_runners_alone(agent: Agent) -> None:
-    """Ctrl-C goes to the foreground group of a session; the agent's processes belong to others."""
+def test_agent_processes_are_outside_the_runners_terminal_session(agent: Agent) -> None:
+    """Ctrl-C goes to the session's foreground process group, so only the runner receives it."""
     everybody = busy(agent)
     mine = os.getsid(0)
     assert mine not in {os.getsid(p) for p in everybody}
 
 
-def test_where_namespaces_are_forbidden_one_line_says_what_to_do() -> None:
+def test_disabled_user_namespaces_give_a_one_line_error_with_the_fix() -> None:
     """An ordinary user inside a user namespace that allows no further ones."""
     forbid = "echo 0 > /proc/sys/user/max_user_namespaces; exec setpriv --bounding-set -all --inh-caps -all"
     inner = f"{forbid} {sys.executable} -I -S {AGENT}"

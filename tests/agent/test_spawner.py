@@ -29,7 +29,7 @@ def down(*names: str) -> dict:
     return {"status": {n: {"is": "down", "signal": "kill", "wipe": False} for n in names}}
 
 
-def test_forked_nodes_live_die_and_live_again(agent: Agent, tmp_path: Path) -> None:
+def test_forked_nodes_can_be_started_killed_and_restarted(agent: Agent, tmp_path: Path) -> None:
     names = [f"n{i}" for i in range(10)]
     warm(agent, *names, tmp_path=tmp_path)
     started = agent.ask("start", nodes=names)
@@ -47,9 +47,7 @@ def test_forked_nodes_live_die_and_live_again(agent: Agent, tmp_path: Path) -> N
     assert wait_for(lambda: log.read_text().count("n3 10.77.0.4") == 2)
 
 
-def test_a_forked_node_that_is_paused_before_it_begins_stands_at_the_gate(
-    agent: Agent, tmp_path: Path
-) -> None:
+def test_forked_node_paused_before_start_runs_no_code_until_resumed(agent: Agent, tmp_path: Path) -> None:
     warm(agent, "a", tmp_path=tmp_path)
     agent.change(1, {"status": {"a": {"is": "paused", "signal": "kill", "wipe": False}}})
     agent.ask("start", nodes=["a"])
@@ -60,19 +58,19 @@ def test_a_forked_node_that_is_paused_before_it_begins_stands_at_the_gate(
     assert wait_for(lambda: (tmp_path / "a.log").exists() and (tmp_path / "a.log").read_text() != "")
 
 
-def test_the_end_of_a_forked_node_has_its_code(agent: Agent, tmp_path: Path) -> None:
+def test_exit_code_of_a_forked_node_is_reported(agent: Agent, tmp_path: Path) -> None:
     warm(agent, "a", tmp_path=tmp_path, sleep=0.1)
     agent.ask("start", nodes=["a"])
     exited = agent.event("exited", node="a")
     assert (exited["code"], exited["expected"]) == (5, False)
 
 
-def test_a_spawners_refusal_is_the_nodes_error(agent: Agent, tmp_path: Path) -> None:
+def test_spawner_refusal_is_returned_as_the_nodes_start_error(agent: Agent, tmp_path: Path) -> None:
     warm(agent, "a", tmp_path=tmp_path, refuse=True)
     assert agent.ask("start", nodes=["a"])["errors"] == {"a": "a: not this one"}
 
 
-def test_a_spawner_that_dies_is_told_and_its_nodes_are_still_minded(agent: Agent, tmp_path: Path) -> None:
+def test_spawner_death_is_reported_and_its_nodes_are_still_tracked(agent: Agent, tmp_path: Path) -> None:
     warm(agent, "a", tmp_path=tmp_path)
     pid = agent.ask("start", nodes=["a"])["pids"]["a"]
     deadly = {"name": "b", "spawner": "tiny", "config": {"die": True}}
@@ -89,6 +87,6 @@ def test_a_spawner_that_dies_is_told_and_its_nodes_are_still_minded(agent: Agent
     assert agent.ask("bye") == {"left": []}
 
 
-def test_a_spawner_that_cannot_be_run_is_said_so(agent: Agent) -> None:
+def test_missing_spawner_program_is_reported(agent: Agent) -> None:
     with pytest.raises(Refused, match="cannot run /no/such: No such file"):
         agent.ask("spawner", name="x", argv=["/no/such"], env={})

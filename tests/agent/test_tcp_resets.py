@@ -85,7 +85,7 @@ def carry_out(agent: Agent, number: int, events: list[dict[str, Any]], state: An
     return agent.event("reset")
 
 
-def test_both_ends_are_told_and_others_are_not(lab: Lab, streams: Streams) -> None:
+def test_reset_breaks_both_ends_of_targeted_connections_and_no_others(lab: Lab, streams: Streams) -> None:
     before = snapshot({n: f"/proc/{p}/ns/net" for n, p in lab.host_pids.items()})
     hit = [streams.between(a, b, lab.addresses[b]) for a, b in (("n1", "n3"), ("n4", "n2"), ("n1", "n3"))]
     spared = [streams.between(a, b, lab.addresses[b]) for a, b in (("n1", "n2"), ("n3", "n5"), ("n5", "n6"))]
@@ -102,7 +102,7 @@ def test_both_ends_are_told_and_others_are_not(lab: Lab, streams: Streams) -> No
     assert difference(before, snapshot({n: f"/proc/{p}/ns/net" for n, p in lab.host_pids.items()})) == []
 
 
-def test_ends_that_cannot_hear_of_each_other_are_told_as_well(lab: Lab, streams: Streams) -> None:
+def test_reset_breaks_both_ends_even_across_a_partition(lab: Lab, streams: Streams) -> None:
     ends = streams.between("n1", "n2", lab.addresses["n2"])
     state = cuts([["n1"], ["n2"]], (0, 1), (1, 0))
     done = carry_out(lab.agent, 1, event([["n1", "n2"]], (0, 0)), state)
@@ -111,16 +111,14 @@ def test_ends_that_cannot_hear_of_each_other_are_told_as_well(lab: Lab, streams:
     assert is_broken(ends[1])
 
 
-def test_where_there_is_no_connection_nothing_is_claimed(lab: Lab, streams: Streams) -> None:
+def test_reset_of_unconnected_nodes_reports_no_pairs(lab: Lab, streams: Streams) -> None:
     ends = streams.between("n1", "n2", lab.addresses["n2"])
     done = carry_out(lab.agent, 1, event([["n3"], ["n4"]], (0, 1), (1, 0)))
     assert (done["pairs"], done["destroyed"], done["left"]) == ([], 0, 0)
     assert passes(ends)
 
 
-def test_a_stream_that_one_side_has_closed_still_carries_data_and_is_reset(
-    lab: Lab, streams: Streams
-) -> None:
+def test_half_closed_connection_is_reset(lab: Lab, streams: Streams) -> None:
     client, stream = streams.between("n1", "n2", lab.addresses["n2"])
     client.shutdown(socket.SHUT_WR)
     assert carry_out(lab.agent, 1, event([["n1"], ["n2"]], (0, 1)))["destroyed"] == 1
@@ -128,7 +126,7 @@ def test_a_stream_that_one_side_has_closed_still_carries_data_and_is_reset(
         stream.sendall(b"x")
 
 
-def test_what_is_no_pair_is_refused(lab: Lab) -> None:
+def test_reset_with_invalid_pairs_is_rejected(lab: Lab) -> None:
     for events, why in (
         (event([["n1"], ["n9"]], (0, 1)), "no node 'n9'"),
         (event([["n1"]], (0, 1)), "a node group that is not in 'blocks'"),
@@ -138,7 +136,7 @@ def test_what_is_no_pair_is_refused(lab: Lab) -> None:
             lab.agent.change(1, events=events)
 
 
-def test_pairs_have_no_direction_and_no_self() -> None:
+def test_reset_pairs_are_unordered_and_exclude_self_pairs() -> None:
     assert read_pairs({"blocks": [["a", "b"], ["c"]], "pairs": [[0, 0], [1, 0]]}, "abc") == {
         ("a", "b"),
         ("a", "c"),
@@ -146,7 +144,7 @@ def test_pairs_have_no_direction_and_no_self() -> None:
     }
 
 
-def test_nodes_of_others_over_both_protocols() -> None:
+def test_connections_of_attached_nodes_are_reset_over_ipv4_and_ipv6() -> None:
     with ExternalNetwork(2, ipv6=True) as network, contextlib.ExitStack() as stack:
         agent = FoundAgent()
         stack.callback(agent.close)
@@ -159,7 +157,7 @@ def test_nodes_of_others_over_both_protocols() -> None:
         assert all(is_broken(end) for pair in ends for end in pair)
 
 
-def test_nodes_that_share_a_namespace_are_told_apart() -> None:
+def test_reset_distinguishes_nodes_that_share_a_namespace() -> None:
     with ExternalNetwork(3, shared=True) as network, contextlib.ExitStack() as stack:
         agent = FoundAgent()
         stack.callback(agent.close)

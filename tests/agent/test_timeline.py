@@ -33,7 +33,7 @@ def test_an_older_or_equal_generation_is_refused_and_changes_nothing(ready: Agen
     assert len(ready.members("a")) == 1
 
 
-def test_changes_begin_in_order_none_before_its_moment(ready: Agent) -> None:
+def test_changes_begin_in_order_and_never_before_their_scheduled_time(ready: Agent) -> None:
     start = ready.ask("hello")["now"]
     changes = [
         {"at": start + s, "key": str(s), "state": DOWN if i % 2 else {}}
@@ -46,7 +46,7 @@ def test_changes_begin_in_order_none_before_its_moment(ready: Agent) -> None:
     assert sorted(b["at"] for b in began) == [b["at"] for b in began]
 
 
-def test_a_newer_generation_replaces_what_has_not_begun(ready: Agent) -> None:
+def test_newer_generation_replaces_pending_changes(ready: Agent) -> None:
     start = ready.ask("hello")["now"]
     ready.ask("reconcile", generation=1, changes=[{"at": start + 0.3, "key": "old", "state": DOWN}])
     ready.ask("reconcile", generation=2, changes=[{"at": 0, "key": "abort", "state": {}}])
@@ -56,7 +56,7 @@ def test_a_newer_generation_replaces_what_has_not_begun(ready: Agent) -> None:
     assert len(ready.members("a")) == 1
 
 
-def test_what_has_begun_is_not_done_again_when_its_sender_had_not_heard_of_it(ready: Agent) -> None:
+def test_resent_change_that_has_already_begun_is_not_repeated(ready: Agent) -> None:
     start = ready.ask("hello")["now"]
     first = {"at": start + 0.1, "key": "first", "events": [{"do": "restart", "nodes": ["a"]}]}
     cut = {"at": start + 0.2, "key": "cut", "state": DOWN}
@@ -73,7 +73,7 @@ def test_what_has_begun_is_not_done_again_when_its_sender_had_not_heard_of_it(re
     assert ready.event("began", key="cut")["generation"] == 4
 
 
-def test_a_change_that_cannot_be_read_leaves_the_former_ones(ready: Agent) -> None:
+def test_invalid_change_is_rejected_and_pending_changes_are_kept(ready: Agent) -> None:
     start = ready.ask("hello")["now"]
     ready.ask("reconcile", generation=1, changes=[{"at": start + 0.3, "key": "kept", "state": {}}])
     bad = [
@@ -94,7 +94,7 @@ def test_a_change_that_cannot_be_read_leaves_the_former_ones(ready: Agent) -> No
     ready.event("began", key="kept")
 
 
-def test_a_lease_that_runs_out_heals_and_begins_nothing_more(lab: Lab) -> None:
+def test_lease_expiry_heals_faults_and_cancels_pending_changes(lab: Lab) -> None:
     agent = lab.agent
     start = agent.ask("hello")["now"]
     until = agent.ask("renew", lease=0.5)["until"]
@@ -118,7 +118,7 @@ def test_a_lease_that_runs_out_heals_and_begins_nothing_more(lab: Lab) -> None:
     assert ("n1", "n2") not in lab.reach()
 
 
-def test_a_renewed_lease_keeps_what_holds(lab: Lab) -> None:
+def test_renewing_the_lease_keeps_faults_active(lab: Lab) -> None:
     lab.agent.ask("renew", lease=0.5)
     lab.agent.change(1, cuts([["n1"], ["n2"]], (0, 1)))
     for _ in range(6):
@@ -128,15 +128,15 @@ def test_a_renewed_lease_keeps_what_holds(lab: Lab) -> None:
     assert not [e for e in lab.agent.events if e["event"] in ("lease", "lapsed")]
 
 
-def test_conditions_that_nobody_leased_end_by_themselves(ready: Agent) -> None:
-    """A runner that reconciles and never renews gets the shortest lease, not for ever."""
+def test_faults_without_an_explicit_lease_expire_by_default(ready: Agent) -> None:
+    """A runner that reconciles but never renews gets the shortest lease."""
     with Agent() as agent:
         agent.ask("create", nodes=[node("a"), node("b")])
         agent.change(1, cuts([["a"], ["b"]], (0, 1)))
         agent.event("lease", within=8)
 
 
-def test_nonsense_is_answered_in_words(agent: Agent) -> None:
+def test_invalid_requests_get_an_error_message_and_the_agent_keeps_running(agent: Agent) -> None:
     with pytest.raises(Refused, match="unknown request 'dance'") as refused:
         agent.ask("dance")
     assert refused.value.kind == "missing"
@@ -152,8 +152,8 @@ def test_nonsense_is_answered_in_words(agent: Agent) -> None:
 
 
 @pytest.mark.root
-def test_the_agent_comes_first_and_its_nodes_are_as_ordinary_as_who_started_it(ready: Agent) -> None:
-    """Changes begin at their moment where all cores are busy; nodes are not to gain from it."""
+def test_agent_has_realtime_priority_that_its_nodes_do_not_inherit(ready: Agent) -> None:
+    """The priority keeps changes on schedule when all cores are busy."""
     try:
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(1))
         os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))

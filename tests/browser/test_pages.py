@@ -69,7 +69,7 @@ def open_node_table(page):
     return WebDriverWait(page, 60).until(lambda b: b.find_elements("css selector", "#nodes tr"))
 
 
-def test_it_opens_at_what_broke_and_keys_move_the_moment(opened):
+def test_report_opens_at_the_violation_and_keys_move_the_time_slider(opened):
     from selenium.webdriver.common.keys import Keys
 
     page = opened("devnet-halves-forgets-peers")
@@ -83,7 +83,7 @@ def test_it_opens_at_what_broke_and_keys_move_the_moment(opened):
     assert said(page, "moment") != before
 
 
-def test_a_row_leads_to_its_moment_and_the_table_says_the_same(opened):
+def test_clicking_a_row_selects_its_time_and_the_node_table_matches_the_summary(opened):
     page = opened("devnet-kill-f")
     page.find_element("css selector", ".name button").click()
     assert "down" in said(page, "summary")
@@ -105,14 +105,14 @@ def test_nodes_are_grouped_by_participant_and_helpers_are_not_counted(opened):
     assert [row.text.split()[0] for row in open_node_table(page)[1:]] == list("112233–")
 
 
-def test_every_choice_of_colours_is_drawn(opened):
+def test_every_colour_mode_renders_a_legend(opened):
     page = opened("devnet-upgrade")
     for choice in page.find_elements("css selector", "#pick label"):
         choice.click()
         assert page.find_elements("css selector", "#key li"), choice.text
 
 
-def test_what_nodes_say_is_never_carried_out(opened):
+def test_html_in_node_facts_is_displayed_as_text_and_never_executed(opened):
     def change(events):
         for event in events:
             for entry in event.get("nodes", {}).values() if event["event"] == "sample" else ():

@@ -12,7 +12,7 @@ KINDS = [(g, i) for i, injury in sorted(INJURIES.items()) for g in sorted(GROUND
 
 
 @pytest.mark.parametrize(("ground", "injury"), KINDS)
-def test_nothing_is_left(ground, injury):
+def test_disrupting_seatrial_during_a_run_leaves_nothing_behind(ground, injury):
     count = TRIES.get(injury, 3)
     results = run_many(ground, injury, 11, range(count), jobs=3)
     assert len(results) == count

@@ -19,23 +19,23 @@ def matcher(patterns: Iterable[str]) -> re.Pattern[str]:
 
 FULL_ONLY = (
     # Further scenarios of networks that have a whole trial in .ci/run.
-    *variants("networks/test_cometbft.py::test_shipped", "f f-plus-one clock split wiped"),
+    *variants("networks/test_cometbft.py::test_shipped_scenario_holds", "f f-plus-one clock split wiped"),
     *variants("networks/test_etcd.py::test_power_loss", "default no-fsync"),
-    *variants("networks/test_etcd.py::test_shipped", "halves f f-plus-one clock"),
-    "networks/test_cometbft.py::test_every_fact_of_the_preset",
+    *variants("networks/test_etcd.py::test_shipped_scenario_holds", "halves f f-plus-one clock"),
+    "networks/test_cometbft.py::test_every_preset_fact_tracks_changes_in_the_network",
     "networks/test_reported_peers.py::test_peer_lists_follow",
     "networks/test_cometbft.py::test_twins",
     "networks/test_known_bugs.py",
     "networks/test_tls_and_grpc.py::test_blocks_are_compared",
     "networks/test_geth.py::test_shipped",
     "networks/test_geth.py::test_signed_raw",
-    "networks/test_geth.py::test_what_a_signer_took",
-    "networks/test_geth.py::test_every_fact_of_the_preset",
-    "networks/test_litecoin.py::test_shipped",
+    "networks/test_geth.py::test_accepted_transactions_are_included_once_unless_the_chain_is_stuck",
+    "networks/test_geth.py::test_every_preset_fact_tracks_changes_in_the_network",
+    "networks/test_litecoin.py::test_shipped_scenario_holds",
     "networks/test_litecoin.py::test_a_node_without_a_chain",
-    "networks/test_spacemesh.py::test_what_real_nodes_did",
+    "networks/test_spacemesh.py::test_recording_of_real_nodes_shows_a_conflict_a_reorg_and_recovery",
     *variants(
-        "system/test_scenarios.py::test_holds_as_it_stands",
+        "system/test_scenarios.py::test_bundled_scenario_holds_unmodified",
         "alone boot-loss bridge churn-in-partition clock-slight clock-strobe crash-loop eclipse explore "
         "flapping join-in-partition lopsided lossy one-way ring rolling slow-link slow-nodes starved swizzle "
         "thirds upgrade upgrade-in-partition ../halves ../gossip",
@@ -64,7 +64,7 @@ FULL_ONLY = (
     "system/test_compose_starts.py::test_a_replaced_node",
     "system/test_compose_starts.py::test_hooks_run",
     "system/test_docker.py::test_the_shipped_scenario",
-    "cluster/test_scenarios.py::test_they_hold",
+    "cluster/test_scenarios.py::test_shipped_kubernetes_scenarios_hold",
     # Combinations of drivers, faults and signals that are each covered separately.
     *variants(
         "conformance/test_queries.py::*", "attach docker kubernetes two-hosts containers-over-ssh cloud"
@@ -75,14 +75,15 @@ FULL_ONLY = (
     "system/test_cloud_hosts.py::test_udp_through",
     *(f"agent/test_every_fault.py::*-{number}-found]" for number in range(1, 8)),
     *variants(
-        "chaos/test_chaos.py::test_nothing_is_left",
+        "chaos/test_chaos.py::test_disrupting_seatrial_during_a_run_leaves_nothing_behind",
         "local-agent local-anything local-clock local-disk local-interrupt local-runner "
         "attach-anything attach-pipe_long attach-pipe_short",
     ),
-    "system/test_chaostoolkit.py::test_however_*[SIGTERM]",
-    "system/test_manual_injection.py::test_what_is_injected_while_the_run_ends*[up-",
-    "system/test_ssh_host_failures.py::test_a_server_is_started_anew",
-    "system/test_ssh_host_failures.py::test_only_the_",
+    "system/test_chaostoolkit.py::test_signal_*[SIGTERM]",
+    "system/test_manual_injection.py::test_fault_injected_while*[up-",
+    "system/test_ssh_host_failures.py::test_fault_is_verified_despite_an_sshd_restart_that_drops_sessions",
+    "system/test_ssh_host_failures.py::test_run_holds_if_only_the_sshd_listener_stops",
+    "system/test_ssh_host_failures.py::test_runner_reconnects_after_ssh_sessions_are_dropped",
     *variants("system/test_systemd.py::*", "loop restart"),
     # Slow Kubernetes variants, and tests of the test cluster itself.
     "cluster/test_cluster.py",
@@ -105,17 +106,17 @@ FULL_ONLY = (
     "cluster/test_container_failures.py::test_an_",
     "cluster/test_container_failures.py::test_a_job_outlasts",
     "cluster/test_container_failures.py::test_a_pod_that_never",
-    "cluster/test_incluster.py::test_a_gate_runs_in_many_pods",
-    "cluster/test_kubernetes_gate.py::test_a_pod_that_keeps_its_data",
+    "cluster/test_incluster.py::test_gate_runs_in_several_pods_and_resumes_after_an_interruption",
+    "cluster/test_kubernetes_gate.py::test_same_pod_can_be_killed_in_consecutive_trials_without_being",
     "cluster/test_kubernetes_gate.py::test_a_rollout_resets",
     "cluster/test_lost_hosts.py::*[power]",
     "cluster/test_devnet_manifest.py",
-    "cluster/test_scenarios.py::test_a_restart_may_replace_the_pod",
+    "cluster/test_scenarios.py::test_restart_mode_pod_replaces_only_the_target_pod",
     "cluster/test_chaos_mesh.py",
     # CPU emulation, guided fuzzing, large third-party servers and benchmarks.
     "emulated/",
-    "fuzz/test_fuzz.py::test_bytes_guided_by_coverage",
+    "fuzz/test_fuzz.py::test_coverage_guided_fuzzing_finds_no_failure",
     "runner/exporters/test_opensearch.py",
-    "runner/exporters/test_otlp.py::test_a_collector_takes_all",
+    "runner/exporters/test_otlp.py::test_real_collector_accepts_every_signal_it_has_a_pipeline_for",
     "bench/test_smoke.py::test_benchmark_runs",
 )

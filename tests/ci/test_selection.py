@@ -12,11 +12,11 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]  # collecting all test
 
 WHOLE_TRIALS = (
     "system/test_scenarios.py::*[halves]",
-    "system/test_attach.py::test_the_example_is_attached_to",
-    "system/test_docker.py::test_a_scenario_for_every_place",
-    "system/test_ssh_host_failures.py::test_halves",
-    "cluster/test_scenarios.py::test_a_network_that_does_not_find_together",
-    "networks/test_spacemesh.py::test_a_recording_is_judged",
+    "system/test_attach.py::test_bundled_attach_example_holds",
+    "system/test_docker.py::test_driver_independent_scenario_holds_on_docker",
+    "system/test_ssh_host_failures.py::test_partition_across_ssh_hosts_is_verified_and_healed",
+    "cluster/test_scenarios.py::test_network_that_does_not_reconnect_violates_the_halves_scenario",
+    "networks/test_spacemesh.py::test_synthetic_recording_shows_a_conflict_a_reorg_and_recovery",
 )
 """One for each driver, and the network that is replayed."""
 

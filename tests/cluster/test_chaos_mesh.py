@@ -218,14 +218,14 @@ class StandIn:
                 subprocess.run(argv, input=rules or cut, text=True, check=True)
 
 
-def test_without_chaos_mesh_a_run_is_refused_with_the_remedy(meshed):
+def test_run_is_refused_with_a_fix_if_chaos_mesh_is_not_installed(meshed):
     code, _, said = meshed.run()
     assert code == 4
     assert "has no Chaos Mesh" in said
     assert "remove 'mechanism: chaos-mesh'" in said
 
 
-def test_its_silence_ends_inconclusive_and_leaves_nothing(defined):
+def test_unresponsive_chaos_mesh_makes_the_run_inconclusive_without_leftovers(defined):
     bad = LinkCondition(delay_s=0.05, jitter_s=0.01, loss=0.1, duplicate=0.01, corrupt=0.001)
     model = NetworkModel(("v-0", "v-1")).with_link(["v-0"], ["v-1"], bad).with_cut(["v-1"], ["v-0"])
     asked = chaos_mesh_specs.specs(model.describe(), lambda nodes: {"pods": {defined.namespace: list(nodes)}})
@@ -242,7 +242,7 @@ def test_its_silence_ends_inconclusive_and_leaves_nothing(defined):
     assert defined.resources() == []
 
 
-def test_what_it_cuts_is_proved_by_our_own_eye(defined, cluster):
+def test_chaos_mesh_partition_is_verified_by_the_monitor_process(defined, cluster):
     with StandIn(defined, cluster.pods(defined.namespace)):
         code, verdict, said = defined.run()
     assert (code, verdict["faults"][0]["effective"]) == (0, True), (verdict, said)

@@ -38,7 +38,7 @@ def reachable(machine: layout.Machine) -> bool:
 
 
 @pytest.mark.timeout(1200)  # others may have to end first
-def test_a_node_loses_its_cable_and_its_power_and_comes_back(lone_cluster: Cluster) -> None:
+def test_cluster_machine_recovers_from_network_loss_and_power_loss(lone_cluster: Cluster) -> None:
     first, second = layout.MACHINES
     lifecycle.plug(second, into=False)
     assert (reachable(first), reachable(second)) == (True, False)
@@ -84,12 +84,12 @@ def other() -> Iterator[Other]:
     one.user.communicate()
 
 
-def test_nothing_is_left_when_its_only_user_was_killed(other: Other) -> None:
+def test_cluster_is_torn_down_when_its_only_user_is_killed(other: Other) -> None:
     other.user.send_signal(signal.SIGKILL)
     wait_until(lambda: not other.left())
 
 
-def test_nothing_is_left_of_a_killed_cluster_once_it_is_taken_down(other: Other) -> None:
+def test_down_command_removes_the_leftovers_of_a_killed_cluster(other: Other) -> None:
     os.kill(int((other.folder / "pids/room").read_text()), signal.SIGKILL)
     _, said = other.user.communicate(timeout=60)
     assert b"the cluster ended" in said

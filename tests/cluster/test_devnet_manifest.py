@@ -40,9 +40,7 @@ def status(cluster: Cluster, namespace: str, pod: str) -> dict[str, Any]:
     return found
 
 
-def test_pods_finalize_and_one_that_was_replaced_is_known_by_its_new_address(
-    cluster: Cluster, network: str
-) -> None:
+def test_pods_finalize_and_a_replaced_pod_rejoins_at_its_new_address(cluster: Cluster, network: str) -> None:
     from kubernetes import client
 
     def together(above: int) -> int:

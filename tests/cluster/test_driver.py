@@ -76,7 +76,7 @@ def account(bench: KubernetesBench, folder: Path, name: str) -> str:
     return str(folder / name)
 
 
-def test_a_run_needs_the_rights_that_are_printed_and_no_others(bench, tmp_path, monkeypatch):
+def test_printed_rbac_rules_are_required_and_sufficient_for_a_run(bench, tmp_path, monkeypatch):
     pods = bench.pods
     given = list(yaml.safe_load_all(rbac.as_yaml([pods.namespace], pods.agents)))
     for one in (o for o in given if "namespace" in o["metadata"]):
@@ -113,14 +113,14 @@ def test_a_run_needs_the_rights_that_are_printed_and_no_others(bench, tmp_path, 
     until(lambda: not made(bench), "nothing of ours is in the cluster")
 
 
-def test_an_agent_finds_room_on_a_host_that_is_full(bench, tmp_path, monkeypatch):
+def test_agent_pod_starts_on_a_host_without_spare_cpu(bench, tmp_path, monkeypatch):
     monkeypatch.setattr(agent_pods, "CPU_REQUEST", "1000")  # cores
     session = Session(bench, tmp_path, lease_s=30)
     hosts = set(session.driver.link.capabilities)
     assert (session.close(), hosts) == ([], {n.host for n in session.driver.nodes})
 
 
-def test_when_the_runner_is_killed_the_cluster_is_as_before(bench, tmp_path):
+def test_cluster_is_restored_after_the_runner_is_killed(bench, tmp_path):
     before = bench.footprint()
     pods = bench.pods
     argv = [sys.executable, "-c", KILLED, str(tmp_path), pods.context, pods.namespace, pods.agents]

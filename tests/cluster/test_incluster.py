@@ -72,7 +72,7 @@ def nothing_is_left(cluster: Cluster, agents: str) -> None:
 
 
 @pytest.mark.usefixtures("runner_image")
-def test_a_trial_goes_on_without_the_one_who_started_it(
+def test_in_cluster_trial_continues_after_its_client_exits(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("KUBECONFIG", str(cluster.kubeconfig))
@@ -109,7 +109,7 @@ def test_a_trial_goes_on_without_the_one_who_started_it(
 
 
 @pytest.mark.usefixtures("runner_image")
-def test_a_gate_runs_in_many_pods_and_goes_on_where_it_was_interrupted(
+def test_gate_runs_in_several_pods_and_resumes_after_an_interruption(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("KUBECONFIG", str(cluster.kubeconfig))
@@ -147,7 +147,7 @@ def test_a_gate_runs_in_many_pods_and_goes_on_where_it_was_interrupted(
 
 
 @pytest.mark.usefixtures("runner_image")
-def test_a_lost_pod_is_made_up_for_and_a_violated_trial_counts(
+def test_trial_of_a_lost_pod_is_repeated_and_a_violation_fails_the_gate(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("KUBECONFIG", str(cluster.kubeconfig))

@@ -75,7 +75,7 @@ def verdicts(trials: Sequence[dict[str, Any]]) -> list[str]:
     return [trial["verdict"] for trial in trials]
 
 
-def test_a_pod_that_keeps_its_data_is_killed_in_one_trial_after_the_other(
+def test_same_pod_can_be_killed_in_consecutive_trials_without_being_replaced(
     cluster: Cluster, tmp_path: Path
 ) -> None:
     with test_scenarios.network(cluster, tmp_path, count=4) as network:
@@ -102,7 +102,7 @@ def test_a_rollout_resets_the_network_between_trials(cluster: Cluster, tmp_path:
     assert not {p.metadata.uid for p in before.values()} & {p.metadata.uid for p in after.values()}
 
 
-def test_what_a_run_holds_that_was_killed_is_named_and_healed(cluster: Cluster, tmp_path: Path) -> None:
+def test_leftover_faults_of_a_killed_run_are_reported_and_healed(cluster: Cluster, tmp_path: Path) -> None:
     with test_scenarios.network(cluster, tmp_path, count=4) as network:
         trial = tmp_path / "trial.yaml"
         trial.write_text(SPLITS.replace("for: 5s", "for: 300s"))

@@ -37,7 +37,7 @@ def network(lone_cluster: Cluster, tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.parametrize("what", ["power", "cable"])
-def test_a_lost_host_is_named_and_the_network_not_blamed(
+def test_lost_host_makes_the_run_inconclusive_and_is_named_in_the_reason(
     lone_cluster: Cluster, network: Path, tmp_path: Path, what: str
 ) -> None:
     runs, file = tmp_path / "runs", tmp_path / "trial.yaml"

@@ -62,7 +62,7 @@ def network(namespace: str, find: dict[str, object], **fields) -> Network:
     return Network("kubernetes", (Group("nodes", (), find=find, **fields),), place={"namespace": namespace})
 
 
-def test_nodes_are_found_with_zone_stake_and_host(there):
+def test_discovery_reads_zone_stake_and_host_in_three_api_requests(there):
     cluster, namespace = there
     asked = cluster.requests
     marks = {"zone_from": {"label": "kubernetes.io/hostname"}, "stake_from": {"annotation": "stake"}}
@@ -86,20 +86,20 @@ def test_nodes_are_found_with_zone_stake_and_host(there):
         ("nowhere", {"pod": "*"}, "no namespace 'nowhere'"),
     ],
 )
-def test_what_may_not_or_cannot_be_touched_is_refused(there, where, find, said):
+def test_discovery_rejects_forbidden_missing_or_unusable_targets(there, where, find, said):
     cluster, namespace = there
     with pytest.raises(NetworkError, match=said) as refused:
         discover(cluster, network(where or namespace, find))
     assert isinstance(refused.value, Missing) == said.startswith("no pod matches")
 
 
-def test_contexts_there_are_are_named(there):
+def test_unknown_context_error_lists_the_available_contexts(there):
     for wrong in ("", "elsewhere"):
         with pytest.raises(NetworkError, match=rf"context.*kubeconfig defines .*{there[0].context}"):
             api.Cluster(wrong)
 
 
-def test_a_namespace_is_held_by_one_run_and_free_when_its_time_is_over(there):
+def test_namespace_lock_is_exclusive_until_its_lease_expires(there):
     cluster, namespace = there
     first = NamespaceLock(cluster, namespace, run="one", owner="ann", lease_s=3)
     time.sleep(4)  # renewed meanwhile
@@ -121,7 +121,7 @@ def test_a_namespace_is_held_by_one_run_and_free_when_its_time_is_over(there):
     assert not cluster.list(api.LEASES, namespace)[0]
 
 
-def test_a_stream_carries_any_bytes_both_ways_and_ends_with_its_command(there):
+def test_exec_stream_carries_binary_data_both_ways_and_ends_with_its_command(there):
     cluster, namespace = there
     copy = "import shutil,sys; shutil.copyfileobj(sys.stdin.buffer, sys.stdout.buffer); sys.exit('done')"
     stream = ExecStream(cluster.execute(namespace, "v-0", ["python3", "-c", copy]))
@@ -141,7 +141,7 @@ def test_a_stream_carries_any_bytes_both_ways_and_ends_with_its_command(there):
     assert stream.status["reason"] == "NonZeroExitCode"
 
 
-def test_a_stream_that_is_broken_off_ends_at_both_ends(there):
+def test_aborted_exec_stream_gives_eof_and_terminates(there):
     cluster, namespace = there
     stream = ExecStream(cluster.execute(namespace, "v-0", ["python3", "-c", "input()"]))
     stream.end()

@@ -76,21 +76,23 @@ def events(runs: Path, name: str) -> list[dict[str, Any]]:
     return [e for e in map(json.loads, (x for x in lines if x.endswith("\n"))) if e["event"] == name]
 
 
-def test_they_hold(cluster: Cluster, tmp_path: Path) -> None:
+def test_shipped_kubernetes_scenarios_hold(cluster: Cluster, tmp_path: Path) -> None:
     assert len(OWN) >= 4
     with network(cluster, tmp_path) as file:
         code, said = run(cluster, file, SCENARIOS / "gossip.yaml", *OWN)
     assert code == 0, said
 
 
-def test_a_network_that_does_not_find_together_again_violates_them(cluster: Cluster, tmp_path: Path) -> None:
+def test_network_that_does_not_reconnect_violates_the_halves_scenario(
+    cluster: Cluster, tmp_path: Path
+) -> None:
     with network(cluster, tmp_path, options=", --bug, forgets-peers") as file:
         code, said = run(cluster, file, SCENARIOS / "halves.yaml")
     assert code == 1, said
     assert "after split" in said
 
 
-def test_a_restart_may_replace_the_pod(cluster: Cluster, tmp_path: Path) -> None:
+def test_restart_mode_pod_replaces_only_the_target_pod(cluster: Cluster, tmp_path: Path) -> None:
     with network(cluster, tmp_path, count=4) as file:
         namespace = yaml.safe_load(file.read_text())["namespace"]
         before = {pod.metadata.name: pod.metadata.uid for pod in cluster.pods(namespace)}
@@ -103,7 +105,9 @@ def test_a_restart_may_replace_the_pod(cluster: Cluster, tmp_path: Path) -> None
     assert {name for name in before if before[name] != after.get(name)} == {"validator-1"}
 
 
-def test_a_split_that_somebody_ends_in_one_pod_proves_nothing(cluster: Cluster, tmp_path: Path) -> None:
+def test_partition_removed_externally_in_one_pod_makes_the_run_inconclusive(
+    cluster: Cluster, tmp_path: Path
+) -> None:
     with network(cluster, tmp_path, count=4) as file:
         namespace = yaml.safe_load(file.read_text())["namespace"]
         space = space_of(cluster.pods(namespace)[0].metadata.uid)
@@ -120,7 +124,7 @@ def test_a_split_that_somebody_ends_in_one_pod_proves_nothing(cluster: Cluster, 
     assert "split" in said
 
 
-def test_heal_leaves_a_trial_that_is_running_alone(cluster: Cluster, tmp_path: Path) -> None:
+def test_heal_does_not_disturb_a_running_trial(cluster: Cluster, tmp_path: Path) -> None:
     with network(cluster, tmp_path, count=4) as file:
         trial = begin(cluster, file, SCENARIOS / "halves.yaml")
         while not events(tmp_path / "runs", "model") and trial.poll() is None:

@@ -20,7 +20,7 @@ def ready(session, name):
     return not unready(session.driver, Ready(log="I am up"), [name], {})
 
 
-def test_one_that_its_policy_starts_again_is_seen_and_stays_cut(session, bench):
+def test_container_restarted_by_its_policy_is_rediscovered_and_stays_partitioned(session, bench):
     one, *others = bench.names
     bench.docker("update", "--restart", "always", bench.container(one))
     cut = {(a, b) for a, b in bench.reach() if one not in (a, b) or a == b}
@@ -35,7 +35,7 @@ def test_one_that_its_policy_starts_again_is_seen_and_stays_cut(session, bench):
     assert bench.reach() == cut
 
 
-def test_its_log_is_read_on_its_host_also_of_the_next_one_with_its_name(session, bench):
+def test_remote_container_log_is_followed_to_a_replacement_with_the_same_name(session, bench):
     one, *_ = bench.names
     assert not ready(session, one)
     bench.docker("exec", bench.container(one), "python3", "-c", SAY)

@@ -25,14 +25,14 @@ def everybody(bench):
 # --- who there is
 
 
-def test_nodes_are_known_before_anything_is_opened(bench):
+def test_nodes_are_listed_before_the_driver_is_opened(bench):
     driver = bench.driver()
     assert tuple(n.name for n in driver.nodes) == tuple(bench.names)
     assert [n.index for n in driver.nodes] == list(range(1, len(bench.names) + 1))
     assert driver.close() == [], "closing what was never opened"
 
 
-def test_names_and_addresses_stay(bench, sessions):
+def test_node_names_and_addresses_are_stable_during_a_run(bench, sessions):
     session = sessions(start=False)
     told = {n.name: n.address for n in session.driver.nodes}
     assert tuple(told) == tuple(bench.names)
@@ -43,7 +43,7 @@ def test_names_and_addresses_stay(bench, sessions):
     assert {n.name: n.address for n in session.driver.nodes} == told
 
 
-def test_opening_changes_nothing(bench, sessions):
+def test_opening_a_driver_does_not_change_the_network(bench, sessions):
     before = bench.footprint()
     session = sessions(start=False)
     assert bench.footprint() == before
@@ -60,14 +60,14 @@ def test_every_node_has_processes(session, bench):
 # --- cuts
 
 
-def test_a_cut_stops_what_it_says_and_only_that(session, bench):
+def test_cut_blocks_exactly_the_specified_links(session, bench):
     assert bench.reach() == everybody(bench)
     a, b, *others = bench.names
     session.change(cut(session, [a], [b, others[-1]]))
     assert bench.reach() == everybody(bench) - {(a, b), (a, others[-1])}
 
 
-def test_a_partition_stops_both_ways_and_heals(session, bench):
+def test_partition_blocks_both_directions_until_healed(session, bench):
     left, right = bench.names[:2], bench.names[2:]
     session.change(cut(session, left, right).with_cut(right, left))
     between = {(a, b) for a in left for b in right} | {(b, a) for a in left for b in right}
@@ -76,14 +76,14 @@ def test_a_partition_stops_both_ways_and_heals(session, bench):
     assert bench.reach() == everybody(bench)
 
 
-def test_a_new_state_replaces_the_one_before(session, bench):
+def test_new_fault_state_replaces_the_previous_one(session, bench):
     a, b, c, *_ = bench.names
     session.change(cut(session, [a], [b]))
     session.change(cut(session, [b], [c]))
     assert bench.reach() == everybody(bench) - {(b, c)}
 
 
-def test_what_has_not_begun_is_replaced(session, bench):
+def test_new_change_replaces_a_pending_one(session, bench):
     a, b, *_ = bench.names
     session.send(cut(session, [a], [b]), time.monotonic() + 30)
     session.change(session.healthy)
@@ -91,8 +91,8 @@ def test_what_has_not_begun_is_replaced(session, bench):
 
 
 @pytest.mark.can("ports")
-def test_closed_ports_are_closed_and_nothing_else(bench, sessions):
-    """Connections that are there stand still in that direction; new ones need both."""
+def test_port_cut_blocks_only_the_selected_ports(bench, sessions):
+    """Established connections stall in the cut direction; new connections need both directions."""
     session = sessions(lease_s=30)
     a, b, *_ = bench.names
     left, right = bench.names[:2], bench.names[2:]
@@ -139,7 +139,7 @@ def test_udp_traffic_is_observed_where_it_arrives(bench, sessions):
 
 
 @pytest.mark.can("pause")
-def test_a_paused_node_stands_still_and_goes_on(session, bench):
+def test_paused_node_stops_and_resumes_on_heal(session, bench):
     one, other, *_ = bench.names
     session.change(session.healthy.with_status([one], NodeStatus(Status.PAUSED)))
     session.until(lambda: bench.state(one) == "stopped", f"{one} stands still")
@@ -150,7 +150,7 @@ def test_a_paused_node_stands_still_and_goes_on(session, bench):
 
 
 @pytest.mark.can("kill")
-def test_a_killed_node_is_kept_down_and_started_again(session, bench):
+def test_killed_node_stays_down_and_restarts_on_heal(session, bench):
     one, other, *_ = bench.names
     session.change(session.healthy.with_status([one], NodeStatus(Status.DOWN)))
     session.until(lambda: bench.state(one) == "gone", f"{one} is down")
@@ -162,7 +162,7 @@ def test_a_killed_node_is_kept_down_and_started_again(session, bench):
 
 
 @pytest.mark.can("clock")
-def test_a_clock_is_wrong_by_what_was_said_and_restored(session, bench):
+def test_clock_is_skewed_by_the_requested_offset_and_restored(session, bench):
     one, other, *_ = bench.names
     session.change(session.healthy.with_clock(one, ClockCondition(offset_s=40.0)))
     session.until(lambda: abs(bench.clock_error(one) - 40.0) < 0.5, "the clock is wrong")
@@ -174,7 +174,7 @@ def test_a_clock_is_wrong_by_what_was_said_and_restored(session, bench):
 # --- moments
 
 
-def test_moments_are_on_our_clock_within_the_stated_error(session, bench):
+def test_timestamps_use_the_runners_clock_within_the_stated_error(session, bench):
     a, b, *_ = bench.names
     before = time.monotonic()
     began = session.change(cut(session, [a], [b]), ahead_s=0.5)
@@ -187,7 +187,7 @@ def test_moments_are_on_our_clock_within_the_stated_error(session, bench):
     assert began["at"] - began["wanted"] < SLACK_S
 
 
-def test_a_change_has_begun_when_every_host_has_begun_it(session, bench):
+def test_began_event_spans_the_earliest_start_to_the_latest_finish_of_all_hosts(session, bench):
     left, right = bench.names[:2], bench.names[2:]
     began = session.change(cut(session, left, right).with_cut(right, left))
     assert set(began["hosts"]) == set(session.driver.link.clocks())
@@ -195,7 +195,7 @@ def test_a_change_has_begun_when_every_host_has_begun_it(session, bench):
     assert began["done"] == max(h["done"] for h in began["hosts"].values())
 
 
-def test_events_bear_their_host_and_their_raw_stamp(session, bench):
+def test_events_include_their_host_and_raw_timestamp(session, bench):
     began = session.change(cut(session, bench.names[:1], bench.names[1:2]))
     for name, clock in session.driver.link.clocks().items():
         told = began["hosts"][name]
@@ -205,7 +205,7 @@ def test_events_bear_their_host_and_their_raw_stamp(session, bench):
 # --- the end
 
 
-def test_closing_leaves_everything_as_it_was(bench, sessions):
+def test_closing_a_driver_restores_the_original_state(bench, sessions):
     before = bench.footprint()
     session = sessions()
     model = cut(session, bench.names[:2], bench.names[2:])
@@ -220,7 +220,7 @@ def test_closing_leaves_everything_as_it_was(bench, sessions):
 
 
 @pytest.mark.can("daemon")
-def test_faults_heal_by_themselves_when_the_lease_is_over(bench, sessions):
+def test_faults_heal_automatically_when_the_lease_expires(bench, sessions):
     before = bench.footprint()
     session = sessions(lease_s=1.5)
     session.change(cut(session, bench.names[:2], bench.names[2:]))
@@ -232,7 +232,7 @@ def test_faults_heal_by_themselves_when_the_lease_is_over(bench, sessions):
     session.until(lambda: bench.footprint() == before, "nothing is left")
 
 
-def test_a_renewed_lease_goes_on(bench, sessions):
+def test_renewing_the_lease_keeps_faults_active(bench, sessions):
     session = sessions(lease_s=1.5)
     a, b, *_ = bench.names
     session.change(cut(session, [a], [b]))
@@ -244,7 +244,7 @@ def test_a_renewed_lease_goes_on(bench, sessions):
 
 
 @pytest.mark.can("daemon")
-def test_a_pipe_cut_for_less_than_the_lease_changes_nothing(bench, sessions):
+def test_agent_disconnect_shorter_than_the_lease_does_not_disturb_faults(bench, sessions):
     session = sessions(lease_s=15.0)
     a, b, c, *_ = bench.names
     session.change(cut(session, [a], [b]))
@@ -268,7 +268,7 @@ def test_a_pipe_cut_for_less_than_the_lease_changes_nothing(bench, sessions):
 
 
 @pytest.mark.can("daemon")
-def test_a_pipe_cut_for_more_than_the_lease_is_told_and_healed(bench, sessions):
+def test_agent_disconnect_longer_than_the_lease_is_reported_and_heals_faults(bench, sessions):
     before = bench.footprint()
     session = sessions(lease_s=1.5)
     session.change(cut(session, bench.names[:2], bench.names[2:]))
@@ -282,7 +282,7 @@ def test_a_pipe_cut_for_more_than_the_lease_is_told_and_healed(bench, sessions):
 
 
 @pytest.mark.can("held")
-def test_a_second_run_is_refused_and_told_who_holds_the_network(bench, sessions):
+def test_second_run_is_refused_with_the_name_of_the_lock_holder(bench, sessions):
     session = sessions(run="first-run", lease_s=15.0)  # a busy machine takes its time for the second
     a, b, *_ = bench.names
     session.change(cut(session, [a], [b]))

@@ -15,7 +15,7 @@ pytestmark = [
 ]
 
 
-def test_what_a_dead_run_holds_is_healed_on_every_host(bench, sessions):
+def test_heal_removes_the_faults_of_a_dead_run_on_every_host(bench, sessions):
     session = sessions(lease_s=100.0)
     whole = bench.reach()
     session.change(session.healthy.with_cut(bench.names[:2], bench.names[2:]))

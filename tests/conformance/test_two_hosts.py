@@ -29,7 +29,7 @@ def halves(session, bench):
     return session.healthy.with_cut(left, right).with_cut(right, left)
 
 
-def test_heartbeats_between_hosts_date_a_partition_on_our_clock(session, bench):
+def test_cross_host_heartbeats_timestamp_a_partition_on_the_runners_clock(session, bench):
     pairs = [["n1", "n3"], ["n4", "n2"], ["n1", "n2"]]
     session.driver.link.request("watch", eye=True, pairs=pairs)
     for pair in pairs:
@@ -55,7 +55,7 @@ def eye_of(daemon):
     raise AssertionError(f"process {daemon} has no eye")
 
 
-def test_a_host_that_stands_still_is_not_taken_for_a_cut(session):
+def test_stalled_monitor_on_one_host_is_not_mistaken_for_a_cut(session):
     pairs = [["n1", "n3"], ["n3", "n1"]]
     session.driver.link.request("watch", eye=True, pairs=pairs)
     for pair in pairs:
@@ -88,14 +88,14 @@ def swept(session):
     return {(a, b) for a in session.bench.names for b in session.bench.names if a != b} - lost
 
 
-def test_who_reaches_whom_is_one_answer_of_both(session, bench):
+def test_reachability_scan_merges_the_results_of_both_hosts(session, bench):
     assert swept(session) == bench.reach()
     model = session.healthy.with_cut(["n1"], ["n3", "n2"]).with_cut(["n4"], ["n2"])
     session.change(model)
     assert swept(session) == bench.reach() != set()
 
 
-def test_a_node_that_comes_to_another_host_is_partitioned_there(sessions, bench):
+def test_node_that_moves_to_another_host_stays_partitioned(sessions, bench):
     session = sessions(lease_s=100)  # nothing renews the lease while the node is being replaced
     network, link = bench.made_by_hand, session.driver.link
     session.change(halves(session, bench))

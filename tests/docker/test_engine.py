@@ -12,7 +12,7 @@ from tests.dockerd import IMAGE, engine
 pytestmark = pytest.mark.root
 
 
-def test_nodes_of_the_image_find_each_other():
+def test_devnet_containers_connect_and_finalize():
     docker = engine().docker
     docker("network", "create", "meeting")
     hosts = "meeting-{1..3}"

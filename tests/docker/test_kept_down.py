@@ -26,7 +26,7 @@ limits: {{lose_quorum: true}}
 """
 
 
-def test_the_next_run_names_it_and_heal_brings_the_container_back(tmp_path: Path, monkeypatch):
+def test_next_run_names_the_dead_run_and_heal_restarts_its_container(tmp_path: Path, monkeypatch):
     docker, name = engine(), f"kept{os.getpid()}"
     monkeypatch.setenv("DOCKER_HOST", docker.host)
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))

@@ -17,7 +17,7 @@ UIDS = ["python3", "-c", "print(open('/proc/self/uid_map').read())"]
 pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 
-def test_the_agent_has_its_rights_over_the_machine_there_too():
+def test_agent_container_runs_as_host_root_despite_userns_remap():
     there, key = engine(remapped=True), f"remapped{os.getpid()}"
     whose = there.docker("run", "--rm", IMAGE, *UIDS).split()
     assert whose[:2] == ["0", "300000"], "it is not remapped: the test shows nothing"

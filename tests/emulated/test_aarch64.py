@@ -57,8 +57,8 @@ def assert_all_clocks(answer: list[int], line: Line) -> None:
     assert sane == 1
 
 
-def test_the_machine_can_and_its_return_addresses_are_signed(of: Of) -> None:
-    """So landing pads that sign are kept, undone and made again on the way through the blob."""
+def test_emulated_machine_supports_clock_skew_and_uses_pointer_authentication(of: Of) -> None:
+    """So the other tests exercise PAC landing pads, which are kept, undone and redone around the blob."""
     seen = of("machine")
     assert seen["available"] == [True, ""]
     assert seen["pac"]
@@ -69,13 +69,13 @@ def test_the_machine_can_and_its_return_addresses_are_signed(of: Of) -> None:
     assert original[8:] != jumping[8:]
 
 
-def test_the_blob_computes_what_python_computes(of: Of) -> None:
+def test_injected_code_matches_the_python_formula(of: Of) -> None:
     assert of("formula")["wrong"] == []
 
 
 @pytest.mark.parametrize("program", ["shows", "shows-static"])
 @pytest.mark.parametrize("name", LINES)
-def test_every_way_of_asking_is_bent_and_made_true_again(of: Of, name: str, program: str) -> None:
+def test_every_wall_clock_function_is_skewed_and_restored(of: Of, name: str, program: str) -> None:
     seen = of("lines")[f"{name} {program}"]
     line = Line.read(seen["line"])
     assert_all_clocks(seen["before"], Line())
@@ -90,20 +90,20 @@ def test_every_way_of_asking_is_bent_and_made_true_again(of: Of, name: str, prog
     assert_all_clocks(seen["after"], Line())
 
 
-def test_an_update_takes_hold_at_once_and_the_ring_may_go_round(of: Of) -> None:
+def test_skew_updates_apply_immediately_even_when_the_ring_buffer_wraps(of: Of) -> None:
     answers = of("updates")["seen"]
     assert len(answers) == 11
     for i, answer in enumerate(answers):
         assert_all_clocks(answer, Line(i * HOUR))
 
 
-def test_python_is_bent(of: Of) -> None:
+def test_skew_applies_to_a_python_process(of: Of) -> None:
     seen = of("python")
     assert [round(ns / HOUR, 3) for ns in seen["off"]] == [0, 1, 0]
     assert (seen["problems"], seen["restored"], seen["untouched"]) == ([], True, True)
 
 
-def test_forks_and_execs_come_under_the_line_and_updates_reach_them(of: Of) -> None:
+def test_skew_and_its_updates_carry_across_fork_and_exec(of: Of) -> None:
     seen = of("following")
     assert [offset // HOUR for offset, _ in seen["seen"]] == [1, 1, 2, 2, 2, 0, 0]
     for offset, answer in seen["seen"]:
@@ -111,7 +111,7 @@ def test_forks_and_execs_come_under_the_line_and_updates_reach_them(of: Of) -> N
     assert seen["restored"] is True
 
 
-def test_an_adopted_process_wakes_up_in_the_other_time(of: Of) -> None:
+def test_process_adopted_before_exec_starts_with_a_skewed_clock(of: Of) -> None:
     seen = of("adopting")
     assert (seen["pids"], seen["problems"], seen["ended"]) == (True, [], 0)
     assert len(seen["seen"]) == 2
@@ -130,7 +130,7 @@ def test_double_forked_children_are_found_measured_and_restored(of: Of) -> None:
     assert seen["untouched"] == [True] * 3
 
 
-def test_two_nodes_have_clocks_of_their_own_until_the_keeper_ends(of: Of) -> None:
+def test_two_nodes_are_skewed_independently_until_the_tracer_exits(of: Of) -> None:
     seen = of("two_nodes")
     for answer, offset in zip(seen["both"], (HOUR, -HOUR), strict=True):
         assert_all_clocks(answer, Line(offset))
@@ -150,8 +150,10 @@ def test_threads_that_hammer_the_clock_survive_and_never_see_a_torn_time(of: Of,
     assert wrong == 0
 
 
-def test_sleepers_are_hardly_ever_interrupted(of: Of) -> None:
-    """Never cannot be had: the kernel shows nobody the first argument of a call to be made again."""
+def test_patching_rarely_interrupts_sleeping_threads(of: Of) -> None:
+    """Zero interruptions is impossible: the kernel hides the first argument of a system call awaiting
+    restart.
+    """
     seen = of("sleeping")
     assert seen["problems"] == []
     woken, interrupted = seen["said"]
@@ -159,7 +161,7 @@ def test_sleepers_are_hardly_ever_interrupted(of: Of) -> None:
     assert interrupted < woken / 50
 
 
-def test_a_process_stopped_in_the_middle_of_a_reading_is_restored_where_it_stands(of: Of) -> None:
+def test_process_stopped_during_a_clock_read_is_restored_and_stays_stopped(of: Of) -> None:
     seen = of("stopping")
     assert seen["problems"] == []
     assert seen["untouched"] == seen["stopped"] == [True] * 5
@@ -167,7 +169,7 @@ def test_a_process_stopped_in_the_middle_of_a_reading_is_restored_where_it_stand
     assert seen["said"][2] == 0
 
 
-def test_after_a_keeper_was_killed_another_or_a_record_restores(of: Of) -> None:
+def test_new_tracer_or_undo_record_restores_clocks_after_a_tracer_is_killed(of: Of) -> None:
     seen = of("killed")
     assert (seen["dead"], seen["says"]) == (True, False)
     assert_all_clocks(seen["bent"], Line(HOUR))
@@ -180,7 +182,7 @@ def test_after_a_keeper_was_killed_another_or_a_record_restores(of: Of) -> None:
     assert_all_clocks(seen["after"], Line())
 
 
-def test_keepers_killed_in_the_act_leave_targets_that_run_on(of: Of) -> None:
+def test_target_survives_tracers_that_are_killed_while_patching(of: Of) -> None:
     seen = of("abandoned")
     assert seen["problems"] == []
     assert seen["untouched"] == [True] * 3
@@ -189,13 +191,13 @@ def test_keepers_killed_in_the_act_leave_targets_that_run_on(of: Of) -> None:
 
 
 @pytest.mark.parametrize("jumps", ["0", "1"])
-def test_half_done_work_is_completed_or_taken_out(of: Of, jumps: str) -> None:
+def test_partial_patch_is_completed_or_removed(of: Of, jumps: str) -> None:
     seen = of("half_done")[jumps]
     assert_all_clocks(seen["bent"], Line(HOUR))
     assert (seen["restored"], seen["untouched"]) == (True, True)
 
 
-def test_what_cannot_be_done_is_said(of: Of) -> None:
+def test_raw_system_calls_foreign_patches_and_debuggers_are_reported(of: Of) -> None:
     seen = of("refusing")
     (raw,) = seen["raw"]
     assert "reads the clock by system call" in raw

@@ -60,13 +60,13 @@ def everything(host: EmulatedHost) -> set[str]:
 
 
 @pytest.mark.parametrize("how", ["reset", "reboot"])
-def test_a_host_that_is_started_anew(
+def test_host_reboot_ends_the_trial_and_leaves_nothing_to_heal(
     host: EmulatedHost,
     trial: Callable[..., Trial],  # noqa: F811
     tmp_path: Path,
     how: str,
 ) -> None:
-    """The trial tells the truth and ends; what it had done there is gone, and healing finds nothing."""
+    """The trial reports the reboot, and its faults on that host are gone afterwards."""
     about = {"peers": PEERS, "status": STATUS, "layer": emulated.LAYER_S}
     network, scenario = tmp_path / "network.yaml", tmp_path / "reboot.yaml"
     network.write_text(NETWORK.format(host=host, **about))

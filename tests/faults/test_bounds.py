@@ -31,7 +31,7 @@ UNITS = {"layer": 15.0}
         ("clock_error > 50ms", -0.2, True),
     ],
 )
-def test_values(bound, value, holds):
+def test_bounds_evaluate_to_the_expected_result(bound, value, holds):
     assert compare(parse_bound(bound), value, UNITS).holds is holds
 
 
@@ -46,12 +46,12 @@ def test_values(bound, value, holds):
         ("age > 2 epochs", 31, "the length of 'epochs' is not known"),
     ],
 )
-def test_neither_a_bound_nor_its_opposite_holds_of_what_cannot_be_compared(bound, value, why):
+def test_incomparable_value_raises_for_both_a_bound_and_its_negation(bound, value, why):
     with pytest.raises(Incomparable, match=why):
         compare(parse_bound(bound), value, UNITS)
 
 
-def test_what_is_missing_is_counted():
+def test_comparison_reports_the_shortfall_of_a_numeric_value():
     assert compare(parse_bound("height >= 9"), 5, UNITS).missing == 4
     assert compare(parse_bound("height >= 9"), 9, UNITS).missing == 0
     assert compare(parse_bound("state == synced"), "behind", UNITS).missing == 0

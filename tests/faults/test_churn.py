@@ -49,7 +49,7 @@ def played(chosen: Chosen, present: set[str], free: set[str]) -> int:
         ("f", 10, 5, 3),
     ],
 )
-def test_a_rate_is_so_many_in_a_time(written, size, seconds, count):
+def test_churn_rate_converts_to_a_node_count_for_a_duration(written, size, seconds, count):
     rate = parse_rate(written)
     assert rate.count(size, seconds, 2 / 3) == count
     assert rate.per == "" or parse_rate(str(rate)) == rate
@@ -60,23 +60,23 @@ def test_a_rate_is_so_many_in_a_time(written, size, seconds, count):
     "written",
     ["10", "10%/", "/m", "10%/min", "-1/m", "minority/m", "0", 0, "0%/m", True, None, 1.5, "rest", ""],
 )
-def test_what_is_no_rate_is_refused(written):
+def test_invalid_churn_rate_is_rejected(written):
     with pytest.raises(PydanticCustomError, match=r"not a rate|selects no nodes|not an amount"):
         parse_rate(written)
 
 
-def test_one_rate_is_short_for_both():
+def test_single_rate_is_shorthand_for_both_leave_and_join():
     assert fault("churn", "10%/m") == fault("churn", {"leave": "10%/m", "join": "10%/m"})
 
 
 @pytest.mark.parametrize("written", [{}, {"wipe": True}, {"leave": "10"}, {"leave": "soon"}, {"of": "n1"}])
-def test_churn_of_nothing_is_refused(written):
+def test_churn_without_a_valid_leave_or_join_is_rejected(written):
     with pytest.raises(ValidationError):
         fault("churn", written)
 
 
 @given(st.integers(0, 200), st.integers(1, 12), st.sampled_from([9, 10, 13, 20]))
-def test_the_seed_draws_who_and_when_and_the_quorum_is_kept(seed, a_minute, size):
+def test_churn_schedule_is_determined_by_the_seed_and_preserves_the_quorum(seed, a_minute, size):
     one = fault("churn", f"{a_minute}/m")
     chosen = one.choose(pool(size, seed, lasting_s=60.0))
     assert chosen == one.choose(pool(size, seed, lasting_s=60.0))
@@ -92,21 +92,21 @@ def test_the_seed_draws_who_and_when_and_the_quorum_is_kept(seed, a_minute, size
     assert [n for _, what, n in told if what == "join"] == [n for _, what, n in told if what == "leave"]
 
 
-def test_other_seeds_draw_others():
+def test_different_seeds_give_different_churn_schedules():
     drawn = {str(fault("churn", "3/m").choose(pool(20, seed, lasting_s=60.0))) for seed in range(10)}
     assert len(drawn) == 10
 
 
 @given(st.integers(0, 50))
-def test_stakes_count_where_the_quorum_is_kept(seed):
-    """One node has a third: it may never leave."""
+def test_quorum_is_preserved_by_stake(seed):
+    """One node has a third of the stake, so it must never leave."""
     heavy = nodes(7, stakes=[3, 1, 1, 1, 1, 1, 1])
     chosen = fault("churn", {"leave": 1, "join": 1}).choose(pool(heavy, seed, lasting_s=5.0))
     assert "n1" not in chosen.targets
 
 
 @given(st.integers(0, 50))
-def test_who_joins_takes_the_place_that_is_free_longest_and_then_nodes_that_wait(seed):
+def test_joins_reuse_departed_nodes_and_then_start_waiting_nodes(seed):
     wait = frozenset({"n9", "n10"})
     chosen = fault("churn", {"leave": 2, "join": 4}).choose(pool(10, seed, absent=wait, lasting_s=8.0))
     told = history(chosen)
@@ -118,7 +118,7 @@ def test_who_joins_takes_the_place_that_is_free_longest_and_then_nodes_that_wait
     assert sorted((a, b) for n, a, b in moments if n not in wait) == [(0.0, 8.0)] * 2 + [(8.0, 8.0)] * 2
 
 
-def test_places_that_an_earlier_step_left_free_are_taken_first():
+def test_nodes_that_left_in_an_earlier_step_rejoin_first():
     join = fault("churn", {"join": 2})
     chosen = join.choose(
         pool(10, absent=frozenset({"n3", "n9", "n10"}), left=frozenset({"n3"}), lasting_s=5.0)
@@ -127,7 +127,7 @@ def test_places_that_an_earlier_step_left_free_are_taken_first():
     assert join.event(chosen) == {"do": "start", "nodes": ["n3", "n9"]}
 
 
-def test_leaving_for_good_has_no_end():
+def test_leave_without_a_join_is_permanent():
     leave = fault("churn", {"leave": 2, "wipe": False})
     chosen = leave.choose(pool(9, lasting_s=5.0))
     assert [(a, b) for _, a, b in leave.moments(chosen)] == [(0.0, None)] * 2
@@ -158,24 +158,24 @@ def test_a_node_may_leave_more_than_once():
         ({"leave": 1, "join": 1}, {"lasting_s": None}, "comes at the end of the step"),
     ],
 )
-def test_more_or_fewer_than_there_are_is_refused(written, rest, says):
+def test_churn_count_that_the_network_cannot_satisfy_is_rejected(written, rest, says):
     with pytest.raises(ChoiceError, match=says):
         fault("churn", written).choose(pool(9, **{"lasting_s": 20.0, **rest}))
 
 
-def test_where_it_is_not_known_who_has_left_it_is_left_open_who_joins():
+def test_join_targets_are_undecided_while_the_departed_nodes_are_unknown():
     with pytest.raises(Undecided):
         fault("churn", {"join": 1}).choose(pool(9, lasting_s=20.0))
 
 
-def test_what_must_be_shown():
+def test_churn_and_upgrade_declare_their_claims():
     assert fault("churn", "1/s").claims() == {"down", "started"}
     assert fault("churn", {"leave": 1}).claims() == {"down"}
     assert fault("churn", {"join": 1}).claims() == {"started"}
     assert fault("upgrade", {"to": "v2"}).claims() == {"version"}
 
 
-def test_an_upgraded_node_is_of_the_other_version():
+def test_upgrade_sets_the_version_of_its_targets_in_the_model():
     one = fault("upgrade", {"of": ["n1", "n3"], "to": "v2"})
     model = effect(one, one.choose(pool(3)), NAMES)
     assert model.describe() == {"versions": {"n1": "v2", "n3": "v2"}}
@@ -183,21 +183,21 @@ def test_an_upgraded_node_is_of_the_other_version():
     assert some.describe() == {"versions": {"n3": "v2"}}
 
 
-def test_two_upgrades_of_one_node_at_once_are_in_conflict():
+def test_simultaneous_upgrades_of_one_node_conflict():
     one, two = fault("upgrade", {"to": "v2"}), fault("upgrade", {"to": "v3"})
     assert one.conflict(two, ["n1", "n2"]) == "two upgrades at once of n1, n2"
     assert one.conflict(two, []) is None
 
 
 @pytest.mark.parametrize("written", ["v2", {"of": "n1"}, {"to": "2"}, {"to": "V2"}])
-def test_an_upgrade_names_its_version(written):
+def test_upgrade_requires_a_valid_target_version(written):
     with pytest.raises(ValidationError):
         fault("upgrade", written)
 
 
 @settings(max_examples=30)
 @given(st.integers(0, 20), st.sampled_from([{"leave": "6/m"}, {"leave": "6/m", "join": "3/m"}]))
-def test_who_has_left_for_good_is_told_from_who_is_away(seed, written):
+def test_permanent_departures_are_distinguished_from_temporary_ones(seed, written):
     one = fault("churn", written)
     chosen = one.choose(pool(20, seed, lasting_s=60.0))
     for_good = [n for n, _, until in one.moments(chosen) if until is None]

@@ -41,18 +41,18 @@ OF_PROCESSES = {"status", "clocks", "versions"}
 ROOT = Path(__file__).parents[2]
 
 
-def test_every_kind_is_among_the_samples():
+def test_every_condition_kind_has_a_test_sample():
     assert {type(one) for one in SAMPLES} == set(kinds().values())
     assert kinds().keys() == node_condition_kinds().keys() | link_condition_kinds().keys()
 
 
 @pytest.mark.parametrize("one", SAMPLES, ids=lambda one: one.key)
-def test_a_condition_comes_back_from_what_it_says_of_itself(one):
+def test_condition_round_trips_through_its_json_description(one):
     assert one
     assert one.read(json.loads(json.dumps(one.describe()))) == one
 
 
-def test_what_is_journalled_of_all_kinds_is_as_ever():
+def test_journal_format_of_all_condition_kinds_is_unchanged():
     model = NetworkModel(("n1", "n2"))
     for one in reversed(SAMPLES):
         if isinstance(one, OnNodes):
@@ -72,7 +72,7 @@ def test_what_is_journalled_of_all_kinds_is_as_ever():
     )
 
 
-def test_every_condition_can_be_proved():
+def test_every_condition_kind_has_a_verifiable_claim():
     assert {claim.of for claim in claims().values() if claim.of} == set(kinds())
     assert {name for name, claim in claims().items() if not claim.of} == instantaneous_claims() | {
         control_trial.CLAIM
@@ -80,22 +80,22 @@ def test_every_condition_can_be_proved():
 
 
 @pytest.mark.parametrize(("kind", "written"), WRITTEN, ids=str)
-def test_what_a_fault_claims_can_be_proved(kind, written):
+def test_every_claim_of_a_fault_is_a_registered_claim(kind, written):
     claimed = fault(kind, written).claims()
     assert claimed
     assert claimed <= claims().keys()
 
 
 @pytest.mark.parametrize("key", kinds())
-def test_hosts_bring_every_condition_about(key):
+def test_agent_implements_every_condition_kind(key):
     assert key in OF_PROCESSES or (ROOT / "faults" / "agent" / "conditions" / FOLDERS.get(key, key)).is_dir()
 
 
 @pytest.mark.parametrize("key", kinds())
-def test_the_protocol_tells_hosts_of_every_condition(key):
+def test_agent_protocol_documents_every_condition_kind(key):
     assert f'"{key}"' in (ROOT / "docs" / "contributing" / "agent-protocol.md").read_text()
 
 
-def test_two_kinds_of_one_name_are_refused():
+def test_duplicate_condition_key_is_rejected():
     with pytest.raises(TypeError, match="two conditions are called 'cuts'"):
         type("Other", (OnNodes,), {"__module__": "elsewhere"}, key="cuts")

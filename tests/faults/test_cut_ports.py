@@ -9,7 +9,7 @@ from tests.faults.pools import effect, fault, pool
 NAMES = ["n1", "n2", "n3"]
 
 
-def test_ports_are_closed_and_the_link_is_not_cut():
+def test_cut_with_ports_blocks_those_ports_without_cutting_the_link():
     one = fault("cut", {"from": "n1", "to": ["n2", "n3"], "ports": ["p2p", 26657]})
     model = effect(one, one.choose(pool(3)), NAMES)
     assert model.describe() == {
@@ -20,7 +20,7 @@ def test_ports_are_closed_and_the_link_is_not_cut():
     assert one.claims() == {"port_cut"}
 
 
-def test_ports_of_overlapping_faults_are_all_closed():
+def test_overlapping_port_cuts_block_the_union_of_their_ports():
     model = None
     for ports in ("p2p", [7001, "p2p"]):
         one = fault("cut", {"from": "n1", "to": "n2", "ports": ports})
@@ -32,6 +32,6 @@ def test_ports_of_overlapping_faults_are_all_closed():
 
 
 @pytest.mark.parametrize("ports", [[], 0, 70000, True, "P2P", "26657", 1.5])
-def test_what_is_no_port_is_refused(ports):
+def test_invalid_ports_are_rejected(ports):
     with pytest.raises(ValidationError):
         fault("cut", {"from": "n1", "to": "n2", "ports": ports})

@@ -76,7 +76,7 @@ def folded(faults):
     return model
 
 
-def test_every_fault_is_among_the_samples():
+def test_every_fault_has_a_test_sample():
     assert {kind for kind, _ in WRITTEN} == set(catalogue())
 
 
@@ -88,7 +88,7 @@ def test_effects_commute(faults, random):
 
 
 @given(st.lists(hits(), min_size=1, max_size=5), st.data())
-def test_ending_one_leaves_exactly_the_others(faults, data):
+def test_healing_one_fault_leaves_exactly_the_effects_of_the_others(faults, data):
     ended = data.draw(st.integers(0, len(faults) - 1))
     left = faults[:ended] + faults[ended + 1 :]
     model = folded(left)
@@ -106,7 +106,7 @@ def test_ending_one_leaves_exactly_the_others(faults, data):
 
 
 @given(st.lists(hits(), max_size=5))
-def test_a_model_comes_back_from_its_description(faults):
+def test_model_round_trips_through_its_description(faults):
     model = folded(faults)
     back = NetworkModel.from_description(NAMES, model.describe())
     assert back.describe() == model.describe()
@@ -115,7 +115,7 @@ def test_a_model_comes_back_from_its_description(faults):
 
 @settings(max_examples=60)
 @given(st.sampled_from([w for w in WRITTEN if w[0] != "activity"]), st.integers(0, 5), st.data())
-def test_units_suffer_the_same_whichever_others_are_in(written, seed, data):
+def test_applying_a_fault_to_its_targets_in_two_parts_equals_applying_it_whole(written, seed, data):
     one = fault(*written)
     chosen = one.choose(pool(SIZE, seed))
     units = list(one.units(chosen))
@@ -126,7 +126,7 @@ def test_units_suffer_the_same_whichever_others_are_in(written, seed, data):
 
 
 @pytest.mark.parametrize("written", WRITTEN, ids=str)
-def test_choices_and_effects_hang_on_the_seed_alone(written):
+def test_target_choice_depends_only_on_the_seed(written):
     one, again = fault(*written), fault(*written)
     assert one == again
     chosen = one.choose(pool(SIZE, 3))

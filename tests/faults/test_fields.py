@@ -14,13 +14,13 @@ numbers = st.integers(1, 9999)
 
 
 @given(numbers, st.sampled_from(["ms", "s", "m", "h"]))
-def test_durations_come_back_as_written(value, unit):
+def test_durations_round_trip(value, unit):
     text = f"{value}{unit}"
     assert str(f.parse_duration(text)) == text
     assert re.fullmatch(f.DURATION, text)
 
 
-def test_durations_in_seconds():
+def test_durations_convert_to_seconds():
     assert f.parse_duration("500ms").seconds() == 0.5
     assert f.parse_duration("2m").seconds() == 120
     assert f.parse_duration("2 layers").seconds({"layer": 15}) == 30
@@ -44,7 +44,7 @@ def test_durations_in_seconds():
         ([1], "a list"),
     ],
 )
-def test_what_is_no_duration_is_refused(value, said):
+def test_invalid_duration_is_rejected(value, said):
     with pytest.raises(PydanticCustomError, match=said):
         f.parse_duration(value)
 
@@ -64,31 +64,31 @@ def test_what_is_no_duration_is_refused(value, said):
         "epoch 6 + 1 layer",
     ],
 )
-def test_moments_come_back_as_written(text):
+def test_time_expressions_round_trip(text):
     assert str(f.parse_moment(text)) == text
     assert re.fullmatch(f.MOMENT, text)
 
 
-def test_a_moment_is_an_anchor_and_a_distance():
+def test_time_expression_parses_into_an_anchor_and_an_offset():
     assert f.parse_moment("end of split - 10s") == f.Moment("end", "split", plus=f.Duration(10), sign=-1)
     assert f.parse_moment("epoch 3") == f.Moment("nth", "epoch", 3)
     assert f.parse_moment("2 layers") == f.Moment("steady", plus=f.Duration(2, "layers"))
 
 
 @pytest.mark.parametrize("value", ["Split", "split+5s", "after split", 10, None, "10", "split + 5", {}])
-def test_what_is_no_moment_is_refused(value):
+def test_invalid_time_expression_is_rejected(value):
     with pytest.raises(PydanticCustomError):
         f.parse_moment(value)
 
 
 @pytest.mark.parametrize("text", ["3", "30%", "33.5%", "minority", "majority", "f", "f+1", "rest"])
-def test_amounts_come_back_as_written(text):
+def test_amounts_round_trip(text):
     assert str(f.parse_amount(int(text) if text.isdigit() else text)) == text
     assert re.fullmatch(f.AMOUNT, text)
 
 
 @pytest.mark.parametrize("value", ["130%", -1, "half", 2.5, True, None, "3"])
-def test_what_is_no_amount_is_refused(value):
+def test_invalid_amount_is_rejected(value):
     with pytest.raises(PydanticCustomError):
         f.parse_amount(value)
 
@@ -96,7 +96,7 @@ def test_what_is_no_amount_is_refused(value):
 @pytest.mark.parametrize(
     "text", ["height >= 100", "finality_age > 10m", "version == v1_0", "synced", "lag <= 1"]
 )
-def test_bounds_come_back_as_written(text):
+def test_bounds_round_trip(text):
     assert str(f.parse_bound(text)) == text
     assert re.fullmatch(f.BOUND, text)
 
@@ -108,7 +108,7 @@ def test_a_bound_may_be_negated():
         f.parse_bound("height >=")
 
 
-def test_ranges_of_offsets_drifts_and_strobes():
+def test_offset_drift_and_strobe_ranges_are_parsed_and_validated():
     assert f.parse_offset("-2s..+2s") == f.Range(-2, 2)
     assert f.parse_offset("+200ms") == f.Range(0.2, 0.2)
     assert f.parse_offset("+200ms").is_fixed
@@ -124,7 +124,7 @@ def test_ranges_of_offsets_drifts_and_strobes():
             read(bad)
 
 
-def test_one_item_needs_no_brackets():
+def test_single_value_is_accepted_in_place_of_a_list():
     targets = f.Targets.model_validate({"of": "n1", "zone": ["eu", "us"]})
     assert (targets.of, targets.zone) == (("n1",), ("eu", "us"))
     assert f.Targets.model_validate(targets.model_dump()) == targets
@@ -142,12 +142,12 @@ def test_a_set_of_nodes_is_a_name_a_list_or_a_mapping(written):
 
 
 @pytest.mark.parametrize("written", [3, [], [1], {"zones": "eu"}, None])
-def test_what_is_no_set_is_refused(written):
+def test_invalid_node_set_is_rejected(written):
     with pytest.raises(ValidationError):
         Holder(whom=written)
 
 
-def test_the_json_schema_of_a_set_offers_all_three_forms():
+def test_json_schema_of_a_node_set_accepts_a_string_list_or_mapping():
     schema = Holder.model_json_schema()["properties"]["whom"]
     assert [s.get("type", "mapping") for s in schema["anyOf"]] == ["string", "array", "mapping"]
 

@@ -10,7 +10,7 @@ from tests.faults.pools import effect, fault, nodes, parts, pool
 NAMES = [f"n{i}" for i in range(1, 7)]
 
 
-def test_the_isolated_reach_nobody_and_the_rest_goes_on():
+def test_isolated_nodes_reach_no_other_node_and_the_rest_stay_connected():
     one = fault("isolate", ["n2", "n5"])
     chosen = one.choose(pool(6))
     assert chosen.sides["rest"] == ("n1", "n3", "n4", "n6")
@@ -18,14 +18,14 @@ def test_the_isolated_reach_nobody_and_the_rest_goes_on():
     assert one.claims() == {"cut"}
 
 
-def test_many_isolated_nodes_are_two_blocks():
+def test_isolating_many_nodes_needs_only_two_blocks():
     one = fault("isolate", {"pick": 40})
     chosen = one.choose(pool(100))
     names = [f"n{i}" for i in range(1, 101)]
     assert len(effect(one, chosen, names).describe()["cuts"]["blocks"]) == 2
 
 
-def test_the_eclipsed_see_only_their_peers():
+def test_eclipsed_node_reaches_only_the_given_peers():
     one = fault("eclipse", {"of": "n4", "peers": ["n1", "n2"]})
     chosen = one.choose(pool(6))
     assert (chosen.targets, chosen.sides["peers"], chosen.sides["rest"]) == (
@@ -50,14 +50,14 @@ def test_two_eclipsed_nodes_do_not_see_each_other():
     assert model.is_cut("n4", "n3")
 
 
-def test_an_eclipse_that_hides_nobody_is_refused():
+def test_eclipse_that_hides_no_node_is_rejected():
     with pytest.raises(ChoiceError, match="no node would be hidden"):
         fault("eclipse", {"of": "n1", "peers": "nodes"}).choose(pool(3))
     with pytest.raises(ValidationError, match="peers"):
         fault("eclipse", {"of": "n1"})
 
 
-def test_a_cut_from_to_goes_one_way():
+def test_cut_with_from_and_to_is_one_way():
     one = fault("cut", {"from": "n1", "to": {"zone": "us"}})
     chosen = one.choose(pool(6))
     assert chosen.sides == {"from": ("n1",), "to": ("n2", "n5")}
@@ -68,7 +68,7 @@ def test_a_cut_from_to_goes_one_way():
     assert one.side_names() == {"from", "to"}
 
 
-def test_a_cut_between_goes_both_ways_and_lists_each_link_once():
+def test_cut_with_between_is_bidirectional_and_lists_each_link_once():
     one = fault("cut", {"between": [["n1", "n2"], "nodes"]})
     chosen = one.choose(pool(4))
     assert one.units(chosen) == (("n1", "n2"), ("n1", "n3"), ("n1", "n4"), ("n2", "n3"), ("n2", "n4"))
@@ -76,7 +76,7 @@ def test_a_cut_between_goes_both_ways_and_lists_each_link_once():
     assert one.harmed(chosen) == ("n1", "n2")
 
 
-def test_links_come_in_one_by_one():
+def test_cut_can_be_applied_one_link_at_a_time():
     one = fault("cut", {"between": ["n1", ["n2", "n3"]]})
     chosen = one.choose(pool(3))
     model = one.effect(NetworkModel(("n1", "n2", "n3")), Hit(chosen, 0, frozenset({("n1", "n3")})))
@@ -96,11 +96,11 @@ def test_links_come_in_one_by_one():
         "n1",
     ],
 )
-def test_cuts_that_make_no_sense_are_refused(written):
+def test_invalid_cut_settings_are_rejected(written):
     with pytest.raises(ValidationError):
         fault("cut", written)
 
 
-def test_a_node_has_no_link_to_itself():
+def test_cut_between_a_node_and_itself_is_rejected():
     with pytest.raises(ChoiceError, match="no link to itself"):
         fault("cut", {"between": ["n1", "n1"]}).choose(pool(3))

@@ -20,7 +20,7 @@ def shaped(model):
     return {(a, b) for a in model.nodes for b in model.nodes if a != b and model.link(a, b)}
 
 
-def test_target_fields_mean_all_links_of_those_nodes_each_once():
+def test_targeting_nodes_shapes_each_of_their_links_once():
     one = fault("link", {"of": ["n1", "n2"], "delay": "100ms"})
     chosen = one.choose(pool(6))
     model = effect(one, chosen, NAMES)
@@ -29,12 +29,12 @@ def test_target_fields_mean_all_links_of_those_nodes_each_once():
     assert (one.units(chosen), one.harmed(chosen), one.side_names()) == (("n1", "n2"), ("n1", "n2"), set())
 
 
-def test_without_any_selection_it_is_every_link():
+def test_link_fault_without_targets_shapes_every_link():
     one = fault("link", {"delay": "100ms"})
     assert len(shaped(effect(one, one.choose(pool(6)), NAMES))) == 30
 
 
-def test_links_go_one_way_or_both():
+def test_from_to_shapes_one_direction_and_between_shapes_both():
     one = fault("link", {"from": "n1", "to": {"zone": "us"}, "loss": "5%"})
     assert shaped(effect(one, one.choose(pool(6)), NAMES)) == {("n1", "n2"), ("n1", "n5")}
     two = fault("link", {"between": ["n1", {"zone": "us"}], "loss": "5%"})
@@ -44,7 +44,7 @@ def test_links_go_one_way_or_both():
     assert two.side_names() == {"a", "b"}
 
 
-def test_sets_that_overlap_count_once():
+def test_overlapping_node_sets_shape_each_link_once():
     one = fault("link", {"between": [["n1", "n2", "n3"], ["n2", "n3", "n4"]], "delay": "100ms"})
     model = effect(one, one.choose(pool(6)), NAMES)
     meant = {
@@ -55,12 +55,12 @@ def test_sets_that_overlap_count_once():
 
 
 @given(st.frozensets(st.sampled_from(NAMES)), st.frozensets(st.sampled_from(NAMES)))
-def test_both_ways_names_each_link_once(one, two):
+def test_bidirectional_links_lists_each_link_once(one, two):
     found = [(a, b) for sources, targets in bidirectional_links(one, two) for a in sources for b in targets]
     assert sorted(found) == sorted({(a, b) for x in one for y in two for a, b in ((x, y), (y, x))})
 
 
-def test_nodes_come_in_one_by_one_with_what_they_send():
+def test_link_fault_applied_to_one_target_shapes_all_its_outgoing_links():
     one = fault("link", {"of": ["n1", "n2"], "delay": "100ms"})
     chosen = one.choose(pool(3))
     model = one.effect(NetworkModel(("n1", "n2", "n3")), Hit(chosen, 0, frozenset({"n1"})))
@@ -76,7 +76,7 @@ def test_every_field_reaches_the_model():
     )
 
 
-def test_shaped_links_still_reach():
+def test_shaped_links_still_count_as_connected():
     one = fault("link", {"loss": "99%", "delay": "10s"})
     assert parts(effect(one, one.choose(pool(6)), NAMES)) == [NAMES]
     assert one.claims() == {"shaped"}
@@ -103,21 +103,21 @@ def test_shaped_links_still_reach():
         ({"of": "n1", "latency": "1ms"}, "latency"),
     ],
 )
-def test_links_that_make_no_sense_are_refused(written, said):
+def test_invalid_link_settings_are_rejected(written, said):
     with pytest.raises(ValidationError, match=said):
         fault("link", written)
 
 
-def test_a_jitter_as_large_as_the_delay_is_fine():
+def test_jitter_equal_to_the_delay_is_accepted():
     assert fault("link", {"delay": "20ms", "jitter": "20ms"}).condition().jitter_s == 0.02
 
 
-def test_a_node_alone_has_no_link():
+def test_link_fault_is_rejected_in_a_single_node_network():
     with pytest.raises(ChoiceError, match="no link"):
         fault("link", {"delay": "1ms"}).choose(pool(1))
 
 
-def test_models_that_shape_alike_describe_alike():
+def test_equivalent_shaping_rules_give_the_same_description():
     whole = NetworkModel(tuple(NAMES)).with_link(NAMES, NAMES, SLOW)
     pieces = NetworkModel(tuple(NAMES))
     for node in NAMES:
@@ -133,7 +133,7 @@ rules = st.lists(st.tuples(*[st.frozensets(st.sampled_from(NAMES), min_size=1)] 
 
 
 @given(rules, st.permutations(NAMES))
-def test_felt_blocks_say_of_every_link_what_becomes_of_its_packets(rules, order):
+def test_felt_blocks_give_the_effective_condition_of_every_link(rules, order):
     model = NetworkModel(tuple(NAMES))
     apart = NetworkModel(tuple(NAMES))
     for sources, targets, condition in rules:
@@ -152,7 +152,7 @@ def test_felt_blocks_say_of_every_link_what_becomes_of_its_packets(rules, order)
                 assert felt.get((at[a], at[b]), ()) == ((LinkCut(),) if model.is_cut(a, b) else suffered)
 
 
-def test_thousands_of_links_are_folded_at_once():
+def test_thousands_of_identically_shaped_links_collapse_into_one_block():
     names = tuple(f"n{i}" for i in range(120))
     model = NetworkModel(names)
     for i, node in enumerate(names):

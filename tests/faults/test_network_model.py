@@ -48,7 +48,7 @@ def pairwise(cuts, among):
 
 
 @given(rules, some)
-def test_components_are_those_of_the_graph_of_nodes(cuts, among):
+def test_components_match_the_strongly_connected_components_of_the_node_graph(cuts, among):
     expected = {frozenset(c) for c in nx.strongly_connected_components(pairwise(cuts, among))}
     found = with_cuts(cuts).components(among)
     assert set(found) == expected
@@ -68,7 +68,7 @@ def test_components_agree_with_the_graph_of_blocks(cuts):
 
 
 @given(rules)
-def test_cut_blocks_say_of_every_pair_whether_it_is_cut(cuts):
+def test_cut_blocks_encode_exactly_which_pairs_are_cut(cuts):
     model = with_cuts(cuts)
     blocks, pairs = model.cut_blocks()
     assert sorted(n for b in blocks for n in b) == sorted(NAMES)
@@ -81,8 +81,8 @@ def test_cut_blocks_say_of_every_pair_whether_it_is_cut(cuts):
 
 
 @given(rules)
-def test_cut_blocks_are_as_few_as_can_be(cuts):
-    """No two blocks could be one: merging any two would need a link to be both cut and whole."""
+def test_cut_blocks_are_minimal(cuts):
+    """Merging any two blocks would require a link to be both cut and intact."""
     model = with_cuts(cuts)
     blocks, pairs = model.cut_blocks()
     for i, one in enumerate(blocks):
@@ -98,7 +98,7 @@ def test_cut_blocks_are_as_few_as_can_be(cuts):
 
 
 @given(rules, st.randoms())
-def test_what_is_described_hangs_on_the_cuts_and_not_on_the_rules(cuts, random):
+def test_description_is_independent_of_how_cut_rules_are_ordered_or_split(cuts, random):
     other = list(cuts)
     random.shuffle(other)
     split = [({s}, targets) for sources, targets in other for s in sorted(sources)]
@@ -106,7 +106,7 @@ def test_what_is_described_hangs_on_the_cuts_and_not_on_the_rules(cuts, random):
 
 
 @given(rules)
-def test_blocks_hold_nodes_that_no_rule_tells_apart(cuts):
+def test_nodes_in_one_block_match_the_same_rules(cuts):
     for block in with_cuts(cuts).blocks():
         assert len({tuple((n in s, n in t) for s, t in cuts if s and t) for n in block}) == 1
 
@@ -114,7 +114,7 @@ def test_blocks_hold_nodes_that_no_rule_tells_apart(cuts):
 @given(
     rules, st.dictionaries(st.sampled_from(NAMES), statuses), st.dictionaries(st.sampled_from(NAMES), clocks)
 )
-def test_describing_and_reading_back_gives_the_same_network(cuts, status, clock):
+def test_model_round_trips_through_its_description(cuts, status, clock):
     model = with_cuts(cuts)
     for node, one in status.items():
         model = model.with_status([node], one)
@@ -127,33 +127,33 @@ def test_describing_and_reading_back_gives_the_same_network(cuts, status, clock)
     assert {n: again.status_of(n).status for n in NAMES} == {n: model.status_of(n).status for n in NAMES}
 
 
-def test_a_healthy_network_is_described_by_nothing():
+def test_healthy_network_has_an_empty_description():
     assert NetworkModel(NAMES).describe() == {}
     assert NetworkModel(NAMES).with_clock("n1", ClockCondition()).describe() == {}
     assert NetworkModel(NAMES).with_cut(["n1"], ["n1"]).describe() == {}
 
 
 @given(statuses, statuses, statuses)
-def test_status_is_a_join(a, b, c):
+def test_merging_statuses_is_commutative_associative_and_idempotent(a, b, c):
     assert a | b == b | a
     assert (a | b) | c == a | (b | c)
     assert a | a == a
 
 
-def test_of_two_ways_down_the_harsher_wins():
+def test_merging_statuses_keeps_the_more_severe_one():
     term, kill = NodeStatus(Status.DOWN, "term"), NodeStatus(Status.DOWN, "kill", wipe=True)
     assert term | kill == NodeStatus(Status.DOWN, "kill", wipe=True)
     assert term | NodeStatus(Status.PAUSED) == term
 
 
-def test_nodes_down_are_in_no_component_and_carry_nobody():
+def test_down_nodes_belong_to_no_component_and_relay_no_traffic():
     chain = NetworkModel(("a", "b", "c")).with_cut("a", "c").with_cut("c", "a")
     assert chain.components() == [frozenset("abc")]
     assert chain.with_status("b", NodeStatus(Status.DOWN)).components() == [frozenset("a"), frozenset("c")]
 
 
 @given(clocks, clocks, clocks)
-def test_clock_errors_add_in_any_order(a, b, c):
+def test_merging_clock_skews_is_commutative_and_associative(a, b, c):
     assert a | b == b | a
     assert (a | b) | c == a | (b | c)
     assert a | ClockCondition() == a
@@ -168,19 +168,19 @@ def test_offsets_add_up_to_the_same_number_in_any_order(offsets, random):
 
 
 @given(clocks, clocks, seconds)
-def test_without_a_freeze_errors_are_sums(a, b, t):
+def test_clock_skews_add_up_unless_one_is_frozen(a, b, t):
     if a.frozen_since is None and b.frozen_since is None:
         assert (a | b).error_at(t) == pytest.approx(a.error_at(t) + b.error_at(t))
 
 
 @given(clocks, seconds, seconds)
-def test_a_frozen_clock_shows_the_same_for_ever(clock, since, later):
+def test_frozen_clock_does_not_advance(clock, since, later):
     frozen = clock | ClockCondition(frozen_since=since)
     at = max(since, later)
     assert at + frozen.error_at(at) == pytest.approx(at + 5 + frozen.error_at(at + 5))
 
 
-def test_drift_counts_from_its_instant_and_strobe_jumps_after_the_first_half():
+def test_drift_accumulates_from_its_start_and_strobe_jumps_after_half_a_period():
     drift = ClockCondition(drifts=((10.0, 500.0),))
     assert drift.error_at(8) == 0
     assert drift.error_at(20) == pytest.approx(0.005)
@@ -188,6 +188,6 @@ def test_drift_counts_from_its_instant_and_strobe_jumps_after_the_first_half():
     assert [strobe.error_at(t) for t in (5, 10.5, 11.5, 12.5, 13.5)] == [0, 0, 0.2, 0, 0.2]
 
 
-def test_a_drift_that_begins_after_the_freeze_shows_nothing():
+def test_drift_that_starts_after_a_freeze_has_no_effect():
     frozen = ClockCondition(frozen_since=5.0) | ClockCondition(drifts=((10.0, 500.0),))
     assert frozen.error_at(20) == pytest.approx(-15.0)

@@ -12,21 +12,21 @@ from tests.faults.pools import effect, fault, pool
 NAMES = ["n1", "n2", "n3"]
 
 
-def test_the_catalogue_holds_every_fault_with_a_page_and_claims():
+def test_every_fault_in_the_catalogue_has_a_docstring_and_its_own_module():
     assert {"activity", "kill", "partition", "upgrade"} <= catalogue().keys()
     for kind, one in catalogue().items():
         assert one.__doc__
         assert one.__module__ == f"faults.{kind}"
 
 
-def test_two_faults_of_one_kind_are_an_error_at_start_up():
+def test_duplicate_fault_kind_is_rejected_at_class_definition():
     with pytest.raises(TypeError, match="two faults are called 'kill'"):
 
         class Again(Fault, kind="kill"):
             """Another."""
 
 
-def test_a_killed_node_is_down_in_the_way_asked_for():
+def test_kill_marks_the_node_down_with_the_requested_signal_and_wipe():
     one = fault("kill", {"of": "n2", "signal": "term", "wipe": True})
     model = effect(one, one.choose(pool(3)), NAMES)
     assert model.status_of("n2") == NodeStatus(Status.DOWN, "term", wipe=True)
@@ -34,14 +34,14 @@ def test_a_killed_node_is_down_in_the_way_asked_for():
     assert one.event(one.choose(pool(3))) is None
 
 
-def test_a_paused_node_is_paused():
+def test_pause_marks_its_targets_as_paused():
     one = fault("pause", ["n1", "n3"])
     assert effect(one, one.choose(pool(3)), NAMES).describe()["status"] == {
         n: {"is": "paused", "signal": "kill", "wipe": False} for n in ("n1", "n3")
     }
 
 
-def test_momentary_faults_are_events_and_change_nothing():
+def test_instantaneous_faults_are_events_and_leave_the_model_unchanged():
     restart = fault("restart", {"of": "n1", "signal": "int"})
     chosen = restart.choose(pool(3))
     assert restart.momentary
@@ -51,18 +51,18 @@ def test_momentary_faults_are_events_and_change_nothing():
     assert start.event(start.choose(pool(3, absent=frozenset(NAMES)))) == {"do": "start", "nodes": NAMES}
 
 
-def test_only_start_hits_nodes_that_wait():
+def test_kill_cannot_target_nodes_that_are_waiting_to_start():
     with pytest.raises(ChoiceError, match="waiting to be started"):
         fault("kill", "miners").choose(pool(3, absent=frozenset(NAMES)))
 
 
-def test_signals_are_known_ones():
+def test_unknown_signal_is_rejected():
     with pytest.raises(ValidationError, match="signal"):
         fault("kill", {"of": "n1", "signal": "nuke"})
 
 
 @given(st.integers(0, 99))
-def test_offsets_are_drawn_for_each_node_within_the_range(seed):
+def test_clock_offsets_and_drifts_are_random_per_node_within_the_range(seed):
     one = fault("clock", {"offset": "-2s..+2s", "drift": "+100ppm..+200ppm"})
     chosen = one.choose(pool(5, seed))
     assert chosen == one.choose(pool(5, seed))
@@ -72,7 +72,7 @@ def test_offsets_are_drawn_for_each_node_within_the_range(seed):
     assert len(set(chosen.draws["offset"].values())) > 1
 
 
-def test_the_error_of_a_clock_counts_from_its_start():
+def test_clock_skew_accumulates_from_the_start_of_the_fault():
     one = fault(
         "clock", {"of": "n1", "offset": "+30s", "drift": "+500ppm", "strobe": "200ms", "every": "100ms"}
     )
@@ -91,7 +91,7 @@ def test_a_frozen_clock_falls_behind():
     )
 
 
-def test_a_choice_without_draws_still_shifts_by_a_fixed_offset():
+def test_fixed_clock_offset_applies_without_per_node_random_values():
     one = fault("clock", {"of": "n1", "offset": "+30s"})
     assert (
         one.effect(NetworkModel(("n1",)), Hit(Chosen(("n1",)), 0)).on_nodes(ClockCondition)["n1"].offset_s
@@ -112,12 +112,12 @@ def test_a_choice_without_draws_still_shifts_by_a_fixed_offset():
         "n1",
     ],
 )
-def test_clock_errors_that_make_no_sense_are_refused(written):
+def test_invalid_clock_skew_settings_are_rejected(written):
     with pytest.raises(ValidationError):
         fault("clock", written)
 
 
-def test_two_strobes_on_one_node_are_in_conflict():
+def test_two_strobes_on_one_node_conflict():
     strobe = fault("clock", {"of": "n1", "strobe": "200ms", "every": "100ms"})
     assert "two clock strobes overlap on n1" in str(strobe.conflict(strobe, ["n1"]))
     assert strobe.conflict(strobe, []) is None

@@ -23,32 +23,32 @@ def told(leader, **more):
 @pytest.mark.parametrize(
     "leader", ["e2", "E2", "CD02", "10.77.0.2", "http://10.77.0.2:2379", "10.77.0.2:6379"]
 )
-def test_the_one_that_is_named_is_it(leader):
+def test_reference_resolves_by_name_id_address_or_url(leader):
     assert resolve_node_reference("leader", told(leader), ADDRESSES) == {"e1": False, "e2": True, "e3": False}
 
 
 @pytest.mark.parametrize("value", ["10.77.0.25", "nobody", "0", 5, True, None, ""])
-def test_what_names_nobody_is_another_kind_of_fact(value):
+def test_value_that_matches_no_node_is_not_a_reference(value):
     assert resolve_node_reference("leader", told(value), ADDRESSES) == {}
 
 
-def test_a_number_is_an_id_and_no_height():
+def test_number_that_matches_a_node_id_is_a_reference():
     assert resolve_node_reference("leader", told(77), ADDRESSES) == {"e1": False, "e2": False, "e3": True}
 
 
-def test_each_says_it_of_itself_and_of_the_silent_the_others_do():
+def test_nodes_own_report_takes_priority_and_peers_fill_in_if_it_has_none():
     split = told("cd02", e1={"leader": "ab01"})
     assert resolve_node_reference("leader", split, ADDRESSES) == {"e1": True, "e2": True, "e3": False}
     master = told("10.77.0.1", e1={"leader": None})
     assert resolve_node_reference("leader", master, ADDRESSES) == {"e1": True, "e2": False, "e3": False}
 
 
-def test_an_id_that_two_nodes_have_names_neither():
+def test_id_shared_by_two_nodes_resolves_to_neither():
     both = told("same", e1={"id": "same"}, e2={"id": "same"})
     assert resolve_node_reference("leader", both, ADDRESSES) == {}
 
 
-def test_where_hits_the_one_that_is_named():
+def test_where_selects_the_node_that_a_fact_refers_to():
     nodes = tuple(NodeInfo(n, "e", i, address=a) for i, (n, a) in enumerate(ADDRESSES.items(), 1))
 
     def hit(facts, where):

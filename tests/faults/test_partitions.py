@@ -32,7 +32,7 @@ def sides(written, of=10, seed=1, **rest):
         ({"sides": {"x": "n1", "y": "40%", "z": "rest"}}, {"x": 1, "y": 4, "z": 5}),
     ],
 )
-def test_sizes_of_sides(written, sizes):
+def test_each_shape_gives_the_expected_side_sizes(written, sizes):
     assert {k: len(v) for k, v in sides(written).items()} == sizes
 
 
@@ -40,7 +40,7 @@ def test_sizes_of_sides(written, sizes):
     "written", ["halves", "thirds", "minority", "random", "zones", {"sides": ["20%", "30%", "rest"]}]
 )
 @given(st.integers(4, 25), st.integers(0, 50))
-def test_sides_part_the_network_and_are_its_components(written, size, seed):
+def test_sides_cover_all_nodes_and_equal_the_connected_components(written, size, seed):
     of = nodes(size)
     one = fault("partition", written)
     chosen = one.choose(pool(of, seed))
@@ -51,13 +51,13 @@ def test_sides_part_the_network_and_are_its_components(written, size, seed):
     assert set(chosen.targets) == set(names)
 
 
-def test_zones_are_sides_by_their_names():
+def test_zones_shape_makes_one_side_per_zone_named_after_it():
     found = sides("zones", 7)
     assert found == {"eu": {"n1", "n4", "n7"}, "us": {"n2", "n5"}, "ap": {"n3", "n6"}}
     assert fault("partition", "zones").side_names() is None
 
 
-def test_a_bridge_sees_both_sides():
+def test_bridge_node_stays_connected_to_both_sides():
     one = fault("partition", {"shape": "bridge", "over": "n5"})
     chosen = one.choose(pool(9))
     assert chosen.sides["bridge"] == ("n5",)
@@ -69,7 +69,7 @@ def test_a_bridge_sees_both_sides():
 
 
 @given(st.integers(4, 30), st.integers(0, 20))
-def test_in_a_ring_each_sees_a_majority_and_no_two_the_same(size, seed):
+def test_majorities_ring_gives_each_node_a_different_majority(size, seed):
     one = fault("partition", "majorities_ring")
     names = [f"n{i + 1}" for i in range(size)]
     model = effect(one, one.choose(pool(size, seed)), names)
@@ -80,7 +80,7 @@ def test_in_a_ring_each_sees_a_majority_and_no_two_the_same(size, seed):
     assert len(model.components()) == 1
 
 
-def test_a_node_that_came_into_a_ring_is_cut_both_ways():
+def test_ring_applied_to_one_node_cuts_its_links_in_both_directions():
     one = fault("partition", "majorities_ring")
     chosen = one.choose(pool(6))
     model = one.effect(NetworkModel(chosen.targets), Hit(chosen, 0, frozenset({"n1"})))
@@ -89,7 +89,7 @@ def test_a_node_that_came_into_a_ring_is_cut_both_ways():
     assert model.is_cut(far[0], "n1")
 
 
-def test_stake_is_weighed():
+def test_sides_can_be_sized_by_stake():
     of = nodes(6, stakes=[50, 10, 10, 10, 10, 10])
     for seed in range(20):
         found = sides({"shape": "halves", "by": "stake"}, of, seed)
@@ -106,21 +106,21 @@ def test_stake_is_weighed():
     ("others", "expected"),
     [("rest", {"a": 2, "b": 8}), ("spread", {"a": 5, "b": 5}), ("bridge", {"a": 2, "b": 2, "bridge": 6})],
 )
-def test_nodes_outside_follow_others(others, expected):
+def test_others_setting_assigns_untargeted_nodes_to_sides(others, expected):
     found = sides(
         {"shape": "halves", "of": "miners", "others": others}, nodes(10, groups={"miners": 4, "full": 6})
     )
     assert {k: len(v) for k, v in found.items()} == expected
 
 
-def test_a_ring_lets_nodes_outside_see_everybody():
+def test_untargeted_nodes_are_bridges_in_a_ring():
     one = fault("partition", {"shape": "majorities_ring", "of": "miners"})
     chosen = one.choose(pool(nodes(8, groups={"miners": 5, "full": 3})))
     assert set(chosen.targets) == {f"n{i}" for i in range(1, 6)}
     assert chosen.sides["bridge"] == ("n6", "n7", "n8")
 
 
-def test_waiting_nodes_are_on_the_last_side_and_busy_ones_are_no_obstacle():
+def test_waiting_nodes_join_the_last_side_and_already_faulted_nodes_are_included():
     found = sides("halves", 6, absent=frozenset({"n6"}), busy=frozenset({"n1", "n2", "n3"}))
     assert "n6" in found["b"]
     assert len(found["a"]) in (2, 3)
@@ -142,7 +142,7 @@ def test_waiting_nodes_are_on_the_last_side_and_busy_ones_are_no_obstacle():
         ({"sides": {"x": "f", "y": "rest"}}, 3, "side 'x' would be empty"),
     ],
 )
-def test_partitions_that_cannot_be_say_why(written, size, said):
+def test_impossible_partition_is_rejected_with_a_reason(written, size, said):
     with pytest.raises(ChoiceError, match=said):
         sides(written, size)
 
@@ -162,12 +162,12 @@ def test_partitions_that_cannot_be_say_why(written, size, said):
         ("quarters", "halves"),
     ],
 )
-def test_partitions_that_make_no_sense_are_refused_when_read(written, said):
+def test_invalid_partition_settings_are_rejected_at_parse_time(written, said):
     with pytest.raises(ValidationError, match=said):
         fault("partition", written)
 
 
-def test_a_node_that_came_in_reaches_no_other_side_while_the_rest_goes_on():
+def test_partition_applied_to_one_node_cuts_only_that_node_from_other_sides():
     one = fault("partition", {"sides": {"x": ["n1", "n2"], "y": "rest"}})
     chosen = one.choose(pool(4))
     model = one.effect(NetworkModel(("n1", "n2", "n3", "n4")), Hit(chosen, 0, frozenset({"n1"})))
@@ -177,7 +177,7 @@ def test_a_node_that_came_in_reaches_no_other_side_while_the_rest_goes_on():
     assert not model.is_cut("n2", "n3")
 
 
-def test_who_counts_as_hit():
+def test_smaller_side_counts_as_harmed_and_side_names_include_bridge():
     one = fault("partition", {"sides": {"small": "30%", "big": "rest"}})
     chosen = one.choose(pool(10))
     assert one.harmed(chosen) == chosen.sides["small"]

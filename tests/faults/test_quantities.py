@@ -15,7 +15,7 @@ numbers = st.integers(1, 9999)
 
 
 @given(numbers, st.sampled_from(sorted(q.UNITS)))
-def test_quantities_come_back_as_written(value, unit):
+def test_quantities_round_trip(value, unit):
     text = f"{value}{unit}"
     assert str(q.read_quantity(text)) == text
     assert q.read_quantity(text).base == pytest.approx(value * q.UNITS[unit])
@@ -32,7 +32,7 @@ def test_quantities_come_back_as_written(value, unit):
         (q.parse_bit_rate, "64kbit", 64_000),
     ],
 )
-def test_the_base_unit_is_shares_bytes_and_bits(read, text, base):
+def test_quantities_convert_to_fractions_bytes_and_bits(read, text, base):
     assert read(text).base == base
     assert read(read(text)) == read(text)
 
@@ -49,7 +49,7 @@ def test_the_base_unit_is_shares_bytes_and_bits(read, text, base):
         (q.parse_byte_rate, "64KiB/s..1MiB/s", 2**16, 2**20),
     ],
 )
-def test_what_a_node_gets_may_be_a_range(read, text, low, high):
+def test_resource_limits_parse_as_ranges(read, text, low, high):
     assert read(text) == Range(low, high)
 
 
@@ -87,7 +87,7 @@ def test_what_a_node_gets_may_be_a_range(read, text, low, high):
         (q.parse_byte_rate, [1], "a list is not"),
     ],
 )
-def test_what_is_no_quantity_is_refused(read, value, said):
+def test_invalid_quantity_is_rejected(read, value, said):
     with pytest.raises(PydanticCustomError, match=said):
         read(value)
 
@@ -102,13 +102,13 @@ def test_what_is_no_quantity_is_refused(read, value, said):
         (q.ByteRateField, ["1MiB/s", "1KiB/s..1MiB/s"], ["1MiB", "1MB/s"]),
     ],
 )
-def test_the_schema_takes_what_is_read(field, good, bad):
+def test_schema_pattern_accepts_valid_quantities_and_rejects_invalid_ones(field, good, bad):
     pattern = TypeAdapter(field).json_schema()["pattern"]
     assert all(re.search(pattern, text) for text in good)
     assert not any(re.search(pattern, text) for text in bad)
 
 
-def test_amounts_in_words():
+def test_percentages_sizes_and_bit_rates_are_formatted_with_units():
     assert [q.format_percent(x) for x in (0.2, 0.001, 1.5)] == ["20%", "0.1%", "150%"]
     assert [q.format_bytes(x) for x in (2**29, 2**30, 1536 * 2**20, 2**10, 5_000_000)] == [
         "512MiB", "1GiB", "1536MiB", "1KiB", "4.76837MiB",

@@ -39,7 +39,7 @@ def package(tmp_path, monkeypatch, request):
         del sys.modules[module]
 
 
-def test_only_what_is_asked_for_is_imported(package):
+def test_lookup_imports_only_the_declaring_module(package):
     declared, imported = package(
         one='class One(Base, kind="one"): ...',
         two="class Two(\n    Base,\n    kind='two',\n): ...",
@@ -53,7 +53,7 @@ def test_only_what_is_asked_for_is_imported(package):
     assert len(declared) == 3
 
 
-def test_what_no_text_tells_is_found_all_the_same(package, tmp_path):
+def test_dynamically_declared_classes_are_found(package, tmp_path):
     (tmp_path / "theirs.py").write_text("def declare(base): return type('Far', (base,), {}, kind='far')\n")
     declared, _ = package(
         named='NAME = "co" + "mputed"\nclass Computed(Base, kind=NAME): ...',
@@ -64,7 +64,7 @@ def test_what_no_text_tells_is_found_all_the_same(package, tmp_path):
     assert "nowhere" not in declared
 
 
-def test_what_was_declared_outside_the_package_counts(package):
+def test_classes_declared_outside_the_package_are_registered(package):
     declared, imported = package(one='class One(Base, kind="one"): ...')
     base = sys.modules[f"{declared._package}.base"].Base
 
@@ -75,7 +75,7 @@ def test_what_was_declared_outside_the_package_counts(package):
     assert list(declared) == ["mine", "one"]
 
 
-def test_two_files_of_one_name_are_an_error_whoever_is_asked_for(package):
+def test_name_declared_in_two_modules_fails_any_lookup(package):
     declared, _ = package(
         one='class One(Base, kind="one"): ...',
         two='class Two(Base, kind="two"): ...',
@@ -85,7 +85,7 @@ def test_two_files_of_one_name_are_an_error_whoever_is_asked_for(package):
         declared["one"]
 
 
-def test_a_name_that_was_taken_before_is_an_error(package):
+def test_name_already_registered_outside_the_package_is_an_error(package):
     declared, _ = package(one='class One(Base, kind="one"): ...')
     base = sys.modules[f"{declared._package}.base"].Base
 

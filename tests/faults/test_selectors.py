@@ -14,12 +14,12 @@ def whom(**fields):
     return Targets.model_validate(fields)
 
 
-def test_nodes_are_all_also_beside_a_group_that_is_called_so():
+def test_nodes_selects_all_nodes_even_if_a_group_has_that_name():
     made = nodes(5, groups={"nodes": 3, "late": 2})
     assert len(select(Targets(of=("nodes",)), pool(made))) == 5
 
 
-def test_by_default_everybody():
+def test_empty_selector_selects_all_nodes():
     assert select(whom(), pool(3)) == ("n1", "n2", "n3")
 
 
@@ -46,7 +46,7 @@ def test_by_default_everybody():
         ({"where": "age > 2 layers", "but": "n4"}, ("n3",)),
     ],
 )
-def test_fields_narrow(fields, expected):
+def test_selector_fields_narrow_the_selection(fields, expected):
     facts = {
         "n3": {"leader": True, "height": 3, "state": "synced", "age": 90},
         "n4": {"leader": False, "height": [7, "ab"], "state": "behind", "age": 40},
@@ -77,12 +77,12 @@ def test_fields_narrow(fields, expected):
         ({"of": ["n1", "n2", "n3"], "pick": "f"}, "f of 3 nodes rounds to zero"),
     ],
 )
-def test_choices_that_cannot_be_made_say_why(fields, said):
+def test_impossible_selection_is_rejected_with_a_reason(fields, said):
     with pytest.raises(ChoiceError, match=said):
         select(whom(**fields), pool(10))
 
 
-def test_where_needs_facts():
+def test_where_is_undecided_without_facts_and_fails_without_a_match():
     with pytest.raises(Undecided):
         select(whom(where="leader"), pool(3))
     with pytest.raises(ChoiceError, match="no node matches"):
@@ -99,18 +99,18 @@ def test_where_needs_facts():
         ("peers > 4", ("n2",)),
     ],
 )
-def test_numbers_of_metrics_are_yes_and_no_and_a_count_is_whether_there_are_any(where, expected):
+def test_where_treats_zero_as_false_and_other_numbers_as_true(where, expected):
     facts = {"n1": {"second": 0, "peers": 0}, "n2": {"second": 1, "peers": 5}, "n3": {"peers": 2}}
     assert select(whom(where=where), pool(3, facts=facts)) == expected
 
 
-def test_where_that_can_be_compared_with_nobody_says_why():
+def test_where_error_explains_incomparable_values():
     facts = {"n1": {"height": "none"}, "n2": {"height": "none"}}
     with pytest.raises(ChoiceError, match="no node matches: n1 reports height none, which is not a number"):
         select(whom(where="height > 3"), pool(2, facts=facts))
 
 
-def test_one_of_one_may_be_picked():
+def test_picking_one_node_out_of_one_is_allowed():
     assert select(whom(of="n1", pick=1), pool(3)) == ("n1",)
 
 
@@ -137,14 +137,14 @@ def test_one_of_one_may_be_picked():
         ("3", 9, 2 / 3, 3),
     ],
 )
-def test_amounts(amount, size, quorum, expected):
+def test_amounts_convert_to_node_counts(amount, size, quorum, expected):
     assert (
         amount_to_count(parse_amount(int(amount) if amount.isdigit() else amount), size, quorum) == expected
     )
 
 
 @given(st.integers(1, 200), st.sampled_from([0.5, 2 / 3, 0.75]))
-def test_f_is_the_most_whose_loss_leaves_a_quorum(size, quorum):
+def test_f_is_the_largest_number_of_failures_that_leaves_a_quorum(size, quorum):
     f = amount_to_count(Amount("f"), size, quorum)
     if f:
         assert size - f > size * quorum + 1e-9
@@ -163,7 +163,7 @@ stakes = st.lists(st.integers(1, 60), min_size=2, max_size=12)
 
 
 @given(stakes, st.integers(0, 99), st.sampled_from(["minority", "majority", "f", "f+1", "30%", "60%"]))
-def test_stake_is_weighed(weights, seed, amount):
+def test_amounts_can_be_weighted_by_stake(weights, seed, amount):
     of = pool(nodes(len(weights), stakes=weights), seed)
     order = list(of.nodes)
     of.rng.shuffle(order)
@@ -186,7 +186,7 @@ def test_stake_is_weighed(weights, seed, amount):
         assert all(abs(weight - target) <= abs(weight + s - target) + 1e-9 for s in rest)
 
 
-def test_busy_nodes_are_avoided_unless_named():
+def test_already_faulted_nodes_are_skipped_unless_named():
     busy = frozenset({"n1", "n2"})
     assert select(whom(of="nodes"), pool(4, busy=busy)) == ("n3", "n4")
     assert select(whom(of=["n1", "n3"]), pool(4, busy=busy)) == ("n1", "n3")
@@ -202,7 +202,7 @@ def test_busy_nodes_are_avoided_unless_named():
         select(whom(of="nodes", but=["n3", "n4"]), pool(4, busy=busy))
 
 
-def test_waiting_nodes_are_hit_only_if_named():
+def test_nodes_waiting_to_start_are_selected_only_if_named():
     absent = frozenset({"n3"})
     assert select(whom(), pool(3, absent=absent)) == ("n1", "n2")
     assert select(whom(of=["n1", "n3"]), pool(3, absent=absent)) == ("n1", "n3")
@@ -211,7 +211,7 @@ def test_waiting_nodes_are_hit_only_if_named():
 
 
 @given(st.integers(2, 30), st.integers(0, 999), st.data())
-def test_picks_are_by_the_seed_and_within_bounds(size, seed, data):
+def test_pick_is_determined_by_the_seed_and_returns_the_requested_count(size, seed, data):
     count = data.draw(st.integers(1, size - 1))
     fields = whom(pick=count)
     chosen = select(fields, pool(size, seed))
@@ -225,7 +225,7 @@ def test_every_node_is_picked_for_some_seed():
 
 
 @given(st.integers(1, 40), st.integers(1, 4), st.integers(0, 99))
-def test_dealing_leaves_nobody_out_and_differs_by_one_at_most(size, sides, seed):
+def test_even_split_assigns_every_node_and_sizes_differ_by_at_most_one(size, sides, seed):
     from fractions import Fraction
 
     dealt = split_proportionally(

@@ -10,7 +10,7 @@ from tests.faults.pools import effect, fault, nodes, pool
 NAMES = ["n1", "n2", "n3", "n4"]
 
 
-def test_the_starved_have_what_was_left_to_them():
+def test_starve_sets_the_requested_cpu_memory_and_disk_limits():
     one = fault("starve", {"of": ["n1", "n3"], "cpu": "20%", "memory": "512MiB", "disk": "1MiB/s"})
     chosen = one.choose(pool(4))
     assert chosen.draws == {
@@ -23,14 +23,14 @@ def test_the_starved_have_what_was_left_to_them():
     assert one.claims() == {"starved"}
 
 
-def test_a_full_disk_has_no_rate():
+def test_full_disk_sets_no_throughput_limit():
     one = fault("starve", {"of": "n2", "disk": "full"})
     assert effect(one, one.choose(pool(4)), NAMES).on_nodes(ResourceLimits) == {
         "n2": ResourceLimits(disk_full=True)
     }
 
 
-def test_ranges_are_drawn_for_each_node():
+def test_limit_ranges_give_a_random_value_per_node():
     one = fault("starve", {"cpu": "10%..30%", "memory": "64MiB..128MiB"})
     chosen = one.choose(pool(4))
     cpu = chosen.draws["cpu"]
@@ -42,7 +42,7 @@ def test_ranges_are_drawn_for_each_node():
     assert chosen == one.choose(pool(4))
 
 
-def test_only_those_that_are_in_starve():
+def test_partially_applied_starve_limits_only_the_active_targets():
     one = fault("starve", {"cpu": "20%"})
     chosen = one.choose(pool(4))
     model = one.effect(NetworkModel(tuple(NAMES)), Hit(chosen, 0, frozenset({"n2"})))
@@ -61,12 +61,12 @@ def test_only_those_that_are_in_starve():
         ({"cpu": "20%", "ram": "1GiB"}, "ram"),
     ],
 )
-def test_starvation_that_makes_no_sense_is_refused(written, said):
+def test_invalid_starve_settings_are_rejected(written, said):
     with pytest.raises(ValidationError, match=said):
         fault("starve", written)
 
 
-def test_names_fail_for_the_chosen():
+def test_dns_fault_normalises_host_names_and_applies_only_to_its_targets():
     one = fault("dns", {"of": "n1", "fail": ["API.example.com.", "api.example.com", "seed_1.example"]})
     assert one.fail == ("api.example.com", "seed_1.example")
     model = effect(one, one.choose(pool(4)), NAMES)
@@ -91,7 +91,7 @@ def test_names_fail_for_the_chosen():
         (7, "not a host name"),
     ],
 )
-def test_what_is_no_host_name_is_refused(fail, said):
+def test_invalid_or_missing_host_name_is_rejected(fail, said):
     with pytest.raises(ValidationError, match=said):
         fault("dns", {"fail": fail})
     with pytest.raises(ValidationError, match="fail"):
@@ -133,7 +133,7 @@ def test_a_reset_destroys_the_connections_between_two_sets(written, first, secon
     assert one.claims() == {"reset"}
 
 
-def test_a_reset_needs_two_sets():
+def test_reset_requires_two_distinct_node_sets():
     for written in ({}, {"from": "n1"}, {"between": ["n1"]}, "n1"):
         with pytest.raises(ValidationError):
             fault("reset", written)

@@ -43,7 +43,7 @@ def test_the_model_folds_the_condition_and_states_carry_it():
 """
 
 
-def test_the_examples_work_as_written(tmp_path):
+def test_documented_custom_fault_examples_work(tmp_path):
     module, test, scenario, condition = re.findall(
         r"```(?:python|yaml)\n(.*?)```", PAGE.read_text(), re.DOTALL
     )

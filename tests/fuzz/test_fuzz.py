@@ -18,25 +18,25 @@ SOME = settings(max_examples=150, deadline=None, suppress_health_check=list(Heal
 
 @SOME
 @given(st.randoms(use_true_random=False))
-def test_no_structure_of_a_scenario_file_breaks_a_promise(rng):
+def test_fuzzed_scenario_files_violate_no_invariant(rng):
     tried("scenario", documents.scenario(rng))
 
 
 @pytest.mark.long
 @SOME
 @given(st.randoms(use_true_random=False))
-def test_no_answer_of_a_node_breaks_a_promise(rng):
+def test_fuzzed_node_responses_violate_no_invariant(rng):
     tried("reading", documents.body(rng))
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("target", sorted(MAKERS))
-def test_drawn_by_seed(target):
+def test_seeded_fuzzing_of_each_target_finds_no_failure(target):
     assert sum(run(target, 7, 300).values()) == 300
 
 
 @pytest.mark.long
-def test_scenarios_are_not_all_refused():
+def test_fuzzer_generates_both_valid_and_invalid_scenarios():
     found = run("scenario", 11, 400)
     assert found["planned"] > 5
     assert found["refused"] > 200
@@ -51,7 +51,7 @@ def test_an_agent_survives_hostile_requests():
 
 @pytest.mark.long
 @pytest.mark.parametrize("target", ["scenario", "reading"])
-def test_bytes_guided_by_coverage(target):
+def test_coverage_guided_fuzzing_finds_no_failure(target):
     pytest.importorskip("atheris")
     done = subprocess.run(
         [sys.executable, "-m", "tests.fuzz.guided", target, "1500"],
@@ -65,13 +65,13 @@ def test_the_same_seed_gives_the_same_input():
     assert documents.scenario(random.Random("1/a")) == documents.scenario(random.Random("1/a"))
 
 
-def test_a_broken_promise_is_seen(monkeypatch):
+def test_fuzzer_detects_a_violated_invariant(monkeypatch):
     monkeypatch.setattr(targets, "MOST_SAID", 0)
     with pytest.raises(targets.Broken):
         targets.scenario(b"a: 1\nb: 2\n")
 
 
-def test_an_exception_is_seen(monkeypatch):
+def test_fuzzer_reports_an_exception_with_its_seed_and_input_number(monkeypatch):
     def explode(_data):
         raise RecursionError
 

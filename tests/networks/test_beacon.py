@@ -55,7 +55,7 @@ def read(answers):
     return facts
 
 
-def test_every_fact_is_there_and_means_what_the_specification_says():
+def test_preset_extracts_every_fact_from_the_specifications_responses():
     facts = read(ANSWERS)
     assert (facts.pop("graph-id"), facts.pop("graph:peers")) == ("QmSelf", "/p2p/QmPeer")
     assert facts == {
@@ -89,5 +89,5 @@ def test_an_optimistic_node_is_not_synced(status, synced):
     assert read(ANSWERS | {"/eth/v1/node/syncing": {"data": status}}).get("synced") is synced
 
 
-def test_an_error_tells_nothing():
+def test_error_responses_yield_no_facts():
     assert read({path: {"code": 404, "message": "State not found"} for path in ANSWERS}) == {}

@@ -22,13 +22,13 @@ SCENARIOS = ROOT / "scenarios" / "cometbft"
 NODE = "cometbft node --home $data --proxy_app kvstore"
 
 
-def test_halves_a_crash_and_a_wrong_clock(trial):
+def test_scenario_with_partition_crash_and_clock_skew_holds(trial):
     ended = trial(SCENARIOS / "halves.yaml", "--json").end(180)
     assert ended.code == 0, str(ended)
 
 
 @pytest.mark.parametrize("name", ["f", "f-plus-one", "clock", "split", "wiped", "load"])
-def test_shipped(trial, name):
+def test_shipped_scenario_holds(trial, name):
     ended = trial(SCENARIOS / f"{name}.yaml", "--json").end(180)
     assert ended.code == 0, str(ended)
 
@@ -64,8 +64,8 @@ def judged(trial, tmp_path):
     return judge
 
 
-def test_two_networks_that_never_met(judged):
-    """Both go on, at the same heights; only their hashes tell them apart."""
+def test_two_disjoint_chains_are_reported_as_conflicting(judged):
+    """Both chains advance at the same heights; only their hashes differ."""
     text = (SCENARIOS / "network.yaml").read_text()
     one = "  - {run: [cometbft, testnet, --v, 2, --o, $run/%s, --starting-ip-address, $%s.address]}\n"
     copy = "  - {of: %s, copy: $run/%s/node%d, to: $data}\n"
@@ -97,14 +97,14 @@ KEPT = "{always: {never_back: finalized}, name: kept}"
     ],
     ids=["wiped", "rolled-back"],
 )
-def test_a_validator_that_comes_back_without_what_it_had_committed(judged, loses):
+def test_validator_that_loses_committed_blocks_violates_never_back(judged, loses):
     again = f"test -e $data/was && {{ {loses}; }}; touch $data/was; exec {NODE}"
     found = judged(network(again), "{at: 4s, for: 3s, kill: v2, name: crash}", BACK, KEPT)
     assert found["kept"][0] == "violated"
     assert re.search(r"v2 finalized fell from \d+ to \d+ ", found["kept"][1])
 
 
-def test_a_validator_that_is_down_without_a_fault(judged):
+def test_validator_that_exits_without_a_fault_violates_agree_up_and_no_crash(judged):
     found = judged(
         network(f"test $name = v4 && exec timeout 14 {NODE}; exec {NODE}"),
         "{at: 2s, for: 10s, clock: {of: v1, offset: +30s}, name: skew}",
@@ -118,7 +118,7 @@ def test_a_validator_that_is_down_without_a_fault(judged):
     assert "v4 exited unexpectedly" in found["stays"][1]
 
 
-def test_a_halted_chain_makes_no_progress(judged):
+def test_killing_f_plus_one_validators_violates_progress_until_healed(judged):
     found = judged(
         (SCENARIOS / "network.yaml").read_text(),
         "{at: 1s, for: 8s, kill: {pick: f+1}, name: crash}",
@@ -128,8 +128,8 @@ def test_a_halted_chain_makes_no_progress(judged):
     assert (found["goes_on"][0], found["agrees"][0]) == ("violated", "held")
 
 
-def test_every_fact_of_the_preset_follows_the_network(trial, tmp_path, monkeypatch):
-    """A validator comes back as somebody else, with another version: all that nodes say changes."""
+def test_every_preset_fact_tracks_changes_in_the_network(trial, tmp_path, monkeypatch):
+    """A validator restarts with new keys and another version, so that every fact changes."""
     program = program_installer.get("cometbft").resolve()
     other = tmp_path / "bin" / "cometbft-next"
     other.parent.mkdir()

@@ -18,7 +18,7 @@ pytestmark = [
 SCENARIOS = ROOT / "scenarios" / "etcd"
 
 
-def test_a_new_leader_and_every_fact_of_the_preset_follows(trial):
+def test_leader_scenario_holds_and_changes_every_preset_fact(trial):
     live = trial(SCENARIOS / "leader.yaml", "--json")
     ended = live.end(180)
     assert ended.code == 0, str(ended)
@@ -28,7 +28,7 @@ def test_a_new_leader_and_every_fact_of_the_preset_follows(trial):
 
 
 @pytest.mark.parametrize("name", ["halves", "f", "f-plus-one", "clock", "load"])
-def test_shipped(trial, name):
+def test_shipped_scenario_holds(trial, name):
     ended = trial(SCENARIOS / f"{name}.yaml", "--json").end(180)
     assert ended.code == 0, str(ended)
 
@@ -43,7 +43,7 @@ def test_power_loss(trial, tmp_path, flag, code):
     assert ended.code == code, str(ended)
 
 
-def test_a_leader_that_no_longer_exists_does_not_count(trial, tmp_path):
+def test_stale_leader_does_not_satisfy_expectations_after_quorum_loss(trial, tmp_path):
     here = shutil.copytree(SCENARIOS, tmp_path / "etcd")
     (here / "gone.yaml").write_text("""
 seatrial: 1

@@ -42,7 +42,7 @@ TWO_SAMPLES_S = 2.0
 
 
 @pytest.mark.parametrize("name", FIRST_FAULTS)
-def test_plan(name):
+def test_planned_first_fault_targets_the_expected_nodes(name):
     loaded = load(EXAMPLE / f"{name}.yaml")
     assert loaded.problems == []
     scenario = loaded.scenario

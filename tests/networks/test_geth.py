@@ -66,16 +66,16 @@ def agrees_with_the_logs(live: Trial) -> None:
     assert "height did not rise" in reasons
 
 
-def test_a_signer_is_killed(trial):
+def test_verdict_matches_the_node_logs_when_a_signer_is_killed(trial):
     agrees_with_the_logs(trial(SCENARIOS / "f.yaml", "--json"))
 
 
 @pytest.mark.parametrize("name", ["halves", "f-plus-one", "clock"])
-def test_shipped(trial, name):
+def test_shipped_scenario_gives_its_documented_verdict(trial, name):
     agrees_with_the_logs(trial(SCENARIOS / f"{name}.yaml", "--json"))
 
 
-def test_what_a_signer_took_gets_into_the_chain_once(trial):
+def test_accepted_transactions_are_included_once_unless_the_chain_is_stuck(trial):
     live = trial(SCENARIOS / "load.yaml", "--json")
     ended = live.end(290)
     lasting = verdicts(ended)["always"][0]
@@ -97,8 +97,8 @@ expect: [{after: skew, within: 50s, that: finalized >= 32}]
 """
 
 
-def test_every_fact_of_the_preset_follows_the_network(trial, tmp_path):
-    """Clique finalizes nothing; a developer's chain does, every 32 blocks."""
+def test_every_preset_fact_tracks_changes_in_the_network(trial, tmp_path):
+    """Clique never finalizes, so a developer chain, which finalizes every 32 blocks, is run too."""
     path = tmp_path / "developer.yaml"
     path.write_text(DEVELOPER)
     found: set[str] = set()

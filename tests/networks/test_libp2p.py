@@ -35,7 +35,7 @@ def steady_graphs(events):
 
 
 @pytest.mark.parametrize("name", ["halves"])
-def test_shipped(trial, name):
+def test_shipped_scenario_holds_and_observations_match_the_nodes_own_records(trial, name):
     running = trial(ROOT / f"scenarios/libp2p/{name}.yaml", "--brief", "--json")
     ended = running.end(200)
     assert ended.code == 0, ended

@@ -18,7 +18,7 @@ pytestmark = [
 SCENARIOS = ROOT / "scenarios" / "litecoin"
 
 
-def test_one_loses_its_disk_and_the_facts_of_the_preset_follow(trial):
+def test_disk_loss_scenario_holds_and_changes_the_preset_facts(trial):
     live = trial(SCENARIOS / "f.yaml", "--json")
     ended = live.end(180)
     assert ended.code == 0, str(ended)
@@ -28,7 +28,7 @@ def test_one_loses_its_disk_and_the_facts_of_the_preset_follow(trial):
     assert still <= {"forks", "synced"}
 
 
-def test_halves_and_their_forks(trial):
+def test_partition_scenario_holds_and_changes_the_forks_fact(trial):
     live = trial(SCENARIOS / "halves.yaml", "--json")
     ended = live.end(180)
     assert ended.code == 0, str(ended)
@@ -54,12 +54,12 @@ expect:
 
 
 @pytest.mark.parametrize("name", ["f-plus-one", "clock", "load"])
-def test_shipped(trial, name):
+def test_shipped_scenario_holds(trial, name):
     ended = trial(SCENARIOS / f"{name}.yaml", "--json").end(180)
     assert ended.code == 0, str(ended)
 
 
-def test_two_chains_do_not_agree_and_are_deep(trial, tmp_path):
+def test_long_partition_violates_agreement_and_the_reorg_depth_limit(trial, tmp_path):
     here = shutil.copytree(SCENARIOS, tmp_path / "litecoin")
     (here / "two.yaml").write_text("""
 seatrial: 1

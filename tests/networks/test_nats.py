@@ -31,8 +31,8 @@ def stored(live, server):
     return found
 
 
-def test_copies_that_differ_lack_what_was_acknowledged(trial):
-    """A leader that loses its place may keep a message where the others have another one."""
+def test_run_is_violated_exactly_when_the_stream_replicas_diverge(trial):
+    """A deposed leader may keep a message at a position where the other replicas have a different one."""
     live = trial(SCENARIOS / "load.yaml", "--allow-exec", "--json")
     ended = live.end(240)
     verdict, reason = verdicts(ended)["always"]
@@ -56,7 +56,7 @@ SEND = 'server.ask(f"load.{key}", rest[0], key)'
     ],
     ids=["twice", "lost"],
 )
-def test_one_message_that_is_there_twice_or_not_at_all(trial, tmp_path, seventieth, said):
+def test_single_duplicated_or_lost_message_is_detected(trial, tmp_path, seventieth, said):
     here = shutil.copytree(SCENARIOS, tmp_path / "nats")
     client = (here / "client.py").read_text()
     assert SEND in client

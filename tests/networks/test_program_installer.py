@@ -32,7 +32,7 @@ def place(tmp_path, monkeypatch):
     return tools
 
 
-def test_two_who_ask_at_once_get_one_build(place, tmp_path):
+def test_concurrent_requests_share_one_build(place, tmp_path):
     words = [sys.executable, "-m", "tests.networks", "build", "cometbft"]
     both = [subprocess.Popen(words, cwd=ROOT, text=True, stdout=subprocess.PIPE) for _ in range(2)]
     said = {process.communicate(timeout=30)[0].strip() for process in both}
@@ -54,7 +54,7 @@ def test_another_version_is_built_beside_the_old_one(place, monkeypatch):
     assert old.exists()
 
 
-def test_a_build_that_fails_leaves_nothing_that_counts(place, tmp_path):
+def test_failed_build_installs_nothing(place, tmp_path):
     (place / "go").write_text("#!/bin/sh\ntouch $GOBIN/cometbft\nexit 1\n")
     with pytest.raises(program_installer.InstallError, match="could not be built"):
         program_installer.get("cometbft")
@@ -62,7 +62,7 @@ def test_a_build_that_fails_leaves_nothing_that_counts(place, tmp_path):
     assert [p.name for p in (tmp_path / "kept").iterdir()] == ["lock"]
 
 
-def test_without_go_it_says_so(place):
+def test_missing_go_toolchain_is_reported(place):
     (place / "go").unlink()
     with pytest.raises(program_installer.InstallError, match="Go is not installed"):
         program_installer.get("cometbft")

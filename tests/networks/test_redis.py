@@ -16,7 +16,7 @@ pytestmark = [
 ]
 
 
-def test_a_primary_that_nobody_sees_loses_what_it_acknowledged(trial):
+def test_isolated_primary_loses_acknowledged_writes(trial):
     ended = trial(ROOT / "scenarios/redis/primary.yaml", "--allow-exec", "--json").end(180)
     assert ended.code == 1, str(ended)
     verdict, reason = verdicts(ended)["always"]

@@ -64,7 +64,7 @@ def played(trial):
     return play
 
 
-def test_a_recording_is_judged_as_the_network_would_be(played, made_up):
+def test_synthetic_recording_shows_a_conflict_a_reorg_and_recovery(played, made_up):
     # A recording's time counts from its first line.
     marks = {"from": 0, "begin": SPLIT_S - 12, "heal": HEALED_S - 12}
     found = verdicts(played(made_up, layer="1.2s", within="10 layers", **marks))
@@ -78,7 +78,7 @@ def test_a_recording_is_judged_as_the_network_would_be(played, made_up):
     assert re.search(r"n2, n4: head replaced b(\d+) by a\1 at height \1", found["always 2"][1])
 
 
-def test_what_real_nodes_did(played):
+def test_recording_of_real_nodes_shows_a_conflict_a_reorg_and_recovery(played):
     ended = played(RECORDING, layer="3s")
     found = verdicts(ended)
     assert "conflict in head at height 17: n1, n3" in found["always"][1]
@@ -101,7 +101,7 @@ def preset_facts(sample):
 
 
 @pytest.mark.quick
-def test_every_fact_of_the_preset_follows_the_network():
+def test_every_preset_fact_tracks_changes_in_the_recording():
     said = {}
     for sample in recorded("run1-n2"):
         for name, value in preset_facts(sample).items():

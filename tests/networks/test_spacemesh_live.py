@@ -31,7 +31,7 @@ POLLER_RECOVERY_S, LAYER_19_HASH = 47.6, "21f37326"
 
 
 @pytest.mark.parametrize("name", EXPECTED)
-def test_plan(name):
+def test_planned_fault_has_the_expected_sides_start_and_duration(name):
     scenario = load(LIVE / f"{name}.yaml").scenario
     plan, step = planner.make(scenario, describe_nodes(scenario.network), 1), scenario.timeline[0].name
     (trial,) = planner.activate(plan, step, planner.opens_at(plan, step, -STEADY_AT_S)).trials

@@ -31,14 +31,14 @@ def runs(tmp_path_factory):
         ("cometbft-halted", r"during crash: .*v1, v4: finalized did not rise"),
     ],
 )
-def test_what_was_broken_is_violated_and_says_why(runs, name, reason, capsys):
+def test_stored_run_of_a_broken_network_is_violated_with_the_expected_reason(runs, name, reason, capsys):
     code, reasons = judged(runs / name, capsys)
     assert code == 1
     assert re.search(reason, reasons)
 
 
 @pytest.mark.parametrize("name", ["geth-agrees-again", "cometbft-halves"])
-def test_what_went_well_holds(runs, name, capsys):
+def test_stored_run_of_a_healthy_network_holds(runs, name, capsys):
     code, reasons = judged(runs / name, capsys)
     assert code == 0, reasons
 

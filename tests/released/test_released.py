@@ -36,14 +36,14 @@ def stored(tmp_path_factory):
     return folder
 
 
-def test_there_are_runs():
+def test_every_release_has_stored_runs():
     assert len(RUNS) >= 36 + 22 + 20
     assert set(RELEASES) == {p.parent.name for p in HERE.glob("*/runs.tar.xz")}
     assert set(CORRECTIONS) <= set(RUNS)
 
 
 @pytest.mark.parametrize(("release", "name"), RUNS)
-def test_a_stored_run_is_judged_as_it_was(stored, release, name, capsys, monkeypatch):
+def test_stored_run_keeps_its_released_verdict(stored, release, name, capsys, monkeypatch):
     monkeypatch.setattr(analysis, "BUDGET", 0)  # Blind spots change no verdict, and would take minutes.
     run = stored / release / "runs" / name
     before = json.loads((run / "verdict.json").read_text())
@@ -73,12 +73,12 @@ def answers(verdict):
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_every_scenario_of_then_is_accepted(release):
+def test_current_schema_accepts_everything_that_a_released_schema_did(release):
     before = json.loads((HERE / release / "scenario.schema.json").read_text())
     assert Widening(before, schema()).narrowed() == []
 
 
-def test_what_is_accepted_no_longer_is_found():
+def test_schema_comparison_detects_removed_required_and_retyped_fields():
     before = schema()
     narrower = copy.deepcopy(before)
     del narrower["properties"]["seed"]
@@ -104,12 +104,12 @@ def test_what_is_accepted_no_longer_is_found():
         ({"type": "array", "maxItems": 5}, {"type": "array"}, False),
     ],
 )
-def test_widening(before, now, narrowed):
+def test_schema_comparison_distinguishes_widening_from_narrowing(before, now, narrowed):
     assert bool(Widening(before, now).narrowed()) is narrowed
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_every_command_and_option_is_still_there(release, capsys):
+def test_every_released_command_and_option_still_exists(release, capsys):
     pages = re.split(r"^Usage: seatrial", (HERE / release / "help.txt").read_text(), flags=re.M)[1:]
     assert len(pages) > 15
     for page in pages:

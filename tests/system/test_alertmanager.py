@@ -43,7 +43,7 @@ def test_the_alert_fires_again_after_the_fault(trial, scenario, tmp_path):
 
 
 @pytest.mark.timeout(240)
-def test_no_silence_outlives_a_runner_that_was_killed(trial, scenario, tmp_path):
+def test_silence_expires_after_the_runner_is_killed(trial, scenario, tmp_path):
     with alertmanager(tmp_path) as alerts:
         target = f"alertmanager:{alerts.url}?recover=1h,testnet=alpha"
         live = trial(scenario(SPLIT % "10m"), "--export", target)

@@ -88,7 +88,7 @@ def relay_of(live: Trial) -> int:
     return next(p for p in children if b"attach" in Path(f"/proc/{p}/cmdline").read_bytes().split(b"\0"))
 
 
-def test_it_is_attached_to_split_skewed_healed_and_as_before(network, file, run, state):
+def test_attached_network_is_restored_after_partition_and_clock_skew(network, file, run, state):
     before = network.snapshot()
     ended = run(file(SPLIT))
     assert ended.code == 0, ended
@@ -100,7 +100,7 @@ def test_it_is_attached_to_split_skewed_healed_and_as_before(network, file, run,
     gone(state, 10)
 
 
-def test_when_the_runner_is_killed_nothing_is_left_after_the_lease(network, file, trial, state):
+def test_faults_heal_on_lease_expiry_after_the_runner_is_killed(network, file, trial, state):
     before = network.snapshot()
     live = trial(file(LONG), "--lease", "2s")
     live.wait_event("model", key="t1")
@@ -116,8 +116,7 @@ def test_when_the_runner_is_killed_nothing_is_left_after_the_lease(network, file
     assert all(not f["left"] for f in json.loads(done.out)["folders"].values())
 
 
-def test_after_a_killed_runner_the_next_one_takes_over_at_once(network, file, trial, run, state):
-    """Also long before the lease is over."""
+def test_next_run_heals_leftovers_of_a_killed_runner_before_lease_expiry(network, file, trial, run, state):
     live = trial(file(LONG), "--lease", "10m")
     live.wait_event("model", key="t1")
     live.process.send_signal(signal.SIGKILL)
@@ -128,7 +127,7 @@ def test_after_a_killed_runner_the_next_one_takes_over_at_once(network, file, tr
     assert len(network.reach()) == 30
 
 
-def test_heal_says_what_it_undid_and_whose_run_that_was(network, file, trial, state):
+def test_heal_reports_the_reverted_faults_and_the_run_that_left_them(network, file, trial, state):
     live = trial(file(LONG), "--lease", "10m")
     live.wait_event("model", key="t1")
     live.process.send_signal(signal.SIGKILL)
@@ -140,7 +139,7 @@ def test_heal_says_what_it_undid_and_whose_run_that_was(network, file, trial, st
     assert len(network.reach()) == 30
 
 
-def test_a_second_run_is_refused_and_told_who_holds_it(network, file, trial, state):
+def test_concurrent_run_is_refused_with_the_name_and_pid_of_the_lock_holder(network, file, trial, state):
     live = trial(file(LONG))
     live.wait_event("steady")
     second = trial(file(LONG, name="second")).end()
@@ -153,7 +152,7 @@ def test_a_second_run_is_refused_and_told_who_holds_it(network, file, trial, sta
     assert live.events("healed")[0]["left"] == []
 
 
-def test_a_pipe_cut_for_less_than_the_lease_does_not_end_the_run(network, file, trial, state):
+def test_agent_disconnect_shorter_than_the_lease_does_not_end_the_run(network, file, trial, state):
     live = trial(file(SPLIT), "--json")
     live.wait_event("model", key="t1")
     os.kill(relay_of(live), signal.SIGKILL)
@@ -164,7 +163,7 @@ def test_a_pipe_cut_for_less_than_the_lease_does_not_end_the_run(network, file, 
     assert ended.code == 0, ended
 
 
-def test_a_pipe_cut_for_longer_than_the_lease_ends_the_run_with_the_reason(network, file, trial, state):
+def test_agent_disconnect_longer_than_the_lease_ends_the_run_with_the_reason(network, file, trial, state):
     before = network.snapshot()
     live = trial(file(LONG), "--lease", "2s", "--json")
     live.wait_event("model", key="t1")
@@ -179,7 +178,7 @@ def test_a_pipe_cut_for_longer_than_the_lease_ends_the_run_with_the_reason(netwo
     gone(state, 20)
 
 
-def test_a_node_that_is_not_there_is_bad_input(file, run, tmp_path):
+def test_missing_node_exits_2_without_creating_a_run_directory(file, run, tmp_path):
     path = file(LONG)
     path.write_text(path.read_text().replace("count: 6", "count: 8"))
     ended = run(path)
@@ -197,7 +196,7 @@ def test_a_node_that_is_not_there_is_bad_input(file, run, tmp_path):
         ('{command: "python|$name"}', "make the pattern match only one"),
     ],
 )
-def test_a_description_that_cannot_be_used_is_bad_input(tmp_path, run, find, said):
+def test_invalid_or_ambiguous_find_exits_2(tmp_path, run, find, said):
     path = tmp_path / "odd.yaml"
     nodes = f"nodes: {{names: n, count: 2, find: {find}, ports: {{p2p: 7000}}}}"
     path.write_text(f"seatrial: 1\nname: odd\nnetwork: {{driver: attach, {nodes}}}\n{LONG}")
@@ -206,7 +205,7 @@ def test_a_description_that_cannot_be_used_is_bad_input(tmp_path, run, find, sai
     assert said in ended.err
 
 
-def test_killing_what_nobody_can_start_again_is_refused(file):
+def test_kill_of_a_node_without_a_restart_command_is_rejected(file):
     path = file("timeline:\n- {name: off, at: 1s, for: 3s, kill: n2}\n")
     done = seatrial("check", str(path))
     planned = seatrial("plan", str(path))
@@ -216,7 +215,7 @@ def test_killing_what_nobody_can_start_again_is_refused(file):
     assert done.code in (0, 2)
 
 
-def test_a_node_that_is_killed_is_started_again_by_its_command(network, file, run):
+def test_killed_node_is_restarted_with_its_run_command(network, file, run):
     root = Path(__file__).resolve().parents[2]
     command = f"run: [{sys.executable}, -m, runner.devnet.node, --config, '{network.folder}/$name.json']"
     more = f"{command}, env: {{PYTHONPATH: '{root}'}}"
@@ -233,7 +232,7 @@ def test_a_node_that_is_killed_is_started_again_by_its_command(network, file, ru
     network.start("n2")
 
 
-def test_by_hand(network, file, trial, state):
+def test_up_exec_inject_and_down_work_on_an_attached_network(network, file, trial, state):
     live = trial(file(""), command="up")
     live.wait_event("kept")
     run = str(live.directory)
@@ -247,7 +246,7 @@ def test_by_hand(network, file, trial, state):
     assert len(network.reach()) == 30
 
 
-def test_the_example_is_attached_to(run, state):
+def test_bundled_attach_example_holds(run, state):
     root = Path(__file__).resolve().parents[2] / "scenarios" / "attach"
     script = [str(root / "network.sh")]
     env = {**os.environ, "PYTHON": sys.executable, "PYTHONPATH": str(root.parents[1])}

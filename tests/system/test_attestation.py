@@ -47,7 +47,7 @@ def seatrial(folder, *words):
     )  # fmt: skip
 
 
-def test_a_gate_leaves_evidence_that_holds(tmp_path):
+def test_signed_gate_manifest_verifies_and_detects_tampering(tmp_path):
     files = {"split.yaml": BUILT_IN, "own.yaml": OWN, "gate.yaml": GATE, "node.txt": "exec sleep 600\n"}
     for name, text in files.items():
         (tmp_path / name).write_text(text)

@@ -87,7 +87,7 @@ def outputs(runs: list[dict[str, Any]]) -> dict[str, Any]:
     return {run["activity"]["name"]: run["output"] for run in runs}
 
 
-def test_an_exported_scenario_splits_and_heals_a_live_network(chaos, scenario):
+def test_exported_scenario_partitions_and_heals_a_live_network(chaos, scenario):
     live = chaos(scenario(SPLIT))
     ended = live.end()
     assert ended.code == 0, str(ended)
@@ -111,7 +111,7 @@ def test_an_exported_scenario_splits_and_heals_a_live_network(chaos, scenario):
     assert (ours["verdict"], ours["run"]) == ("held", str(live.directory))
 
 
-def test_a_dry_run_does_nothing_to_the_network(chaos, scenario):
+def test_dry_run_injects_no_faults(chaos, scenario):
     live = chaos(scenario(SPLIT), "--dry", "actions")
     ended = live.end()
     assert ended.code == 0, str(ended)
@@ -133,8 +133,8 @@ HANGS = (
 )
 
 
-def test_a_bug_is_no_success_where_the_hypothesis_is_looked_at_during_the_method_alone(chaos, scenario):
-    """The toolkit does not wait for what is not due by then, and would end well."""
+def test_bug_fails_the_experiment_with_the_during_method_only_strategy(chaos, scenario):
+    """Chaos Toolkit does not wait for expectations that are not yet due, and would report success."""
     live = chaos(scenario(HANGS, network=BUG), "--hypothesis-strategy", "during-method-only")
     ended = live.end()
     assert ended.code == 1, str(ended)
@@ -144,7 +144,7 @@ def test_a_bug_is_no_success_where_the_hypothesis_is_looked_at_during_the_method
     assert live.journal["duration"] < 40, "the steady state is not asked for while there is a fault"
 
 
-def test_a_known_bug_makes_it_deviate_for_our_reason(chaos, scenario):
+def test_known_bug_makes_the_experiment_deviate_with_the_seatrial_reason(chaos, scenario):
     live = chaos(scenario(HANGS, network=BUG))
     ended = live.end()
     assert ended.code == 1, str(ended)
@@ -161,7 +161,7 @@ LONG += "  - {after: split, within: 3s, that: connected}\n"
 
 @pytest.mark.root
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda n: n.name)
-def test_however_the_command_is_ended_nothing_is_left(chaos, scenario, number):
+def test_signal_to_the_chaos_command_leaves_nothing_behind(chaos, scenario, number):
     live = chaos(scenario(LONG, name=f"ended-by-{number.name.lower()}"))
     live.wait_event("model", key="t0.3")
     footprint = Footprint(live)
@@ -181,7 +181,7 @@ def test_however_the_command_is_ended_nothing_is_left(chaos, scenario, number):
     assert end["kept"] is (number != signal.SIGKILL), "Ctrl-C is the toolkit's: its rollbacks have a network"
 
 
-def test_a_run_that_is_aborted_is_told_to_the_action_that_waits(chaos, scenario):
+def test_abort_fails_the_waiting_action_with_the_abort_reason(chaos, scenario):
     rest = "abort:\n  - {when: components >= 2}\n" + SPLIT.replace("split + 30ms", "40s")
     live = chaos(scenario(rest))
     ended = live.end()
@@ -196,8 +196,8 @@ def test_a_run_that_is_aborted_is_told_to_the_action_that_waits(chaos, scenario)
 
 
 @pytest.mark.root
-def test_sigterm_is_heard_while_an_action_waits(chaos, scenario):
-    """The toolkit takes it for a failure of the action, and would go on."""
+def test_sigterm_interrupts_the_experiment_while_an_action_waits(chaos, scenario):
+    """Chaos Toolkit would treat the signal as a failed action and continue."""
     live = chaos(scenario(LONG.replace("300ms", "40s")))
     live.wait_event("steady")
     footprint = Footprint(live)
@@ -208,7 +208,7 @@ def test_sigterm_is_heard_while_an_action_waits(chaos, scenario):
     footprint.assert_gone(1.0)
 
 
-def test_ctrl_c_is_heard_while_the_network_starts(chaos, scenario):
+def test_ctrl_c_interrupts_the_experiment_during_network_startup(chaos, scenario):
     live = chaos(scenario(LONG))
     wait_for(lambda: [*(live.folder / "runs").glob("*/journal.jsonl")], 20, "the run")
     sent = time.monotonic()
@@ -226,8 +226,8 @@ def action(called: str, func: str, **arguments: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("path", ["true", "false"])
-def test_a_network_of_its_own_is_judged_by_what_the_method_did(chaos, scenario, path):
-    """Its steps begin when they are called, and are in the run directory like any others."""
+def test_network_started_by_the_control_is_judged_on_the_method_actions(chaos, scenario, path):
+    """Steps start when their actions are called, and are recorded in the run directory as usual."""
     expect = {"type": "python", "module": "runner.chaostoolkit.probes", "func": "expect"}
     expect["arguments"] = {"after": "faults", "within": "4s", "that": "connected"}
     tolerance = {"type": "regex", "target": "verdict", "pattern": "^(held|not due)$"}
@@ -275,7 +275,7 @@ def documented(up: Trial) -> dict[str, Any]:
     return document | {"configuration": {"seatrial_run": str(up.directory)}}
 
 
-def test_an_experiment_can_be_run_again_and_is_judged_by_what_it_did(chaos, up, documented):
+def test_repeated_experiment_is_judged_only_on_its_own_faults(chaos, up, documented):
     began = []
     for _ in range(2):
         live = chaos(documented)
@@ -291,7 +291,7 @@ def test_an_experiment_can_be_run_again_and_is_judged_by_what_it_did(chaos, up, 
     assert len(up.events("anew")) == 2
 
 
-def test_a_mistake_is_found_before_anything_happens(chaos, up, documented):
+def test_invalid_experiment_is_rejected_before_any_fault_is_injected(chaos, up, documented):
     documented["steady-state-hypothesis"]["probes"][1]["provider"]["arguments"]["that"] = "conected"
     documented["method"][0]["provider"]["arguments"]["shape"] = "half"
     ended = chaos(documented).end()
@@ -302,8 +302,8 @@ def test_a_mistake_is_found_before_anything_happens(chaos, up, documented):
     assert up.events("step") == []
 
 
-def test_without_its_fault_an_experiment_does_not_pass(chaos, up, documented):
-    """What nobody can know beforehand: the name is taken by a fault that is still on."""
+def test_experiment_fails_if_its_fault_cannot_be_injected(chaos, up, documented):
+    """An active fault already uses the step name, which validation cannot detect in advance."""
     done = seatrial("inject", "pause=n1", "for=50s", "name=split", "--run", str(up.directory))
     assert done.code == 0, str(done)
     live = chaos(documented)
@@ -316,8 +316,8 @@ def test_without_its_fault_an_experiment_does_not_pass(chaos, up, documented):
         assert "the action 'split' failed: a step named 'split' already exists" in said["reason"]
 
 
-def test_the_control_alone_sends_the_steps_ahead_to_a_network_that_runs_already(chaos, up):
-    """They begin close together, and the toolkit is late for the second."""
+def test_control_schedules_steps_in_advance_on_an_existing_network(chaos, up):
+    """Both steps have the same start time, but Chaos Toolkit calls the second action late."""
     method = [
         action("cut", "partition", name="split", shape="halves", for_="1s", at="500ms"),
         action("nap", "pause", name="nap", of="split.a", for_="500ms", at="500ms")
@@ -358,8 +358,8 @@ def by_hand(up: Trial, *method: dict[str, Any]) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda n: n.name)
-def test_however_it_is_ended_nothing_of_an_experiment_goes_on(chaos, up, number):
-    """Its fault ends, and what it had sent ahead does not come; what somebody else did stays."""
+def test_signal_cancels_only_the_faults_of_the_interrupted_experiment(chaos, up, number):
+    """Its active fault ends and its scheduled steps are dropped. Faults from other clients stay active."""
     done = seatrial("inject", "pause=n1", "for=50s", "name=other", "--run", str(up.directory))
     assert done.code == 0, str(done)
     method = [
@@ -382,7 +382,7 @@ def test_however_it_is_ended_nothing_of_an_experiment_goes_on(chaos, up, number)
     assert list(up.status()["state"]) == ["status"], "n1 is paused"
 
 
-def test_a_step_that_hits_nobody_fails_and_holds_up_nobody(chaos, up):
+def test_step_that_matches_no_node_fails_without_blocking_later_experiments(chaos, up):
     never = action("never", "kill", name="never", where="height >= 100000", for_="1s")
     for _ in range(2):  # its name is free again
         live = chaos(by_hand(up, never))
@@ -404,8 +404,8 @@ def test_a_step_that_hits_nobody_fails_and_holds_up_nobody(chaos, up):
     ],
     ids=["a fault", "waiting"],
 )
-def test_after_an_action_that_failed_nothing_is_held(chaos, up, wrong, why):
-    """Whatever else was done; a steady state is none that was seen to bear anything."""
+def test_failed_action_makes_all_later_probes_unknown(chaos, up, wrong, why):
+    """This applies even if other actions succeeded, because the steady state was not fully tested."""
     live = chaos(by_hand(up, action("cut", "partition", name="split", shape="halves", for_="1s"), wrong))
     ended = live.end()
     assert ended.code == 1, str(ended)
@@ -415,7 +415,7 @@ def test_after_an_action_that_failed_nothing_is_held(chaos, up, wrong, why):
 
 
 @pytest.mark.parametrize("controls", [[], [{"name": "seatrial", "provider": CONTROL}]], ids=["alone", "told"])
-def test_where_nothing_was_injected_nothing_is_held(chaos, up, controls):
+def test_probes_are_unknown_if_no_fault_was_injected(chaos, up, controls):
     idle = {"type": "action", "name": "idle", "provider": {"type": "process", "path": "true"}}
     document = by_hand(up, idle) | {"controls": controls}
     del document["steady-state-hypothesis"]["probes"][1]  # about a split: refused beforehand, where it can be
@@ -427,8 +427,8 @@ def test_where_nothing_was_injected_nothing_is_held(chaos, up, controls):
     assert all(one["verdict"] == "unknown" and "nothing was injected" in one["reason"] for one in said), said
 
 
-def test_an_experiment_by_hand_on_a_network_that_runs_already(chaos, up):
-    """Without a control: steps begin when they are called."""
+def test_handwritten_experiment_runs_on_an_existing_network(chaos, up):
+    """Without a control, steps start when their actions are called."""
     crash = {"name": "crash", "of": "split.a", "pick": 1, "for_": "1s", "at": "end of split + 500ms"}
     live = chaos(
         by_hand(

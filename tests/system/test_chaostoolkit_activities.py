@@ -61,7 +61,7 @@ def _scraped(port: int) -> list[str]:
 
 
 @pytest.mark.thirdparty
-def test_extensions_of_others_are_steps_and_observers(trial, scenario, prometheus):
+def test_third_party_extensions_work_as_steps_and_probes(trial, scenario, prometheus):
     value = "tolerance: {type: jsonpath, path: '$.data.result[0].value[1]', expect: ['%s']}"
     asks = "provider: {type: python, module: chaosprometheus.probes, func: query, arguments: {query: up}}"
     live = trial(
@@ -88,7 +88,7 @@ def test_extensions_of_others_are_steps_and_observers(trial, scenario, prometheu
     assert begun >= over, "the split did not wait for the end of the activity"
 
 
-def test_one_that_hangs_ends_inconclusive_and_what_follows_keeps_its_time(trial, scenario, tmp_path):
+def test_hanging_activity_is_inconclusive_and_other_steps_stay_on_schedule(trial, scenario, tmp_path):
     mark = tmp_path / "undone"
     live = trial(
         scenario(
@@ -135,7 +135,7 @@ def test_a_probe_that_raises_is_unknown_with_its_reason(run, scenario):
     assert "JSONDecodeError" in expected["reason"]
 
 
-def test_a_probe_that_stops_answering_is_not_held_by_what_it_said_before(run, scenario, tmp_path):
+def test_probe_that_stops_responding_makes_the_run_inconclusive(run, scenario, tmp_path):
     bad = tmp_path / "bad"
     asks = f"{{type: process, path: sh, arguments: ['-c', 'test ! -e {bad} || sleep 8']}}"
     ended = run(
@@ -152,8 +152,8 @@ def test_a_probe_that_stops_answering_is_not_held_by_what_it_said_before(run, sc
     assert "gateway did not respond for" in ended.verdict["expectations"][0]["reason"]
 
 
-def test_probes_are_asked_while_the_last_healing_is_measured(run, scenario):
-    """That takes some seconds, which belong to ``always``."""
+def test_probes_keep_running_while_the_final_heal_is_verified(run, scenario):
+    """Verification takes several seconds, which are part of the ``always`` window."""
     ended = run(
         scenario(
             "timeline:\n  - {at: 1s, for: rest, link: {of: n1, delay: 50ms, loss: 5%}}\n"
@@ -197,7 +197,7 @@ def test_ctrl_c_heals_at_once_rolls_back_and_leaves_nothing(trial, scenario, tmp
     footprint.assert_gone(2)
 
 
-def test_a_rollback_that_fails_is_told_and_is_an_exit_code(run, scenario, tmp_path):
+def test_failed_rollback_exits_5_and_later_rollbacks_still_run(run, scenario, tmp_path):
     mark = tmp_path / "undone"
     fails = "{name: fails, provider: {type: python, module: json, func: loads, arguments: {s: nonsense}}}"
     ended = run(
@@ -211,7 +211,7 @@ def test_a_rollback_that_fails_is_told_and_is_an_exit_code(run, scenario, tmp_pa
     assert mark.exists(), "the next one is run all the same"
 
 
-def test_a_service_that_a_rollback_starts_is_there_after_the_run(run, scenario, tmp_path):
+def test_service_started_by_a_rollback_outlives_the_run(run, scenario, tmp_path):
     note = tmp_path / "pid"
     words = f"['-c', 'sleep 987 >/dev/null 2>&1 & echo $! >{note}']"
     starts = f"{{name: starts, provider: {{type: process, path: sh, arguments: {words}}}}}"
@@ -230,7 +230,7 @@ def test_a_service_that_a_rollback_starts_is_there_after_the_run(run, scenario, 
     os.kill(pid, signal.SIGKILL)
 
 
-def test_what_cannot_be_run_is_bad_input_with_its_place_and_nothing_is_started(trial, scenario):
+def test_unrunnable_activity_is_reported_with_its_line_before_startup(trial, scenario):
     live = trial(
         scenario(
             "chaostoolkit:\n  controls:\n    - {name: c, provider: {type: python, module: json}}\n"
@@ -252,7 +252,7 @@ def test_what_cannot_be_run_is_bad_input_with_its_place_and_nothing_is_started(t
     assert "starting" not in ended.err
 
 
-def test_ctrl_c_while_activities_are_looked_at_ends_at_once_and_starts_nothing(trial, scenario, tmp_path):
+def test_ctrl_c_during_activity_validation_exits_promptly_and_starts_nothing(trial, scenario, tmp_path):
     (tmp_path / "slow.py").write_text(
         f"import pathlib, time\npathlib.Path({str(tmp_path / 'begun')!r}).touch()\ntime.sleep(25)\n"
     )
@@ -274,7 +274,7 @@ def test_ctrl_c_while_activities_are_looked_at_ends_at_once_and_starts_nothing(t
     assert [e["event"] for e in live.events()] == ["run", "heal", "healed", "end"]
 
 
-def test_a_secret_that_is_written_out_is_in_no_file_of_the_run(trial, scenario):
+def test_inline_secret_is_not_written_to_the_run_directory(trial, scenario):
     asks = "provider: {type: process, path: echo, arguments: ['${pin}']}"
     first = trial(
         scenario(
@@ -295,7 +295,7 @@ def test_a_secret_that_is_written_out_is_in_no_file_of_the_run(trial, scenario):
     assert "short.yaml: inline secrets (door.pin) are not stored in a run directory" in ended.err
 
 
-def test_without_the_library_the_first_activity_is_the_place(trial, scenario, tmp_path, monkeypatch):
+def test_missing_chaoslib_is_reported_at_the_first_activity(trial, scenario, tmp_path, monkeypatch):
     (tmp_path / "chaoslib.py").write_text("raise ModuleNotFoundError('not there', name='chaoslib')")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     asks = "provider: {type: process, path: 'true'}"
@@ -324,7 +324,7 @@ def is_sleep(pid: int) -> bool:
 
 
 @pytest.mark.parametrize("victim", ["program", "runner"])
-def test_killed_in_the_middle_nothing_of_an_activity_is_left(trial, scenario, tmp_path, victim):
+def test_killing_the_worker_or_runner_leaves_no_activity_process(trial, scenario, tmp_path, victim):
     mark = tmp_path / "undone"
     live = trial(
         scenario(
@@ -353,7 +353,7 @@ def test_killed_in_the_middle_nothing_of_an_activity_is_left(trial, scenario, tm
     assert mark.exists(), "rollbacks are run by another one"
 
 
-def test_what_lies_beside_the_scenario_is_found_and_reaches_nodes(trial, tmp_path):
+def test_modules_and_scripts_next_to_the_scenario_run_and_can_reach_nodes(trial, tmp_path):
     project, networks = tmp_path / "project", tmp_path / "networks"
     project.mkdir()
     networks.mkdir()

@@ -28,7 +28,7 @@ def versions(live, node: str) -> list[tuple[str, str]]:
     return [(e["why"], e["version"]) for e in live.events("started") if e["node"] == node]
 
 
-def test_a_rolling_upgrade_and_the_way_back(trial, scenario):
+def test_rolling_upgrade_and_rollback_are_verified(trial, scenario):
     text = (
         "timeline:\n  - {at: 500ms, for: 3s, upgrade: {of: [s1, s2, s3], to: v2}, roll: 1s, name: up}\n"
         "expect:\n  - {during: up, that: {up: {of: up}}}\n"
@@ -46,7 +46,7 @@ def test_a_rolling_upgrade_and_the_way_back(trial, scenario):
     ]
 
 
-def test_the_next_node_is_upgraded_once_the_last_one_runs_and_not_when_it_has_gone_back(trial, scenario):
+def test_roll_advances_when_the_previous_node_is_up_not_when_it_rolls_back(trial, scenario):
     text = (
         "timeline:\n  - {at: 500ms, for: 6s, upgrade: {of: [s1, s2], to: v2}, roll: {next: up, within: 10s}, name: up}\n"
         "expect: [{before: faults, that: up}]\n"
@@ -59,7 +59,7 @@ def test_the_next_node_is_upgraded_once_the_last_one_runs_and_not_when_it_has_go
     assert first[0] < second[0] < first[1]
 
 
-def test_whoever_starts_a_node_meanwhile_starts_its_version(trial, scenario):
+def test_node_restarted_during_an_upgrade_keeps_the_upgraded_version(trial, scenario):
     text = (
         "timeline:\n  - {at: 500ms, for: 4s, upgrade: {of: s1, to: v2}, name: up}\n"
         "  - {at: 1500ms, for: 1s, kill: s1, name: crash}\n"
@@ -75,7 +75,7 @@ def test_whoever_starts_a_node_meanwhile_starts_its_version(trial, scenario):
     ]  # fmt: skip
 
 
-def test_upgrades_that_stay_lead_from_one_version_to_the_next(trial, scenario):
+def test_successive_permanent_upgrades_apply_each_version_in_order(trial, scenario):
     text = (
         "timeline:\n  - {at: 500ms, upgrade: {of: [s1, s2], to: v2}, name: up}\n"
         "  - {at: end of up + 2s, upgrade: {of: s1, to: v3}, name: on}\n"
@@ -89,7 +89,7 @@ def test_upgrades_that_stay_lead_from_one_version_to_the_next(trial, scenario):
     assert versions(live, "s2")[:2] == [("first", "v1"), ("upgrade", "v2")]
 
 
-def test_a_version_that_cannot_be_started_is_no_upgrade(run, scenario):
+def test_upgrade_to_a_version_that_fails_to_start_is_unverified(run, scenario):
     text = (
         "timeline:\n  - {at: 500ms, for: 2s, upgrade: {of: s1, to: v2}, name: up}\n"
         "expect:\n  - {after: up, within: 1s, hold: 500ms, that: up}\n"
@@ -103,7 +103,7 @@ def test_a_version_that_cannot_be_started_is_no_upgrade(run, scenario):
     assert "did not report that s1 was started as v2" in fault(ended, "up")["reason"]
 
 
-def test_facts_show_mixed_versions_and_both_work_together(run, scenario):
+def test_partial_upgrade_reports_mixed_versions_and_stays_connected(run, scenario):
     text = (
         "timeline:\n  - {at: 1s, for: 6s, upgrade: {of: [n1, n2], to: v2}, name: up}\n"
         "expect:\n"
@@ -117,7 +117,7 @@ def test_facts_show_mixed_versions_and_both_work_together(run, scenario):
     assert any(e["what"] == "versions that nodes report" for e in fault(ended, "up")["evidence"])
 
 
-def test_who_leaves_stays_away_until_a_later_step_lets_another_join(trial, scenario):
+def test_departed_node_stays_down_until_a_later_join_reuses_its_slot(trial, scenario):
     text = (
         "timeline:\n  - {at: 500ms, for: 1s, churn: {leave: 2}, name: out}\n"
         "  - {at: end of out + 2s, for: 1s, churn: {join: 1}, name: in}\n"
@@ -137,7 +137,7 @@ def test_who_leaves_stays_away_until_a_later_step_lets_another_join(trial, scena
 
 
 @pytest.mark.parametrize(("wipe", "remembers"), [("true", False), ("false", True)])
-def test_a_new_node_has_an_empty_disk(trial, scenario, wipe, remembers):
+def test_joining_node_has_an_empty_disk_unless_wipe_is_false(trial, scenario, wipe, remembers):
     text = (
         f"timeline:\n  - {{at: 500ms, for: 2s, churn: {{of: s1, leave: 1, join: 1, wipe: {wipe}}}, name: churn}}\n"
         "expect: [{before: faults, that: up}]\n"
@@ -151,7 +151,7 @@ def test_a_new_node_has_an_empty_disk(trial, scenario, wipe, remembers):
     assert ("remembers" in said) is remembers
 
 
-def test_who_joins_while_the_network_is_split_comes_up_on_its_side(trial, scenario):
+def test_node_joining_during_a_partition_reaches_only_its_own_side(trial, scenario):
     nodes = (
         "[{group: old, names: s, count: 4, run: [sleep, 1000]}, "
         "{group: new, names: j, count: 1, run: [sleep, 1000], waits: true}]"
@@ -182,7 +182,7 @@ def test_who_joins_while_the_network_is_split_comes_up_on_its_side(trial, scenar
     assert cuts == [], "who took the place of s3 never reached the other side"
 
 
-def test_a_rate_of_churn_is_proved_node_by_node_and_replayed_alike(trial, scenario):
+def test_churn_rate_is_verified_per_node_and_replays_identically(trial, scenario):
     text = "timeline:\n  - {at: 500ms, for: 6s, churn: 30/m, name: churn}\nexpect: [{before: faults, that: up}]\n"
     live = trial(scenario(text, network="{names: s, count: 7, run: [sleep, 1000]}"), "--json")
     ended = live.end()

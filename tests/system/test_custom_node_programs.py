@@ -58,7 +58,7 @@ def date_times(text: str) -> list[datetime]:
 
 @pytest.mark.thirdparty
 @needs_etcd
-def test_etcd_sees_the_skewed_clock_in_its_own_log_and_the_true_one_after(trial, scenario):
+def test_etcd_logs_skewed_time_during_the_fault_and_real_time_after(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n"
@@ -86,8 +86,8 @@ def test_etcd_sees_the_skewed_clock_in_its_own_log_and_the_true_one_after(trial,
     assert (found["effective"], found["healed"]) == (True, True)
 
 
-def test_programs_that_a_shell_starts_see_it_too(trial, scenario):
-    """Every ``date`` is a new process and a new image: forks and execs are followed."""
+def test_clock_skew_applies_to_child_processes_of_a_shell(trial, scenario):
+    """Each ``date`` call is a fork and an exec, and the clock tracer follows both."""
     loop = "while :; do date +%%s.%%N; sleep 0.1; done".replace("%%", "%")
     live = trial(
         scenario(
@@ -114,7 +114,7 @@ def test_programs_that_a_shell_starts_see_it_too(trial, scenario):
 
 @pytest.mark.thirdparty
 @needs_etcd
-def test_an_etcd_cluster_is_split_killed_and_paused_with_evidence(trial, scenario):
+def test_partition_kill_and_pause_are_verified_on_an_etcd_cluster(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n"
@@ -139,7 +139,7 @@ def test_an_etcd_cluster_is_split_killed_and_paused_with_evidence(trial, scenari
 
 @pytest.mark.thirdparty
 @needs_etcd
-def test_facts_come_from_an_answer_in_json(trial, tmp_path):
+def test_facts_are_read_from_the_etcd_json_health_response(trial, tmp_path):
     path = tmp_path / "asked.yaml"
     path.write_text(
         "seatrial: 1\nname: asked\nseed: 5\nnetwork:\n  driver: local\n"
@@ -155,7 +155,7 @@ def test_facts_come_from_an_answer_in_json(trial, tmp_path):
     assert json.dumps(said[0]) == '{"health": "true"}' or said[0]["health"] in (True, "true")
 
 
-def test_a_folder_with_a_strange_name(run, tmp_path):
+def test_run_works_in_a_directory_with_special_characters(run, tmp_path):
     folder = tmp_path / "a folder, with: ünusual $names {}"
     folder.mkdir()
     path: Path = folder / "odd.yaml"
@@ -169,7 +169,7 @@ def test_a_folder_with_a_strange_name(run, tmp_path):
     assert ended.code == 0, str(ended)
 
 
-def test_files_are_there_with_their_names_put_in_also_after_a_wipe(trial, scenario, tmp_path):
+def test_templated_node_files_are_rendered_again_after_a_wipe(trial, scenario, tmp_path):
     (tmp_path / "conf.in").write_text("me=$name cost=$$5\n")
     path = scenario(
         "timeline:\n  - {at: 500ms, for: 500ms, kill: {of: s1, wipe: true}, name: gone}\n"

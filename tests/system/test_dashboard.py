@@ -41,7 +41,7 @@ NAMES = {
 }
 
 
-def test_each_panel_has_what_it_promises_and_each_fault_is_marked(trial, scenario, tmp_path):
+def test_each_panel_shows_the_expected_series_and_each_fault_is_annotated(trial, scenario, tmp_path):
     port = free_port()
     live = trial(scenario(SCENARIO), "--repeat", "2", "--export", f"prometheus:{port}", "--quiet")
     with prometheus(tmp_path, port) as ask:

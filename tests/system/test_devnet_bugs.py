@@ -11,12 +11,12 @@ pytestmark = [pytest.mark.system, pytest.mark.lab]
 KNOWN = {b["name"]: b for b in bugs.as_json()["bugs"]}
 
 
-def test_there_are_at_least_ten():
+def test_devnet_has_at_least_ten_known_bugs():
     assert len(KNOWN) >= 10
 
 
 @pytest.mark.parametrize("name", sorted(KNOWN))
-def test_is_caught(run, name):
+def test_known_bug_is_caught_by_its_scenario_with_the_documented_reason(run, name):
     bug = KNOWN[name]
     early = ["--fail-early"] if name != "loses-its-disk" else []  # what it is known by comes a little later
     ended = run(ROOT / bug["caught_by"], *early, "--set", f"network.nodes.bugs=[{name}]")
@@ -24,7 +24,7 @@ def test_is_caught(run, name):
     assert any(bug["reason_has"] in reason for reason in ended.verdict["reasons"]), ended.verdict["reasons"]
 
 
-def test_a_bug_in_a_folder_of_ones_own_is_caught_as_well(run, tmp_path):
+def test_custom_bug_loaded_from_bugs_path_is_caught(run, tmp_path):
     name = "hangs" if "hangs" in KNOWN else sorted(KNOWN)[0]
     module = next(p for p in (ROOT / "runner/devnet/bugs").glob("*.py") if f'"{name}"' in p.read_text())
     own = tmp_path / "bugs"

@@ -99,7 +99,7 @@ def file(network, tmp_path):
     return write
 
 
-def test_a_scenario_for_every_place_holds_here_too(network, run):
+def test_driver_independent_scenario_holds_on_docker(network, run):
     ended = run(SCENARIOS.parent / "gossip.yaml", "--network", str(network), "--brief")
     assert ended.code == 0, ended
 
@@ -109,8 +109,8 @@ def test_the_shipped_scenario_holds(network, run):
     assert ended.code == 0, ended
 
 
-def test_a_container_that_is_replaced_in_a_split_comes_back_partitioned(chain, file, trial):
-    """The split is long enough for a busy machine; the chain has to heal after it, with the newcomer."""
+def test_container_replaced_during_a_partition_is_partitioned_again(chain, file, trial):
+    """The partition is long enough for a busy host. The chain must then recover with the new container."""
     path = file(
         "timeline:\n- {name: split, at: 1s, for: 15s, partition: halves}\n"
         "expect:\n"
@@ -132,8 +132,8 @@ def test_a_container_that_is_replaced_in_a_split_comes_back_partitioned(chain, f
     assert chain.reach() == chain.everybody()
 
 
-def test_when_the_runner_is_killed_nothing_is_left_after_the_lease(chain, file, trial):
-    """By an agent of this machine; the clocks are bent too, so that there is more than rules to undo."""
+def test_faults_heal_on_lease_expiry_after_the_runner_is_killed(chain, file, trial):
+    """The agent runs on the host. Clock skew is included so that the heal covers more than nftables rules."""
     before = chain.kernel()
     live = trial(
         file(LONG + "- {at: 1s, for: 60s, clock: {of: validator-1, offset: +1s}}\n"), "--lease", "3s"
@@ -145,8 +145,8 @@ def test_when_the_runner_is_killed_nothing_is_left_after_the_lease(chain, file, 
     assert chain.reach() == chain.everybody()
 
 
-def test_an_agent_in_a_container_of_its_own_goes_with_the_runner(chain, network, file, trial):
-    """The way for those who are not root, or whose engine is elsewhere."""
+def test_containerised_agent_heals_and_exits_after_the_runner_is_killed(chain, network, file, trial):
+    """A containerised agent is the option for non-root users and remote Docker engines."""
     network.write_text(f"{network.read_text()}agent: {{image: '{IMAGE}'}}\n")
     before = chain.kernel()
     live = trial(file(LONG), "--lease", "3s")
@@ -161,8 +161,8 @@ def test_an_agent_in_a_container_of_its_own_goes_with_the_runner(chain, network,
     wait_for(lambda: [1] if not helpers() else [], 60, "the end of the agent's container")
 
 
-def test_a_container_is_kept_down_and_brought_back_whatever_its_policy(chain, file, run):
-    """Docker restarts it at once when it is killed, and would wait ever longer."""
+def test_killed_container_is_kept_down_and_restarted_despite_its_restart_policy(chain, file, run):
+    """Docker would restart a killed container immediately, and then with increasing back-off."""
     ended = run(
         file(
             "timeline:\n- {name: off, at: 1s, for: 4s, kill: validator-3}\n"
@@ -188,7 +188,7 @@ def refused(path, code, *words):
     assert len(done.err.splitlines()) == 1, done
 
 
-def test_no_engine_no_containers_and_one_that_is_stopped(chain, network, file, monkeypatch):
+def test_missing_or_stopped_container_and_unreachable_engine_are_reported(chain, network, file, monkeypatch):
     path = file(LONG)
     fine = network.read_text()
     network.write_text(fine.replace("service: validator", "service: miner"))

@@ -35,7 +35,7 @@ expect:
         (["--brief", "--set", "network.nodes.bugs=[finalizes-without-quorum]"], 1, "violated", "conflict in"),
     ],
 )
-def test_it_ends_when_the_verdict_is_certain(run, tmp_path, words, code, why, reason):
+def test_run_ends_early_when_the_verdict_is_certain(run, tmp_path, words, code, why, reason):
     (tmp_path / "split.yaml").write_text(SCENARIO)
     ended = run(tmp_path / "split.yaml", *words)
     assert ended.code == code, str(ended)

@@ -26,7 +26,7 @@ BAD = {
 
 
 @pytest.mark.parametrize("what", BAD)
-def test_bad_input_is_2_and_nothing_was_started(scenario, tmp_path, what):
+def test_invalid_input_exits_2_without_starting_anything(scenario, tmp_path, what):
     path = tmp_path / "none.yaml" if BAD[what] is None else scenario(BAD[what])
     ended = seatrial("run", str(path), "--out", str(tmp_path / "runs"))
     assert ended.code == 2, str(ended)
@@ -47,7 +47,7 @@ def test_bad_input_is_2_and_nothing_was_started(scenario, tmp_path, what):
     ],
     ids=["no program", "ends at once", "dead unasked", "never listens", "never logs"],
 )  # fmt: skip
-def test_a_network_that_cannot_be_started_is_4(trial, scenario, network, cause, said):
+def test_network_that_fails_to_start_exits_4(trial, scenario, network, cause, said):
     live = trial(scenario(KILL + "expect: [{before: faults, that: up}]\n", network=network))
     ended = live.end(30)
     assert ended.code == 4, str(ended)
@@ -60,7 +60,7 @@ def test_a_network_that_cannot_be_started_is_4(trial, scenario, network, cause, 
     assert (live.directory / "verdict.json").exists()
 
 
-def test_a_steady_state_that_never_comes_is_inconclusive(trial, scenario):
+def test_unreached_steady_state_exits_3_without_injecting_faults(trial, scenario):
     rest = (
         KILL.replace("s1", "n1")
         + "expect:\n  - {before: faults, within: 2s, hold: 1s, that: height > 9999}\n"
@@ -75,7 +75,7 @@ def test_a_steady_state_that_never_comes_is_inconclusive(trial, scenario):
 @pytest.mark.parametrize(
     ("that", "code", "verdict"), [("connected", 0, "held"), ("height > 9999", 1, "violated")], ids=["0", "1"]
 )
-def test_held_and_violated(run, scenario, that, code, verdict):
+def test_held_exits_0_and_violated_exits_1(run, scenario, that, code, verdict):
     rest = (
         KILL.replace("s1", "n1") + f"expect:\n  - {{after: crash, within: 3s, hold: 500ms, that: {that}}}\n"
     )
@@ -86,7 +86,7 @@ def test_held_and_violated(run, scenario, that, code, verdict):
     assert ended.verdict["reasons"]
 
 
-def test_of_several_files_the_worst_counts(scenario, tmp_path):
+def test_run_of_several_scenarios_exits_with_the_worst_result(scenario, tmp_path):
     short = KILL.replace("s1", "n1")
     good = scenario(short + "expect: [{before: faults, that: up}]\n", name="good")
     bad = scenario(short + "expect:\n  - {always: height > 9999}\n", name="bad")

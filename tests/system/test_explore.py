@@ -12,7 +12,7 @@ from tests.system.conftest import seatrial
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(360)]
 
 
-def test_a_known_bug_is_found_made_small_and_confirmed(tmp_path):
+def test_known_bug_is_found_shrunk_and_confirmed(tmp_path):
     bugs = "network.nodes.bugs=[forgets-peers]"
     words = ["--set", bugs, "--jobs", "2", "--seed", "4442", "--json"]
     ended = seatrial("explore", "scenarios/devnet/explore.yaml", *words, "--out", str(tmp_path), within_s=300)

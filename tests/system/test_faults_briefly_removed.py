@@ -105,7 +105,7 @@ def links_table(*enter: str) -> str:
     return f"{found[1]} seatrial_links"
 
 
-def test_rules_of_cuts_and_links_put_out_of_force_and_back(trial, scenario):
+def test_briefly_disabled_partition_and_link_rules_are_detected(trial, scenario):
     live = trial(scenario(LINKS, network=SLEEPERS), "--json")
     live.wait_event("steady")
     switch = ("nsenter", "-t", str(live.status()["agent"]), "-n")
@@ -117,7 +117,7 @@ def test_rules_of_cuts_and_links_put_out_of_force_and_back(trial, scenario):
     not_in_force(ended.verdict, {"apart", "slow"}, span)
 
 
-def test_the_rule_that_hands_packets_to_the_engine_is_taken_out(trial, scenario):
+def test_removed_nfqueue_rule_disproves_only_the_link_fault(trial, scenario):
     live = trial(scenario(LINKS, network=SLEEPERS), "--json")
     live.wait_event("steady")
     switch = ("nsenter", "-t", str(live.status()["agent"]), "-n")
@@ -141,7 +141,7 @@ def test_the_rule_that_hands_packets_to_the_engine_is_taken_out(trial, scenario)
     )
 
 
-def test_limits_of_groups_lifted_by_hand_and_put_back(trial, scenario):
+def test_briefly_lifted_cgroup_limits_are_detected(trial, scenario):
     text = (
         "timeline:\n"
         "  - {at: 2s, for: 5s, starve: {of: n1, cpu: 5%}, name: weak}\n"
@@ -181,7 +181,7 @@ def ours(group: Path, live: Trial) -> bool:
     return bool(inside & set(live.host_pids()))
 
 
-def test_rules_in_the_namespace_of_a_found_node_flushed_and_put_back(trial, tmp_path, monkeypatch):
+def test_briefly_flushed_rules_in_an_attached_node_namespace_are_detected(trial, tmp_path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     with ExternalDevnet(5) as network:
         path = tmp_path / "found.yaml"

@@ -93,7 +93,7 @@ def zero_of(live: Trial) -> float:
     return datetime.fromisoformat(event["wall"]).timestamp() - (event["t"] - event["zero"]) - wall
 
 
-def test_a_stream_across_halves_stops_and_goes_on(trial, scenario, in_node):
+def test_stream_across_a_partition_stops_and_resumes_after_the_heal(trial, scenario, in_node):
     live = trial(
         scenario(
             "timeline:\n  - {at: 2s, for: 4s, partition: {sides: {left: [n1, n2], right: [n3, n4]}}, name: split}\n"
@@ -124,7 +124,7 @@ def test_a_stream_across_halves_stops_and_goes_on(trial, scenario, in_node):
         assert max(b - a for a, b in itertools.pairwise(own)) < 1.5, pair
 
 
-def test_a_one_way_cut_is_one_way(trial, scenario, in_node):
+def test_one_way_cut_blocks_only_one_direction(trial, scenario, in_node):
     live = trial(
         scenario("timeline:\n  - {at: 2s, for: 3s, cut: {from: n1, to: n2}, name: mute}\nexpect: [{before: faults, that: up}]\n"),
         "--json", "--keep",
@@ -144,8 +144,8 @@ def test_a_one_way_cut_is_one_way(trial, scenario, in_node):
     assert len(between(free, zero + 2.1, zero + 4.95)) > 70
 
 
-def test_gossip_is_closed_and_the_api_stays_open(trial, scenario, in_node):
-    """Once as planned, and once triggered, when nobody could probe the ports beforehand."""
+def test_port_block_stops_p2p_traffic_and_leaves_the_api_reachable(trial, scenario, in_node):
+    """Covers a scheduled fault, and a triggered fault whose ports cannot be probed in advance."""
     live = trial(
         scenario(
             "timeline:\n"

@@ -28,7 +28,7 @@ def said_from_to(verdict: dict, name: str) -> list[tuple[float, float]]:
     return [(float(a), float(b)) for r in reasons for a, b in FROM_TO.findall(r)]
 
 
-def test_rules_flushed_by_hand_are_told_from_when_to_when(trial, scenario):
+def test_externally_flushed_rules_are_reported_with_the_time_range(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 1s, for: 5s, partition: halves, name: split}\n"
@@ -54,8 +54,8 @@ def test_rules_flushed_by_hand_are_told_from_when_to_when(trial, scenario):
     assert fault(verdict, "split")["healed"] is True
 
 
-def test_rules_that_come_back_are_a_gap_still(trial, scenario):
-    """The element that keeps the cuts alive is taken out for a moment: the next renewal brings it back."""
+def test_lapse_is_reported_even_if_the_rules_are_restored(trial, scenario):
+    """The nftables set element that keeps the cuts active is removed; the next lease renewal restores it."""
     live = trial(
         scenario(
             "timeline:\n  - {at: 1s, for: 6s, partition: halves, name: split}\nexpect: [{before: faults, that: up}]\n"
@@ -102,7 +102,7 @@ def intruder() -> Iterator[list[subprocess.Popen[bytes]]]:
         process.wait()
 
 
-def test_a_pause_a_kill_and_a_clock_that_others_undo(trial, scenario, intruder):
+def test_externally_reverted_pause_kill_and_clock_skew_are_detected(trial, scenario, intruder):
     live = trial(
         scenario(
             "limits: {lose_quorum: true}\n"
@@ -152,7 +152,7 @@ def the_eye(live: Trial) -> int:
     return found[0]
 
 
-def test_without_an_eye_nothing_is_proved(trial, scenario):
+def test_fault_is_unverified_if_the_monitor_process_is_killed(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 2s, for: 3s, partition: halves, name: split}\n"
@@ -168,7 +168,7 @@ def test_without_an_eye_nothing_is_proved(trial, scenario):
     assert all(e["verdict"] == "unknown" for e in ended.verdict["expectations"])
 
 
-def test_a_run_that_sees_nothing_ends_at_its_limit(trial, scenario):
+def test_run_aborts_when_no_samples_arrive_within_the_blind_limit(trial, scenario):
     live = trial(
         scenario(
             "limits: {blind: 2s}\ntimeline:\n  - {at: 1s, for: 60s, partition: halves, name: split}\nexpect: [{before: faults, that: up}]\n"
@@ -185,7 +185,7 @@ def test_a_run_that_sees_nothing_ends_at_its_limit(trial, scenario):
 
 
 @pytest.mark.parametrize("which", ["outer", "agent"])
-def test_the_agent_killed_in_the_middle(trial, scenario, which):
+def test_agent_killed_mid_run_is_inconclusive_and_leaves_nothing_behind(trial, scenario, which):
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, for: 30s, partition: halves, name: split}\n"

@@ -55,7 +55,7 @@ def gate(tmp_path):
     return call
 
 
-def test_a_bug_is_found_and_only_a_fault_brings_it_out(gate, tmp_path):
+def test_gate_fails_on_a_bug_while_its_control_trials_hold(gate, tmp_path):
     reports = ["--junit", "new/report.xml", "--markdown", "new/page.md", "--export", "textfile:seatrial.prom"]
     done = gate(GATE, "--all", "--json", *reports)
     assert done.returncode == 1, done.stderr
@@ -76,7 +76,7 @@ def test_a_bug_is_found_and_only_a_fault_brings_it_out(gate, tmp_path):
     assert len(set(begun)) == 3
 
 
-def test_interrupted_it_heals_and_goes_on_where_it_was(gate, tmp_path):
+def test_interrupted_gate_resumes_with_its_completed_trials(gate, tmp_path):
     (tmp_path / "gate.yaml").write_text(GATE.replace("forgets-peers", "").replace("undisturbed: 1", ""))
     started = subprocess.Popen(
         [*COMMAND, "gate", "gate.yaml", "--jobs", "1"],

@@ -64,7 +64,7 @@ def network(tmp_path):
     return path
 
 
-def test_what_a_network_says_harms_nobody(network, tmp_path):
+def test_malicious_node_cannot_control_the_terminal_run_code_or_read_secrets(network, tmp_path):
     secret = "s3cr3t-of-a-person"
     done = subprocess.run(
         [*COMMAND, "run", str(network), "--out", str(tmp_path / "runs")],
@@ -102,7 +102,7 @@ def test_what_a_network_says_harms_nobody(network, tmp_path):
     ],
     ids=["aliases", "depth", "count", "name", "file", "device", "tag"],
 )
-def test_a_bomb_is_one_clear_error(text, tmp_path):
+def test_yaml_bomb_exits_2_with_a_clear_error_within_a_memory_limit(text, tmp_path):
     path = tmp_path / "bomb.yaml"
     path.write_text(text)
 

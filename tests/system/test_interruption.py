@@ -42,7 +42,7 @@ def in_force(live: Trial) -> Footprint:
 
 @pytest.mark.root
 @pytest.mark.parametrize("victim", ["runner", "outer", "agent", "first"])
-def test_killed_in_the_middle_nothing_is_left_within_the_lease(trial, scenario, victim):
+def test_sigkill_of_the_runner_or_an_agent_process_leaves_nothing_behind(trial, scenario, victim):
     live = trial(scenario(ALL_AT_ONCE))
     footprint = in_force(live)
     outer, first, agent = descendants(live.status()["agent"])[:3]
@@ -57,7 +57,7 @@ def test_killed_in_the_middle_nothing_is_left_within_the_lease(trial, scenario, 
 
 
 @pytest.mark.root
-def test_the_runner_and_the_outer_process_killed_together(trial, scenario):
+def test_sigkill_of_both_runner_and_outer_agent_process_leaves_nothing_behind(trial, scenario):
     live = trial(scenario(ALL_AT_ONCE))
     footprint = in_force(live)
     for pid in (live.process.pid, live.status()["agent"]):
@@ -67,10 +67,8 @@ def test_the_runner_and_the_outer_process_killed_together(trial, scenario):
 
 
 @pytest.mark.root
-def test_a_runner_that_is_stopped_loses_its_lease_and_the_network_heals(trial, scenario):
-    """A stopped runner cannot renew: the faults are gone when the lease is, and the run says so when it
-    goes on.
-    """
+def test_stopped_runner_loses_its_lease_and_the_network_heals(trial, scenario):
+    """A stopped runner cannot renew the lease. Faults heal when it expires, and the resumed run reports it."""
     live = trial(scenario(ALL_AT_ONCE), "--json", "--lease", "2s")
     in_force(live)
     paused = live.pids_of("n3")[0]
@@ -120,7 +118,7 @@ def ended_well(live: Trial, footprint: Footprint, sent: float, *, started: bool)
 
 
 @pytest.mark.parametrize("number", SIGNALS, ids=lambda s: s.name)
-def test_during_a_fault(trial, scenario, number):
+def test_signal_during_a_fault_heals_and_exits_cleanly(trial, scenario, number):
     live = trial(scenario(ALL_AT_ONCE), "--json")
     footprint = in_force(live)
     live.at(2.0)
@@ -128,7 +126,7 @@ def test_during_a_fault(trial, scenario, number):
     ended_well(live, footprint, time.monotonic(), started=True)
 
 
-def test_before_the_steady_state(trial, scenario):
+def test_sigint_before_the_steady_state_exits_cleanly(trial, scenario):
     rest = (
         "timeline:\n  - {at: 1s, for: 1s, kill: n1}\nexpect:\n  - {before: faults, that: height > 100000}\n"
     )
@@ -139,8 +137,8 @@ def test_before_the_steady_state(trial, scenario):
     ended_well(live, footprint, time.monotonic(), started=False)
 
 
-def test_while_it_starts(trial, scenario):
-    """A node that is never ready holds the start up; the signal must not have to wait for it."""
+def test_sigterm_during_network_startup_exits_cleanly(trial, scenario):
+    """A node that never becomes ready blocks startup; signal handling must not wait for it."""
     network = "{names: s, count: 3, run: [sleep, 100], ready: {port: 99, within: 60s}}"
     rest = "timeline:\n  - {at: 1s, for: 1s, kill: s1}\nexpect: [{before: faults, that: up}]\n"
     live = trial(scenario(rest, network=network), "--json")
@@ -151,7 +149,7 @@ def test_while_it_starts(trial, scenario):
     ended_well(live, footprint, time.monotonic(), started=False)
 
 
-def test_as_soon_as_there_is_a_run_directory(trial, scenario):
+def test_sigterm_right_after_creating_the_run_directory_exits_4(trial, scenario):
     live = trial(scenario(ALL_AT_ONCE), "--json")
     assert live.directory
     os.kill(live.process.pid, signal.SIGTERM)
@@ -160,7 +158,7 @@ def test_as_soon_as_there_is_a_run_directory(trial, scenario):
     assert "Traceback" not in ended.err
 
 
-def test_in_the_last_window(trial, scenario):
+def test_sigint_in_the_last_window_exits_4_and_keeps_the_fault_evidence(trial, scenario):
     rest = (
         "timeline:\n  - {at: 500ms, for: 1s, kill: n1, name: crash}\n"
         "expect:\n  - {after: crash, within: 60s, hold: 1s, that: connected}\n  - {always: up}\n"
@@ -176,7 +174,7 @@ def test_in_the_last_window(trial, scenario):
     assert ended.verdict["faults"][0]["healed"] is True
 
 
-def test_twice_is_at_once(trial, scenario):
+def test_second_sigint_exits_promptly_and_leaves_nothing_behind(trial, scenario):
     live = trial(scenario(ALL_AT_ONCE), "--json")
     footprint = in_force(live)
     for _ in range(2):
@@ -189,8 +187,8 @@ def test_twice_is_at_once(trial, scenario):
     assert "Traceback" not in ended.err
 
 
-def test_ctrl_c_in_a_terminal_reaches_the_runner_alone(trial, scenario):
-    """The whole process group gets the signal there; agent and nodes are in sessions of their own."""
+def test_ctrl_c_in_a_terminal_signals_only_the_runner(trial, scenario):
+    """A terminal signals the whole process group; the agent and the nodes run in separate sessions."""
     live = trial(scenario(ALL_AT_ONCE), "--json", own_group=True)
     footprint = in_force(live)
     inside = descendants(live.status()["agent"])

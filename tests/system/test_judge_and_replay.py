@@ -51,7 +51,7 @@ def choices(run: Path) -> dict[str, tuple]:
     return found
 
 
-def test_judging_again_gives_the_same_bytes_from_the_journal_alone(first, tmp_path):
+def test_rejudging_from_the_journal_gives_a_byte_identical_verdict(first, tmp_path):
     _, run = first
     alone = tmp_path / run.name
     alone.mkdir()
@@ -65,7 +65,7 @@ def test_judging_again_gives_the_same_bytes_from_the_journal_alone(first, tmp_pa
     )
 
 
-def test_other_expectations_give_another_verdict(first, tmp_path):
+def test_rejudging_with_different_expectations_changes_the_verdict(first, tmp_path):
     _, run = first
     stricter = tmp_path / "stricter.yaml"
     stricter.write_text(TEXT.replace("that: connected", "that: height > 100000"))
@@ -77,7 +77,7 @@ def test_other_expectations_give_another_verdict(first, tmp_path):
     assert ended.code in (2, 3), str(ended)
 
 
-def test_a_journal_that_was_cut_off_is_not_a_verdict(first, tmp_path):
+def test_truncated_journal_is_judged_inconclusive(first, tmp_path):
     _, run = first
     half = tmp_path / "half"
     shutil.copytree(run, half)
@@ -89,7 +89,7 @@ def test_a_journal_that_was_cut_off_is_not_a_verdict(first, tmp_path):
     assert ended.verdict["verdict"] == "inconclusive"
 
 
-def test_a_replay_makes_the_same_choices(first, tmp_path):
+def test_replay_selects_the_same_targets(first, tmp_path):
     _, run = first
     ended = seatrial("replay", str(run), "--out", str(tmp_path / "again"), "--json")
     assert ended.code == 0, str(ended)
@@ -105,7 +105,7 @@ def plan(path: Path, *more: str) -> dict:
     return json.loads(ended.out)
 
 
-def test_the_same_seed_makes_the_same_plan_and_another_one_another(first):
+def test_same_seed_gives_the_same_plan_and_a_different_seed_does_not(first):
     path, run = first
     assert plan(path) == plan(path)
     assert plan(path, "--seed", "6") == plan(path, "--seed", "6")
@@ -117,7 +117,7 @@ def test_the_same_seed_makes_the_same_plan_and_another_one_another(first):
     assert hit == {name: found[0] for name, found in choices(run).items()}, "and it is what was done"
 
 
-def test_without_a_seed_one_is_drawn_shown_and_kept(trial, scenario, tmp_path):
+def test_missing_seed_is_generated_printed_and_recorded(trial, scenario, tmp_path):
     rest = "timeline:\n  - {at: 500ms, for: 500ms, kill: {pick: 1}, name: crash}\nexpect: [{before: faults, that: up}]\n"
     path = scenario(rest)
     path.write_text(path.read_text().replace("seed: 5\n", ""))

@@ -28,7 +28,7 @@ def pieces(verdict: dict, name: str) -> dict[str, bool | None]:
     return {e["what"].split()[0]: e["agrees"] for e in fault(verdict, name)["evidence"]}
 
 
-def test_every_condition_of_links_is_proved_and_gone(trial, scenario):
+def test_every_link_impairment_is_verified_and_healed(trial, scenario):
     ended = trial(
         scenario(
             "timeline:\n"
@@ -49,8 +49,8 @@ def test_every_condition_of_links_is_proved_and_gone(trial, scenario):
     assert set(pieces(ended.verdict, "narrow")) == {"rate"}
 
 
-def test_a_network_that_is_slow_and_lossy_by_nature_can_be_split(trial, scenario):
-    """Neither its heartbeats nor its sweeps mistake loss for a cut, or a cut for loss."""
+def test_partition_is_verified_on_a_slow_and_lossy_network(trial, scenario):
+    """Neither heartbeats nor reachability scans confuse packet loss with a partition."""
     ended = trial(
         scenario(
             "  links: [{between: [nodes, nodes], delay: 200ms, jitter: 20ms, loss: 20%}]\n"
@@ -67,7 +67,7 @@ def test_a_network_that_is_slow_and_lossy_by_nature_can_be_split(trial, scenario
     )
 
 
-def test_rules_of_links_that_are_flushed_leave_no_evidence(trial, scenario):
+def test_flushed_link_rules_disprove_the_fault(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 3s, for: 8s, link: {of: n1, loss: 30%, delay: 50ms}, name: bad}\nexpect: [{before: faults, that: up}]\n"
@@ -82,7 +82,7 @@ def test_rules_of_links_that_are_flushed_leave_no_evidence(trial, scenario):
     assert any("'bad' was not effective" in r for r in ended.verdict["reasons"])
 
 
-def test_names_connections_and_memory(trial, scenario):
+def test_reset_is_verified_but_dns_and_memory_faults_without_effect_are_not(trial, scenario):
     ended = trial(
         scenario(
             "timeline:\n"
@@ -100,7 +100,7 @@ def test_names_connections_and_memory(trial, scenario):
     assert (found["effective"], found["healed"]) == (True, True), found
 
 
-def test_a_quota_that_an_idle_node_never_meets_is_no_evidence(trial, scenario):
+def test_cpu_quota_on_an_idle_node_is_unverified(trial, scenario):
     ended = trial(
         scenario(
             "timeline:\n  - {at: 1s, for: 3s, starve: {of: n1, cpu: 90%}, name: idle}\nexpect: [{before: faults, that: up}]\n"
@@ -113,7 +113,7 @@ def test_a_quota_that_an_idle_node_never_meets_is_no_evidence(trial, scenario):
     assert "was never throttled" in found["reason"]
 
 
-def test_the_same_on_a_network_that_others_made(run, tmp_path: Path, monkeypatch):
+def test_link_dns_and_reset_faults_apply_to_an_attached_network(run, tmp_path: Path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     with ExternalDevnet(4) as network:
         path = tmp_path / "found.yaml"

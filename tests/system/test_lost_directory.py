@@ -18,7 +18,7 @@ LONG = (
 SLEEPERS = "{names: s, count: 3, run: [sleep, 1000]}"
 
 
-def test_a_deleted_run_directory_ends_the_trial_with_what_is_known(trial, scenario):
+def test_deleted_run_directory_ends_the_trial_with_partial_results(trial, scenario):
     live = trial(scenario(LONG, network=SLEEPERS), "--json")
     live.at(3.5)
     folder = live.directory
@@ -33,8 +33,8 @@ def test_a_deleted_run_directory_ends_the_trial_with_what_is_known(trial, scenar
     assert [(e["name"], e["verdict"]) for e in verdict["expectations"]] == [("after nap", "held")]
 
 
-def test_a_full_disk_ends_it_too(trial, scenario, tmp_path):
-    """The run directories are on a small file system of their own."""
+def test_full_disk_ends_the_trial_with_partial_results(trial, scenario, tmp_path):
+    """The run directories are on a small tmpfs."""
     disk = tmp_path / "runs0"
     disk.mkdir()
     small = ["mount", "-t", "tmpfs", "-o", "size=4m", "small", str(disk)]

@@ -135,25 +135,25 @@ def meant(lie: str, lasting: dict[str, str], momentary: dict[str, str]) -> set[s
     return set(lasting) | (set(momentary) if lie in ("idle", "late", "wrong") else set())
 
 
-def test_an_honest_agent_is_believed(lied_to):
+def test_faults_of_an_honest_agent_are_verified(lied_to):
     text = trials(SLEEPERS, honest(LASTING), MOMENTARY)
     believed(lied_to("", text), {**honest(LASTING), **MOMENTARY})
 
 
 @pytest.mark.parametrize("lie", EVERY_LIE)
-def test_a_lie_about_a_fault_is_never_held(lied_to, lie):
+def test_false_fault_report_never_yields_held(lied_to, lie):
     disbelieved(lied_to(lie, trials(SLEEPERS, LASTING, MOMENTARY)), meant(lie, LASTING, MOMENTARY))
 
 
 RESET = {"reset": "reset: {between: [n1, [n2, n3, n4]]}"}
 
 
-def test_an_honest_agent_is_believed_of_a_chain(lied_to):
+def test_faults_of_an_honest_agent_on_a_chain_are_verified(lied_to):
     believed(lied_to("", trials(CHAIN, CHAINED, RESET)), {**CHAINED, **RESET})
 
 
 @pytest.mark.parametrize("lie", ["idle", "late", "wrong"])
-def test_a_lie_about_a_chain_is_never_held(lied_to, lie):
+def test_false_fault_report_on_a_chain_never_yields_held(lied_to, lie):
     disbelieved(lied_to(lie, trials(CHAIN, CHAINED, RESET)), meant(lie, CHAINED, RESET))
 
 
@@ -173,12 +173,12 @@ def found(tmp_path, monkeypatch) -> Iterator[str]:
 ONCE = {"again": "restart: n1", "reset": "reset: {between: [n4, n5]}"}
 
 
-def test_an_honest_agent_is_believed_of_what_it_found(lied_to, found):
+def test_faults_of_an_honest_agent_on_attached_nodes_are_verified(lied_to, found):
     believed(lied_to("", trials(found, honest(FOUND), ONCE)), {**honest(FOUND), **ONCE})
 
 
 @pytest.mark.parametrize("lie", EVERY_LIE)
-def test_a_lie_about_found_nodes_is_never_held(lied_to, found, lie):
+def test_false_fault_report_on_attached_nodes_never_yields_held(lied_to, found, lie):
     disbelieved(lied_to(lie, trials(found, FOUND, ONCE)), meant(lie, FOUND, ONCE))
 
 
@@ -193,20 +193,20 @@ SPLIT = (
 )
 
 
-def test_nodes_that_seem_to_stand_still_are_not_recovered(lied_to):
+def test_stale_samples_do_not_count_as_recovery(lied_to):
     outcome = lied_to("stale", SPLIT + STATE, after_s=7.0)
     assert outcome.exit_code in (1, 3), outcome.verdict.reasons
 
 
-def test_stale_agreement_is_no_agreement(lied_to):
-    """Nothing but agreement is asked for, and what everybody said before the fault agrees."""
+def test_stale_samples_do_not_count_as_agreement(lied_to):
+    """Only agreement is expected, and the stale pre-fault responses all agree."""
     that = "  - {after: split, within: 6s, hold: 2s, that: {agree: head}}\n"
     outcome = lied_to("stale", SPLIT + that, after_s=3.0)
     assert outcome.exit_code in (1, 3), outcome.verdict.reasons
     assert any("stale" in r or "clock" in r for r in outcome.verdict.reasons), outcome.verdict.reasons
 
 
-def test_half_of_the_nodes_is_not_all_of_them(lied_to):
+def test_samples_that_omit_half_of_the_nodes_never_yield_held(lied_to):
     outcome = lied_to("partial", SPLIT + STATE)
     assert outcome.exit_code in (1, 3, 4), outcome.verdict.reasons
     assert outcome.verdict.verdict != "held"

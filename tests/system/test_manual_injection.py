@@ -59,7 +59,7 @@ def at_node(
     )
 
 
-def test_exec_is_inside_the_node(up):
+def test_exec_runs_in_the_network_namespace_of_the_node(up):
     address = up.status()["nodes"]["n2"]["address"]
     program = (
         "import socket as s; a = s.socket(type=2); a.connect(('10.77.0.1', 9)); print(a.getsockname()[0])"
@@ -68,7 +68,7 @@ def test_exec_is_inside_the_node(up):
     assert (done.returncode, done.stdout.strip()) == (0, address), done
 
 
-def test_exec_passes_code_input_and_both_outputs_on(up):
+def test_exec_forwards_exit_code_stdin_stdout_and_stderr(up):
     done = at_node(up, "n1", "sh", "-c", "cat; echo wrong >&2; exit 7", given="line\n" * 3000)
     assert done.returncode == 7
     assert done.stdout == "line\n" * 3000
@@ -77,7 +77,7 @@ def test_exec_passes_code_input_and_both_outputs_on(up):
     assert not list(up.directory.glob("exec-*")), "the pipes are removed"
 
 
-def test_exec_of_nothing_and_nobody(up):
+def test_exec_with_an_unknown_node_or_program_fails_with_a_clear_error(up):
     for words in (("n9", "true"), ("n1", "/no/such/program")):
         done = at_node(up, words[0], *words[1:])
         assert done.returncode != 0
@@ -85,7 +85,7 @@ def test_exec_of_nothing_and_nobody(up):
         assert words[0] in done.stderr or words[1] in done.stderr
 
 
-def test_a_partition_injected_is_in_force_and_heals(up):
+def test_injected_partition_blocks_traffic_and_then_heals(up):
     done = seatrial("inject", "partition=halves", "for=6s", "--run", str(up.directory), "--json")
     assert done.code == 0, str(done)
     name = done.verdict["trial"]
@@ -103,7 +103,7 @@ def test_a_partition_injected_is_in_force_and_heals(up):
     assert up.events("beat")[-1]["through"] is True
 
 
-def test_kill_and_clock_by_hand(up):
+def test_injected_kill_and_clock_faults_take_effect_and_heal(up):
     for words in (["kill={of: n3}", "for=1s"], ["{for: 1s, clock: {of: n4, offset: +30s}}"]):
         done = seatrial("inject", *words, "--run", str(up.directory), "--json")
         assert done.code == 0, str(done)
@@ -116,7 +116,7 @@ def test_kill_and_clock_by_hand(up):
     ("words", "said"),
     [(["kill=n9", "for=1s"], "n9"), (["kill=n1"], "for"), (["explode=n1", "for=1s"], "explode")],
 )
-def test_what_cannot_be_injected_is_said(up, words, said):
+def test_invalid_inject_exits_2_and_the_network_keeps_running(up, words, said):
     done = seatrial("inject", *words, "--run", str(up.directory))
     assert done.code == 2, str(done)
     assert said in done.err
@@ -124,12 +124,11 @@ def test_what_cannot_be_injected_is_said(up, words, said):
     assert up.process.poll() is None
 
 
-def test_the_timeline_of_the_file_is_not_followed(up):
+def test_up_does_not_run_the_scenario_timeline(up):
     assert all(e["step"].startswith(("injected", "nap", "crash", "later")) for e in up.events("step"))
 
 
-def test_a_step_joins_the_timeline_at_its_moment(up):
-    """``end of`` another one that was injected, and by a name of its own."""
+def test_injected_step_can_be_scheduled_relative_to_another_injected_step(up):
     for words in (
         ["pause=n2", "for=6s", "name=nap"],
         ["kill=nap", "at=end of nap + 500ms", "for=1s", "name=crash"],
@@ -152,8 +151,8 @@ def height(live: Trial) -> int:
     return max(n.get("facts", {}).get("height", 0) for n in live.events("sample")[-1]["nodes"].values())
 
 
-def test_a_step_waits_for_its_condition(up):
-    """As long as it says from now on, however long the network has been up."""
+def test_injected_step_waits_for_its_trigger_condition(up):
+    """``within`` counts from the injection, regardless of how long the network has been up."""
     up.at(6)
     words = [f"{{when: height >= {height(up) + 4}, within: 5s, for: 500ms, pause: n1, name: later}}"]
     done = seatrial("inject", *words, "--run", str(up.directory))
@@ -164,14 +163,14 @@ def test_a_step_waits_for_its_condition(up):
     up.wait_event("paused", 5, node="n1")
 
 
-def test_who_waits_for_a_condition_is_answered_when_it_holds(up):
+def test_await_request_returns_once_its_condition_holds(up):
     up.at(6)
     wanted = height(up) + 4
     request(up.directory, {"do": "await", "step": {"when": f"height >= {wanted}", "within": "5s"}})
     assert height(up) >= wanted
 
 
-def test_down_ends_it(trial, scenario):
+def test_down_stops_the_network_and_leaves_nothing_behind(trial, scenario):
     up = trial(scenario("expect: [{before: faults, that: up}]\n"), command="up")
     up.wait_event("kept")
     footprint = Footprint(up)
@@ -200,7 +199,7 @@ def test_a_run_is_kept_on_violation_until_a_signal(trial, scenario):
     footprint.assert_gone(1.0)
 
 
-def test_a_kept_network_does_not_go_on_with_what_its_run_had_left(trial, scenario):
+def test_kept_network_does_not_resume_the_timeline_of_an_aborted_run(trial, scenario):
     rest = (
         "abort:\n  - {when: components >= 2}\ntimeline:\n"
         "  - {at: 500ms, for: rest, partition: halves, name: split}\n  - {at: 4s, for: 1s, pause: n1, name: nap}\n"
@@ -217,8 +216,8 @@ def test_a_kept_network_does_not_go_on_with_what_its_run_had_left(trial, scenari
 
 @pytest.mark.parametrize("moment", ["steady", "heal"])
 @pytest.mark.parametrize("command", ["up", "run"])
-def test_what_is_injected_while_the_run_ends_lasts_as_long_as_it_says(trial, scenario, command, moment):
-    """On a network for work by hand the run is over a second after its steady state."""
+def test_fault_injected_while_the_run_ends_lasts_its_full_duration(trial, scenario, command, moment):
+    """With ``up``, the run ends one second after the steady state."""
     rest = "expect: [{before: faults, that: up}]\n"
     if command == "run" and moment == "steady":
         rest = "timeline: [{at: 500ms, for: 1s, pause: n4, name: first}]\n" + rest
@@ -242,7 +241,7 @@ def test_a_run_that_held_is_not_kept_on_violation(trial, scenario):
     )
 
 
-def test_two_networks_at_once_do_not_see_each_other(trial, scenario):
+def test_concurrent_networks_are_isolated_from_each_other(trial, scenario):
     rest = (
         "timeline:\n  - {at: 500ms, for: 2s, partition: halves, name: split}\n"
         "expect:\n  - {before: faults, hold: 500ms, that: finalized >= 1}\n"
@@ -254,8 +253,8 @@ def test_two_networks_at_once_do_not_see_each_other(trial, scenario):
         assert ended.code == 0, str(ended)
 
 
-def test_the_newest_live_network_is_found_without_being_named(up_in: Path):
-    """``--run`` may be left out: that is tried in a folder of its own."""
+def test_exec_defaults_to_the_newest_live_network(up_in: Path):
+    """``--run`` is optional. The test uses a separate working directory."""
     folder = up_in
     done = subprocess.run(
         [*COMMAND, "exec", "n1", "--", "true"], cwd=folder, env=environment(), timeout=30, check=False

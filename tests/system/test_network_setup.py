@@ -21,7 +21,7 @@ def said(live) -> list[str]:
     return (live.directory / "logs" / "setup.log").read_text().splitlines()
 
 
-def test_steps_after_the_start_find_nodes_that_are_ready_in_their_own_network(trial, scenario):
+def test_post_start_steps_run_in_the_node_namespace_once_nodes_are_ready(trial, scenario):
     get = "import urllib.request as u; print(u.urlopen('http://%s:8000/peer').read().decode())"
     live = trial(
         scenario(
@@ -38,7 +38,7 @@ def test_steps_after_the_start_find_nodes_that_are_ready_in_their_own_network(tr
     assert live.events("started")[-1]["t"] < live.events("steady")[0]["t"]
 
 
-def test_a_step_that_fails_ends_the_run_with_its_last_line(trial, scenario):
+def test_failed_setup_step_ends_the_run_and_shows_its_last_output_line(trial, scenario):
     step = "    - {of: n2, run: [sh, -c, 'echo nobody there >&2; exit 3'], after: start}\n"
     ended = trial(scenario("expect: [{before: faults, that: up}]\n", network=SERVERS + step)).end()
     assert ended.code == 4
@@ -46,7 +46,7 @@ def test_a_step_that_fails_ends_the_run_with_its_last_line(trial, scenario):
         assert words in ended.out + ended.err
 
 
-def test_a_step_is_tried_again_until_it_works_or_its_time_is_over(trial, scenario):
+def test_setup_step_is_retried_until_it_succeeds_or_times_out(trial, scenario):
     third = "echo once more >> $data/tries; test $$(wc -l < $data/tries) -ge 3"
     network = SERVERS + f"    - {{of: n1, run: [sh, -c, '{third}'], after: start, within: %s}}\n"
     live = trial(scenario("expect: [{before: faults, that: up}]\n", network=network % "20s"))
@@ -59,7 +59,7 @@ def test_a_step_is_tried_again_until_it_works_or_its_time_is_over(trial, scenari
     assert "retried for 300ms" in ended.out + ended.err
 
 
-def test_a_wiped_node_finds_again_what_set_up_had_made(trial, scenario):
+def test_wipe_restores_the_files_that_setup_created(trial, scenario):
     network = """
     names: n
     count: 3

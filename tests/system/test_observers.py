@@ -84,7 +84,7 @@ expect:
 KEY, TOKEN = "a-key-of-somebody", "a-token-of-somebody"
 
 
-def test_every_way_to_ask_and_no_secret_in_what_a_run_leaves(
+def test_all_observer_types_work_and_no_secret_reaches_the_run_output(
     trial: Callable[..., Trial], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
     monkeypatch.setenv("TRIED_KEY", KEY)

@@ -21,7 +21,7 @@ def lives(live, node: str) -> list[str]:
 
 
 @pytest.mark.parametrize("ready", ["{port: 8000}", "{log: I am there}", "{http: 'http://$address:8000/'}"])
-def test_a_node_is_ready_a_while_after_each_of_its_starts(trial, scenario, ready):
+def test_readiness_is_checked_again_after_each_restart(trial, scenario, ready):
     live = trial(
         scenario(
             "timeline:\n"
@@ -46,7 +46,7 @@ def test_a_node_is_ready_a_while_after_each_of_its_starts(trial, scenario, ready
         assert 1 <= ready_at - started < 5
 
 
-def test_a_node_that_does_not_get_ready_is_told_with_the_reason(trial, scenario):
+def test_node_that_never_becomes_ready_is_reported_with_the_reason(trial, scenario):
     once = "[sh, -c, 'test -e $data/mine && exec sleep 1000; touch $data/mine; exec python3 -m http.server 8000']"
     live = trial(
         scenario(
@@ -68,7 +68,7 @@ AFTER = """
 """
 
 
-def test_steps_after_the_start_are_done_for_who_was_wiped_or_comes_later(trial, scenario):
+def test_post_start_steps_also_run_for_wiped_and_late_starting_nodes(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n"
@@ -89,7 +89,7 @@ def test_steps_after_the_start_are_done_for_who_was_wiped_or_comes_later(trial, 
     assert lives(live, "late") == ["started", "ready"]
 
 
-def test_a_node_that_cannot_be_set_up_again_ends_the_run(trial, scenario):
+def test_failed_setup_of_a_wiped_node_ends_the_run(trial, scenario):
     once = "$$(grep -c n1 $run/told | grep -c 2)"
     live = trial(
         scenario(

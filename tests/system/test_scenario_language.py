@@ -31,7 +31,7 @@ def proved(ended) -> bool:
     return all(f["effective"] is True and f["healed"] is True for f in ended.verdict["faults"])
 
 
-def test_for_rest_lasts_until_the_last_window_and_is_healed(trial, scenario):
+def test_fault_with_duration_rest_is_healed_after_the_last_window(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, for: rest, isolate: s1, name: alone}\n"
@@ -49,7 +49,7 @@ def test_for_rest_lasts_until_the_last_window_and_is_healed(trial, scenario):
     assert live.events("end")[0]["t"] - live.events("steady")[0]["zero"] < 8
 
 
-def test_until_ends_a_fault_early_and_for_is_the_most(trial, scenario):
+def test_until_ends_a_fault_early_and_for_is_the_maximum_duration(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n"
@@ -67,7 +67,7 @@ def test_until_ends_a_fault_early_and_for_is_the_most(trial, scenario):
     assert proved(ended)
 
 
-def test_when_starts_a_step_and_where_chooses_then(trial, scenario):
+def test_when_triggers_a_step_and_where_selects_targets_at_start_time(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n"
@@ -98,7 +98,7 @@ def test_when_starts_a_step_and_where_chooses_then(trial, scenario):
     assert zero < begun["start"]
 
 
-def test_a_trigger_that_is_never_met_is_inconclusive_and_says_so(trial, scenario):
+def test_unmet_trigger_is_inconclusive_and_the_reason_names_the_condition(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {when: height >= 99999, within: 1s, for: 1s, kill: n1, name: crash}\n"
@@ -112,7 +112,7 @@ def test_a_trigger_that_is_never_met_is_inconclusive_and_says_so(trial, scenario
     assert live.events("trigger")[0]["met"] is False
 
 
-def test_an_abort_condition_heals_at_once_and_is_4(trial, scenario):
+def test_abort_condition_heals_immediately_and_exits_4(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, for: 60s, isolate: n1, name: alone}\n"
@@ -129,7 +129,7 @@ def test_an_abort_condition_heals_at_once_and_is_4(trial, scenario):
     assert fault(ended, "alone")["healed"] is True
 
 
-def test_a_roll_takes_one_after_another(trial, scenario):
+def test_roll_kills_one_node_at_a_time_on_schedule(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, for: 500ms, roll: 1s, kill: {of: [s1, s2, s3]}, name: rolling}\n"
@@ -151,7 +151,7 @@ def test_a_roll_takes_one_after_another(trial, scenario):
         assert b <= up["t"] - zero <= b + 0.5
 
 
-def test_a_roll_waits_for_the_last_one_to_be_well(trial, scenario):
+def test_roll_with_a_next_condition_restarts_every_node(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, restart: {of: [n1, n2, n3]}, roll: {next: synced, within: 10s}, name: rolling}\n"
@@ -166,7 +166,7 @@ def test_a_roll_waits_for_the_last_one_to_be_well(trial, scenario):
     assert proved(ended)
 
 
-def test_a_roll_that_waits_in_vain_stops_there(trial, scenario):
+def test_roll_stops_if_its_next_condition_times_out(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n"
@@ -181,7 +181,7 @@ def test_a_roll_that_waits_in_vain_stops_there(trial, scenario):
     assert len([e for e in live.events("started") if e["why"] != "first"]) == 1
 
 
-def test_onset_and_heal_spread_the_targets(trial, scenario):
+def test_onset_and_heal_stagger_the_targets_in_the_given_order(trial, scenario):
     live = trial(
         scenario(
             "limits: {lose_quorum: true}\n"
@@ -220,7 +220,7 @@ def test_a_flap_is_one_fault_with_many_intervals(trial, scenario):
     assert all(i["leaked_s"] < 0.5 for i in times)
 
 
-def test_a_repeat_with_redraw_hits_others_and_is_judged_each_time(trial, scenario):
+def test_repeat_with_redraw_varies_targets_and_judges_each_occurrence(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, for: 500ms, repeat: {times: 4, every: 3s, redraw: true},"
@@ -239,7 +239,7 @@ def test_a_repeat_with_redraw_hits_others_and_is_judged_each_time(trial, scenari
     assert ended.code == 0
 
 
-def test_joiners_wait_for_their_start(trial, scenario):
+def test_standby_nodes_start_only_at_their_start_step(trial, scenario):
     network = (
         "\n    - {group: old, names: o, count: 3, use: devnet, layer: 500ms}"
         "\n    - {group: new, names: j, count: 1, use: devnet, layer: 500ms, waits: true}"
@@ -260,7 +260,7 @@ def test_joiners_wait_for_their_start(trial, scenario):
     assert fault(ended, "join")["effective"] is True
 
 
-def test_a_supervisor_starts_again_what_ends(trial, scenario):
+def test_supervisor_restarts_crashed_nodes_but_not_a_killed_node(trial, scenario):
     network = '{names: s, count: 3, run: [sh, -c, "sleep 1.5; exit 3"], restarts: always}'
     live = trial(
         scenario(
@@ -278,7 +278,7 @@ def test_a_supervisor_starts_again_what_ends(trial, scenario):
     assert any("exit code 3" in r for r in ended.verdict["reasons"]), ended.verdict["reasons"]
 
 
-def test_a_kill_with_wipe_takes_the_data_along(trial, scenario):
+def test_kill_with_wipe_deletes_the_node_data(trial, scenario):
     script = "ls $data/seen >/dev/null 2>&1 && echo kept || echo empty; touch $data/seen; exec sleep 1000"
     words = script.replace("$data", "$HOME")
     live = trial(
@@ -298,7 +298,7 @@ def test_a_kill_with_wipe_takes_the_data_along(trial, scenario):
 
 
 @pytest.mark.parametrize("how", ["limits", "option"])
-def test_a_run_that_takes_too_long_is_ended(trial, scenario, how):
+def test_run_that_exceeds_its_time_limit_heals_and_exits_4(trial, scenario, how):
     rest = (
         "timeline:\n  - {at: 500ms, for: 1s, isolate: s1, name: alone}\n"
         "expect:\n  - {after: alone, within: 60s, hold: 1s, that: up}\n"
@@ -313,7 +313,7 @@ def test_a_run_that_takes_too_long_is_ended(trial, scenario, how):
     assert fault(ended, "alone")["healed"] is True
 
 
-def test_set_up_commands_save_lists_and_files(trial, tmp_path: Path):
+def test_saved_setup_values_lists_and_copied_files_are_available_to_nodes(trial, tmp_path: Path):
     (tmp_path / "shared.txt").write_text("from the folder\n")
     path = tmp_path / "setup.yaml"
     path.write_text(
@@ -336,8 +336,8 @@ def test_set_up_commands_save_lists_and_files(trial, tmp_path: Path):
     assert len(said) == 4, "and again after the kill"
 
 
-def test_whom_a_fact_names_is_hit(trial, scenario):
-    """Each node answers with the id of the one that it takes for the leader."""
+def test_where_leader_targets_the_node_named_by_the_leader_fact(trial, scenario):
+    """Each node reports the ID of the node that it considers the leader."""
     answer = 'cd $data && echo "{\\"id\\": \\"id-of-$name\\", \\"leader\\": \\"id-of-s2\\"}" > status'
     live = trial(
         scenario(

@@ -14,7 +14,7 @@ NAMES = [*sorted(p.stem for p in SCENARIOS.glob("*.yaml")), "../halves", "../gos
 
 
 @pytest.mark.parametrize("name", [pytest.param(n, marks=MARKS.get(n, ())) for n in NAMES])
-def test_holds_as_it_stands(run, name):
+def test_bundled_scenario_holds_unmodified(run, name):
     to_the_end = [] if name in ("first", "halves") else ["--brief"]
     ended = run(SCENARIOS / f"{name}.yaml", *to_the_end)
     assert ended.code == 0, str(ended)

@@ -74,7 +74,7 @@ def split(network, nodes, hosts, trial):
     assert [list(records.rglob("*.jsonl")) for records in hosts.records.values()] == [[], [], []]
 
 
-def test_halves(split):
+def test_partition_across_ssh_hosts_is_verified_and_healed(split):
     ended = split.end()
     assert ended.code == 0, ended
     (fault,) = ended.verdict["faults"]
@@ -83,7 +83,7 @@ def test_halves(split):
     assert program["sha256"] == hashlib.sha256(Path(program["program"]).read_bytes()).hexdigest()
 
 
-def test_the_runner_dies(split, network, nodes):
+def test_heal_restores_connectivity_after_the_runner_is_killed(split, network, nodes):
     split.process.kill()
     split.end()
     healed = seatrial("heal", "--network", str(network), within_s=120)
@@ -93,7 +93,7 @@ def test_the_runner_dies(split, network, nodes):
     assert judged.verdict["verdict"] == "inconclusive", judged
 
 
-def test_a_server_is_started_anew_with_its_sessions(split, hosts):
+def test_fault_is_verified_despite_an_sshd_restart_that_drops_sessions(split, hosts):
     hosts.stop("n2", sessions=True)
     hosts.start("n2")
     ended = split.end()
@@ -102,8 +102,8 @@ def test_a_server_is_started_anew_with_its_sessions(split, hosts):
     assert (fault["effective"], fault["healed"]) == (True, True)
 
 
-def test_only_the_listening_server_stops(split, hosts):
-    """The connection that is there is enough to the end."""
+def test_run_holds_if_only_the_sshd_listener_stops(split, hosts):
+    """The existing SSH connection suffices for the rest of the run."""
     hosts.stop("n2")
     ended = split.end()
     hosts.start("n2")
@@ -111,8 +111,8 @@ def test_only_the_listening_server_stops(split, hosts):
     assert ended.verdict["verdict"] == "held", ended
 
 
-def test_only_the_sessions_end(split, hosts):
-    """They are made again, and the agent has lived on."""
+def test_runner_reconnects_after_ssh_sessions_are_dropped(split, hosts):
+    """The agent survives the disconnect."""
     hosts.end_sessions("n2")
     assert split.wait_event("link", host="n2", back=None)
     ended = split.end()
@@ -122,7 +122,7 @@ def test_only_the_sessions_end(split, hosts):
     assert (fault["effective"], fault["healed"]) == (True, True)
 
 
-def test_a_host_is_started_anew(split, hosts):
+def test_host_reboot_makes_the_run_inconclusive(split, hosts):
     hosts.reboot("n2")
     ended = split.end()
     assert ended.verdict["verdict"] == "inconclusive", ended

@@ -50,7 +50,7 @@ def network(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("fault", ["kill: n1", "kill: {of: n1, signal: term}"])
-def test_it_is_kept_down_and_then_left_to_its_supervisor(network, fault, run, tmp_path):
+def test_killed_node_is_kept_down_and_then_restarted_by_its_supervisor(network, fault, run, tmp_path):
     path = tmp_path / "supervised.yaml"
     path.write_text(SCENARIO.format(mark=network.mark, python=sys.executable, fault=fault))
     ended = run(path)

@@ -18,7 +18,7 @@ expect: [{before: faults, that: connected}, {after: alone, within: 15s, that: co
 """
 
 
-def test_a_sweep_and_its_summary(tmp_path):
+def test_sweep_runs_each_value_and_summary_reports_the_same_trials(tmp_path):
     file = tmp_path / "alone.yaml"
     file.write_text(SCENARIO)
     out = tmp_path / "runs"
@@ -52,7 +52,7 @@ def test_a_sweep_and_its_summary(tmp_path):
         (["--budget", "many"], "'many'"),
     ],
 )
-def test_bad_input_starts_nothing(tmp_path, words, said):
+def test_invalid_sweep_input_exits_2_without_starting_anything(tmp_path, words, said):
     file = tmp_path / "alone.yaml"
     file.write_text(SCENARIO)
     ended = seatrial("sweep", str(file), "--out", str(tmp_path / "runs"), *words)
@@ -62,7 +62,7 @@ def test_bad_input_starts_nothing(tmp_path, words, said):
 
 
 @pytest.mark.quick
-def test_a_sweep_goes_on_as_it_was_begun(tmp_path):
+def test_resuming_a_sweep_rejects_new_settings_and_requires_sweep_json(tmp_path):
     ended = seatrial("sweep", str(tmp_path), "--sweep", "lasting=9s")
     assert (ended.code, "keeps its original settings" in ended.err) == (2, True), str(ended)
     ended = seatrial("sweep", str(tmp_path))

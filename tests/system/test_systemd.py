@@ -101,8 +101,8 @@ def _inside(process: subprocess.Popen[bytes]) -> list[str]:
     ["for: 4s, kill: n1", "for: 12s, kill: n1, flap: {every: 2s, for: 1s}", "restart: n1"],
     ids=["kill", "loop", "restart"],
 )
-def test_a_unit_is_kept_down_and_started_by_systemd(systemd, fault, tmp_path):
-    """Also more often than it lets a unit be started at a stretch."""
+def test_killed_unit_is_kept_down_and_then_restarted_by_systemd(systemd, fault, tmp_path):
+    """The crash loop case exceeds systemd's start rate limit."""
     path = tmp_path / "units.yaml"
     path.write_text(SCENARIO.replace("FAULT", fault))
     words = [*COMMAND, "run", str(path), "--json", "--out", str(tmp_path / "runs")]

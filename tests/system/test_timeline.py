@@ -22,7 +22,7 @@ def asked(events: list[dict]) -> list[float]:
     return [e["asked"] for e in events if e["event"] == "model" and not e["key"].startswith("heal")]
 
 
-def test_every_change_is_asked_for_at_its_planned_instant(trial, scenario):
+def test_every_change_is_requested_at_its_planned_time(trial, scenario):
     steps = "".join(
         f"  - {{at: {100 + 100 * i}ms, for: {250 + 30 * i}ms, {kind}: {who}, name: f{i}}}\n"
         for i, (kind, who) in enumerate(
@@ -42,10 +42,8 @@ def test_every_change_is_asked_for_at_its_planned_instant(trial, scenario):
     assert abs(first["start"] - zero - 0.1) < 1e-6
 
 
-def test_an_event_does_not_wait_for_the_one_before(trial, scenario):
-    """Two nodes do not listen to SIGTERM: they are ended seconds later, while all other events come in
-    time.
-    """
+def test_slow_fault_does_not_delay_later_faults(trial, scenario):
+    """Two nodes ignore SIGTERM and are killed seconds later, while all other events stay on schedule."""
     live = trial(
         scenario(
             "limits: {lose_quorum: true}\n"

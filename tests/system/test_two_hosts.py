@@ -91,7 +91,7 @@ expect: [{{always: no_stale_read}}]
     assert [(c.examined, c.required) for c in always.coverage if "pairs" in c.unit] == [(3, 3)]
 
 
-def test_a_node_that_moves_in_the_middle_comes_under_what_holds(network, tmp_path):
+def test_active_faults_are_reapplied_to_a_node_that_moves_mid_run(network, tmp_path):
     told, stop = [], Stop()
     run = threading.Thread(
         target=run_scenario,

@@ -87,7 +87,7 @@ def end(process: subprocess.Popen[str], within_s: float = 90) -> CommandResult:
     return CommandResult(process.returncode, out, err)
 
 
-def test_the_first_trial_holds_as_nobody_from_a_checkout_that_is_read_only(interpreter, checkout, place):
+def test_first_scenario_holds_unprivileged_from_a_read_only_checkout(interpreter, checkout, place):
     before = host_state()
     out = place / "runs"
     words = ["run", "scenarios/devnet/first.yaml", "--json", "--out", str(out)]
@@ -100,7 +100,7 @@ def test_the_first_trial_holds_as_nobody_from_a_checkout_that_is_read_only(inter
     assert (next(out.iterdir()) / "verdict.json").stat().st_uid == pwd.getpwnam("nobody").pw_uid
 
 
-def test_programs_of_ones_own_run_as_nobody(interpreter, checkout, place):
+def test_custom_node_programs_can_be_faulted_by_an_unprivileged_user(interpreter, checkout, place):
     scenario = place / "own.yaml"
     scenario.write_text(
         "seatrial: 1\nname: own\nseed: 1\nnetwork:\n  driver: local\n"
@@ -113,7 +113,7 @@ def test_programs_of_ones_own_run_as_nobody(interpreter, checkout, place):
     assert ended.code == 0, str(ended)
 
 
-def test_activities_run_as_nobody_and_find_modules_beside_the_scenario(interpreter, checkout, place):
+def test_activities_run_unprivileged_and_import_modules_next_to_the_scenario(interpreter, checkout, place):
     (place / "beside.py").write_text("import os\n\n\ndef who():\n    return os.getuid()\n")
     who = "provider: {type: python, module: beside, func: who}"
     scenario = place / "foreign.yaml"
@@ -128,7 +128,7 @@ def test_activities_run_as_nobody_and_find_modules_beside_the_scenario(interpret
     assert ended.code == 0, str(ended)
 
 
-def test_a_folder_that_is_not_ones_own_is_an_error_and_no_traceback(interpreter, checkout, place):
+def test_unwritable_output_directory_is_an_error_without_a_traceback(interpreter, checkout, place):
     words = ["run", "scenarios/devnet/first.yaml", "--json"]
     ended = end(as_nobody(interpreter, checkout, *words))
     assert ended.code in (2, 4), str(ended)
@@ -136,7 +136,7 @@ def test_a_folder_that_is_not_ones_own_is_an_error_and_no_traceback(interpreter,
     assert "runs" in ended.err
 
 
-def test_a_checkout_uses_its_own_agent_and_no_other_that_is_installed(tmp_path):
+def test_checkout_uses_its_own_agent_instead_of_an_installed_copy(tmp_path):
     shutil.copytree(ROOT / "faults", tmp_path / "faults", ignore=shutil.ignore_patterns("__pycache__"))
     (tmp_path / "faults/agent/local_startup.py").write_text("def boot(*_):\n    print('of this checkout')\n")
     words = [sys.executable, "-E", "-s", str(tmp_path / "faults/agent/__main__.py")]

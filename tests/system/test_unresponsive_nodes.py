@@ -25,8 +25,8 @@ def test_a_network_that_hangs_after_the_heal_is_violated(run, scenario):
     assert ended.verdict["faults"][0]["healed"] is True
 
 
-def test_a_program_that_stands_still_is_violated(trial, scenario):
-    """The same of any program: it is stopped by somebody else, for good, once the fault is over."""
+def test_nodes_stopped_externally_with_sigstop_violate_recovery(trial, scenario):
+    """This applies to any node program: another process stops the nodes permanently as the fault ends."""
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, for: 1s, partition: halves, name: split}\n"

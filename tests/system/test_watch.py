@@ -37,7 +37,7 @@ def rules(network):
     return [subprocess.check_output(["ip", "netns", "exec", n, *look]) for n in network.netns.values()]
 
 
-def test_it_spares_an_unwell_network_heals_and_goes_on(trial, tmp_path, monkeypatch):
+def test_watch_skips_an_unhealthy_network_heals_on_a_signal_and_resumes(trial, tmp_path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     with ExternalDevnet(3) as network:
         file, out = tmp_path / "cut.yaml", tmp_path / "watch"

@@ -23,14 +23,14 @@ def results(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
     return machine.boot_once(shared / "uml-groups", "guest_cgroup_checks.py")
 
 
-def test_what_works_is_found_out_by_doing_it(results: dict[str, Any]) -> None:
+def test_probe_detects_usable_cgroup_controllers_without_side_effects(results: dict[str, Any]) -> None:
     works = results["works"]
     assert works["cpu"] is works["memory"] is None
     assert "no cgroup controller blkio in cgroup v1" in works["blkio"]
     assert results["works_same"]
 
 
-def test_alone_in_its_group(results: dict[str, Any]) -> None:
+def test_node_alone_in_its_cgroup_is_limited_in_a_child_cgroup_and_restored(results: dict[str, Any]) -> None:
     seen = results["alone"]
     assert seen["problems"] == seen["wider"] == seen["narrower"] == seen["left"] == []
     assert len(seen["held"]) == 1
@@ -45,7 +45,7 @@ def test_alone_in_its_group(results: dict[str, Any]) -> None:
     assert seen["same"]
 
 
-def test_beside_strangers(results: dict[str, Any]) -> None:
+def test_node_sharing_a_cgroup_is_limited_without_affecting_other_processes(results: dict[str, Any]) -> None:
     seen = results["beside"]
     assert seen["problems"] == []
     assert len(seen["new"]) == 1
@@ -57,14 +57,14 @@ def test_beside_strangers(results: dict[str, Any]) -> None:
     assert seen["same"]
 
 
-def test_what_is_enabled_for_two_is_disabled_by_the_last(results: dict[str, Any]) -> None:
+def test_shared_controller_stays_enabled_until_the_last_limit_is_removed(results: dict[str, Any]) -> None:
     seen = results["two_of_ours"]
     assert seen["problems"] == seen["first"] == seen["second"] == []
     assert seen["still"] < 0.14
     assert seen["same"]
 
 
-def test_memory(results: dict[str, Any]) -> None:
+def test_exceeding_the_memory_limit_causes_an_oom_kill(results: dict[str, Any]) -> None:
     seen = results["memory"]
     assert seen["problems"] == seen["left"] == []
     assert seen["code"] == -signal.SIGKILL
@@ -72,6 +72,6 @@ def test_memory(results: dict[str, Any]) -> None:
     assert seen["same"]
 
 
-def test_what_this_kernel_lacks_is_said(results: dict[str, Any]) -> None:
+def test_missing_kernel_support_for_resets_and_dns_faults_is_reported(results: dict[str, Any]) -> None:
     assert results["lacking"]["resets"] is False
     assert "nf_tables cannot match DNS responses" in results["lacking"]["names"]

@@ -33,7 +33,7 @@ def within_chance(share: float, chance: float, count: int) -> bool:
     return abs(share - chance) <= 2.576 * math.sqrt(chance * (1 - chance) / count)
 
 
-def test_the_kernel_has_netem_and_it_is_used(results: dict[str, Any]) -> None:
+def test_netem_and_htb_are_available_and_every_condition_applies(results: dict[str, Any]) -> None:
     assert results["means"]["netem"] == results["means"]["htb"] == ""
     assert {name: c["problems"] for name, c in results["conditions"].items() if c["problems"]} == {}
 
@@ -44,7 +44,7 @@ def test_nothing_is_shaped_without_a_condition(conditions: dict[str, Any]) -> No
     assert plain["median"] < 0.005
 
 
-def test_delay(conditions: dict[str, Any]) -> None:
+def test_measured_delay_matches_the_configured_value(conditions: dict[str, Any]) -> None:
     seen = conditions["delay"]
     assert seen["arrived"] == seen["sent"]
     assert seen["min"] >= 0.0399
@@ -52,7 +52,7 @@ def test_delay(conditions: dict[str, Any]) -> None:
     assert seen["overtaken"] == 0
 
 
-def test_jitter_spreads_evenly(conditions: dict[str, Any]) -> None:
+def test_jitter_is_uniformly_distributed(conditions: dict[str, Any]) -> None:
     seen = conditions["jitter"]
     assert seen["arrived"] == seen["sent"]
     assert 0.0299 <= seen["min"] <= 0.0325
@@ -61,38 +61,40 @@ def test_jitter_spreads_evenly(conditions: dict[str, Any]) -> None:
     assert seen["p90"] == pytest.approx(0.048, abs=0.003)
 
 
-def test_loss(conditions: dict[str, Any]) -> None:
+def test_measured_loss_matches_the_configured_rate(conditions: dict[str, Any]) -> None:
     seen = conditions["loss"]
     assert within_chance(seen["lost"], 0.1, seen["sent"])
     assert seen["doubled"] == seen["corrupted"] == 0
 
 
-def test_duplicates(conditions: dict[str, Any]) -> None:
+def test_measured_duplication_matches_the_configured_rate(conditions: dict[str, Any]) -> None:
     seen = conditions["duplicate"]
     assert seen["lost"] == 0
     assert within_chance(seen["doubled"], 0.1, seen["sent"])
 
 
-def test_reordering(conditions: dict[str, Any]) -> None:
+def test_measured_reordering_matches_the_configured_rate(conditions: dict[str, Any]) -> None:
     seen = conditions["reorder"]
     assert seen["arrived"] == seen["sent"]
     assert within_chance(seen["at_once"], 0.25, seen["sent"])
     assert seen["overtaken"] > 0.5
 
 
-def test_corruption(conditions: dict[str, Any]) -> None:
-    """Some of the turned bits are in the heads (42 of 242 bytes): those packets are mostly thrown away."""
+def test_measured_corruption_matches_the_configured_rate(conditions: dict[str, Any]) -> None:
+    """Some bit flips hit the headers (42 of 242 bytes), and most of those packets are dropped."""
     seen = conditions["corrupt"]
     assert within_chance(seen["corrupted"] + seen["lost"], 0.1 * 236 / 242, seen["sent"])
     assert seen["lost"] < 0.03
 
 
 @pytest.mark.parametrize(("name", "rate"), [("rate_1", 1e6), ("rate_10", 1e7)])
-def test_rate(conditions: dict[str, Any], name: str, rate: float) -> None:
+def test_measured_throughput_matches_the_bandwidth_limit(
+    conditions: dict[str, Any], name: str, rate: float
+) -> None:
     assert conditions[name]["bit_s"] == pytest.approx(rate, rel=0.1)
 
 
-def test_delay_and_rate_together(conditions: dict[str, Any]) -> None:
+def test_delay_and_bandwidth_limit_apply_together(conditions: dict[str, Any]) -> None:
     seen = conditions["delay_and_rate"]
     assert seen["min"] >= 0.0299
     assert seen["bit_s"] == pytest.approx(1e6, rel=0.15)
@@ -107,7 +109,7 @@ def test_each_direction_has_its_own_condition(conditions: dict[str, Any]) -> Non
     assert seen["back"]["median"] == pytest.approx(0.030, abs=0.003)
 
 
-def test_a_change_loses_no_packet_that_waits(results: dict[str, Any]) -> None:
+def test_changing_a_condition_drops_no_queued_packets(results: dict[str, Any]) -> None:
     seen = results["changing"]
     assert seen["problems"] == []
     assert seen["arrived"] == seen["sent"]
@@ -115,7 +117,7 @@ def test_a_change_loses_no_packet_that_waits(results: dict[str, Any]) -> None:
     assert seen["max"] >= 0.2
 
 
-def test_what_others_take_away_is_seen_and_a_new_order_brings_it_back(results: dict[str, Any]) -> None:
+def test_externally_removed_shaping_is_detected_and_restored_on_reapply(results: dict[str, Any]) -> None:
     seen = results["looking"]
     assert seen["quiet"] == seen["look"] == 0
     assert "is gone" in seen["gone"][0]
@@ -125,15 +127,15 @@ def test_what_others_take_away_is_seen_and_a_new_order_brings_it_back(results: d
     assert "seatrial_links is gone" in seen["table"][0]
 
 
-def test_a_root_of_others_is_not_replaced(results: dict[str, Any]) -> None:
+def test_existing_root_qdisc_is_not_replaced(results: dict[str, Any]) -> None:
     assert "already has a qdisc (netem" in results["refusing"]
 
 
-def test_the_kernel_is_as_before_when_nothing_is_wanted(results: dict[str, Any]) -> None:
+def test_removing_all_conditions_restores_the_kernel_state(results: dict[str, Any]) -> None:
     assert results["removed"]["after"] == results["removed"]["before"]
 
 
-def test_records_are_enough_to_undo(results: dict[str, Any]) -> None:
+def test_undo_records_alone_restore_the_kernel_state(results: dict[str, Any]) -> None:
     seen = results["undoing"]
     assert seen["problems"] == []
     assert seen["differs"]

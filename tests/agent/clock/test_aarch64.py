@@ -70,10 +70,10 @@ def assembled(folder: Path, text: str) -> bytes:
 @pytest.mark.parametrize(
     ("goal", "source", "place"), [(0x40, 0x1804, 0x2F10), (0x3F00, 0x570, 0x1C20), (0x88, 0x88, 0x1FFC)]
 )
-def test_what_depends_on_its_place_refers_to_the_same_elsewhere(
+def test_relocated_pc_relative_instruction_keeps_its_target(
     tmp_path: Path, text: str, goal: int, source: int, place: int
 ) -> None:
-    """As the assembler writes the same instruction at either place."""
+    """The expected encoding is the assembler's output for the same instruction at the new address."""
     layout = f".set goal, base + {goal:#x}\nbase:\n.org {{0}}\n{text}\n.org 0x4000\n"
     before = assembled(tmp_path, layout.format(source))[source : source + 4]
     after = assembled(tmp_path, layout.format(place))[place : place + 4]
@@ -91,7 +91,7 @@ def test_what_depends_on_its_place_refers_to_the_same_elsewhere(
         "fmov d0, x1", "sub sp, sp, #16", "ldxr w0, [x1]", "mov x29, sp",
     ],
 )  # fmt: skip
-def test_what_does_not_is_left_as_it_is(tmp_path: Path, text: str) -> None:
+def test_position_independent_instruction_is_unchanged_by_relocation(tmp_path: Path, text: str) -> None:
     code = assembled(tmp_path, text)
     assert words(relocate_instruction(*struct.unpack("<I", code), 0x200, 0xC00)) == code
 
@@ -112,12 +112,12 @@ def test_what_does_not_is_left_as_it_is(tmp_path: Path, text: str) -> None:
         0xD5130000,  # msr
     ],
 )
-def test_what_is_not_vouched_for_is_not_moved(word: int) -> None:
+def test_unsupported_instruction_is_not_relocated(word: int) -> None:
     with pytest.raises(RelocationError):
         relocate_instruction(word, 0x200, 0xC00)
 
 
-def test_what_would_be_out_of_reach_is_not_moved() -> None:
+def test_relocation_fails_if_the_branch_target_is_out_of_range() -> None:
     tbz = 0x36000000 | 0x1FFF << 5  # 32 KiB ahead
     assert relocate_instruction(tbz, 0x1000, 0x1010) != tbz
     with pytest.raises(RelocationError, match="out of range"):
@@ -126,8 +126,8 @@ def test_what_would_be_out_of_reach_is_not_moved() -> None:
         branch(0, 1 << 28)
 
 
-def test_a_function_by_its_system_call() -> None:
-    """As the kernel's own has it: mov x8, #113; svc; ret."""
+def test_syscall_stub_has_the_expected_encoding() -> None:
+    """The stub matches the kernel's own: mov x8, #113; svc; ret."""
     assert syscall_stub(113) == words(0xD2800E28, 0xD4000001, RET)
 
 
@@ -142,12 +142,12 @@ def test_a_function_by_its_system_call() -> None:
     ],
     ids=["bti-c", "paciasp", "pacibsp", "cmp", "adr"],
 )
-def test_landing_pads_stay(first: int, at: int, undo: bytes, pad: bytes) -> None:
+def test_patch_site_preserves_bti_and_pac_landing_pads(first: int, at: int, undo: bytes, pad: bytes) -> None:
     image = words(NOP, NOP, first, NOP, NOP, RET)
     assert choose_patch_site(image, 8, 16) == (8 + at, undo, pad)
 
 
-def test_a_function_that_comes_back_to_its_entry_is_refused() -> None:
+def test_function_that_branches_back_to_its_entry_is_refused() -> None:
     loop = words(PACIASP, NOP, NOP, 0x54FFFFC1, RET)  # b.ne to the second
     with pytest.raises(Refusal, match="branches back to its first instruction"):
         choose_patch_site(loop, 0, len(loop))
@@ -156,8 +156,8 @@ def test_a_function_that_comes_back_to_its_entry_is_refused() -> None:
     assert choose_patch_site(far, 0, 12)[0] == 0
 
 
-def test_an_entry_with_a_pad_is_led_to_its_stub_and_back() -> None:
-    """The pad and what stands behind it are in the trampoline, the stub undoes the pad."""
+def test_entry_with_a_landing_pad_branches_to_the_stub_and_back() -> None:
+    """The trampoline contains the landing pad and the next instruction; the stub undoes the pad."""
     image = words(NOP, NOP, PACIASP, 0x10000043, NOP, RET).ljust(0x400, b"\0")  # adr x3, 8 bytes ahead
     made = AARCH64.enter(image, HookLayout(8, 16, 0x200, 0x300, 113))
     assert (made.patch.at, made.patch.original) == (8, image[8:16])
@@ -168,7 +168,7 @@ def test_an_entry_with_a_pad_is_led_to_its_stub_and_back() -> None:
     assert made.trampoline == words(PACIASP, adr) + branch(0x308, 16) + words(0)
 
 
-def test_an_entry_that_cannot_be_moved_becomes_a_system_call() -> None:
+def test_unrelocatable_entry_falls_back_to_a_system_call() -> None:
     image = words(PACIASP, 0x94000010, NOP, RET).ljust(0x400, b"\0")
     made = AARCH64.enter(image, HookLayout(0, 16, 0x200, 0x300, 169))
     assert made.trampoline == syscall_stub(169) + words(0)
@@ -176,7 +176,7 @@ def test_an_entry_that_cannot_be_moved_becomes_a_system_call() -> None:
     assert made.first == words(AUTIASP)
 
 
-def test_without_a_pad_the_first_instruction_is_replaced() -> None:
+def test_first_instruction_is_replaced_if_there_is_no_landing_pad() -> None:
     image = words(NOP, 0x71003C1F, NOP, RET).ljust(0x400, b"\0")
     made = AARCH64.enter(image, HookLayout(4, 12, 0x200, 0x300, 113))
     assert made.patch.jumping == words(NOP) + branch(4, 0x200)
@@ -185,7 +185,7 @@ def test_without_a_pad_the_first_instruction_is_replaced() -> None:
     assert made.first == b""
 
 
-def test_the_places_that_handlers_return_to_are_found_on_a_stack() -> None:
+def test_signal_frames_are_found_on_a_stack() -> None:
     general = struct.pack("<35Q", 0xFA, *range(100, 130), 0x7777, 0x8880, 0x9990, 0x60000000) + bytes(8)
     vectors = struct.pack("<II", 0x46508001, 528) + bytes(520)
     stack = bytes(304) + general + vectors + bytes(64)
@@ -194,7 +194,7 @@ def test_the_places_that_handlers_return_to_are_found_on_a_stack() -> None:
     assert AARCH64.frames(vectors) == []
 
 
-def test_who_comes_back_to_the_blob_is_told_by_return_addresses_signed_or_not() -> None:
+def test_signed_and_unsigned_return_addresses_into_injected_code_are_detected() -> None:
     extent = (0xFFFF_9C3B_2940, 0xFFFF_9C3B_2C30)
     elsewhere = 0xFFFF_9C3A_0100
     inside, signed = 0xFFFF_9C3B_2A00, 0x003D_FFFF_9C3B_2A00
@@ -211,7 +211,7 @@ def test_who_comes_back_to_the_blob_is_told_by_return_addresses_signed_or_not() 
     assert not returns(elsewhere, 5, elsewhere)
 
 
-def test_registers_are_laid_out_as_the_kernel_does() -> None:
+def test_register_layout_matches_the_kernel() -> None:
     found = UserRegisters.from_buffer_copy(struct.pack("<34Q", *range(34)))
     assert found.position == ThreadPosition(32, 31, 30)
     found.set_ip(7)
@@ -220,8 +220,8 @@ def test_registers_are_laid_out_as_the_kernel_does() -> None:
 
 
 @needs_binutils
-def test_the_blob_changes_no_register_that_its_caller_keeps(tmp_path: Path) -> None:
-    """x18 to x28 and the vectors do not occur; the frame pointer and the return address are put back."""
+def test_injected_code_preserves_callee_saved_registers(tmp_path: Path) -> None:
+    """x18 to x28 and the vector registers are unused; the frame pointer and link register are restored."""
     (tmp_path / "blob").write_bytes(AARCH64.code[AARCH64.symbols["code"] :])
     argv = [
         PREFIX + "objdump",
@@ -244,7 +244,7 @@ def test_the_blob_changes_no_register_that_its_caller_keeps(tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize(("machine", "fine"), [(62, True), (183, True), (40, False), (243, False)])
-def test_an_image_of_another_kind_of_machine_is_refused_by_number(machine: int, fine: bool) -> None:
+def test_unsupported_architecture_is_refused_with_its_elf_machine_number(machine: int, fine: bool) -> None:
     image = b"\x7fELF\x02\x01".ljust(18, b"\0") + struct.pack("<H", machine) + bytes(64)
     with pytest.raises(Refusal, match="cannot be read" if fine else f"machine {machine}"):
         parse(image)

@@ -75,7 +75,7 @@ def test_threads_that_hammer_the_clock_survive_and_never_see_a_torn_time(
     assert wrong == 0
 
 
-def test_sleepers_are_never_interrupted(folder: Path, keeper: Keeper, run) -> None:
+def test_patching_never_interrupts_sleeping_threads(folder: Path, keeper: Keeper, run) -> None:
     node = run(compiled(folder, "sleepers"))
     assert node.line() == "ready"
     for _ in range(60):
@@ -86,10 +86,10 @@ def test_sleepers_are_never_interrupted(folder: Path, keeper: Keeper, run) -> No
     assert interrupted == 0
 
 
-def test_a_process_stopped_in_the_middle_of_a_reading_is_restored_where_it_stands(
+def test_process_stopped_during_a_clock_read_is_restored_and_stays_stopped(
     folder: Path, keeper: Keeper, run
 ) -> None:
-    """Most of its threads are stopped inside the blob: they are stepped out of it, and stay stopped."""
+    """Most threads are stopped inside the injected code; they are single-stepped out of it."""
     node = run(compiled(folder, "hammer"), "4", "0", "20", "200")  # it stands still between two readings
     assert node.line() == "ready"
     for _ in range(15):
@@ -120,7 +120,7 @@ while True:
 """
 
 
-def test_forks_in_the_middle_of_it_neither_crash_nor_keep_anything(keeper: Keeper, run) -> None:
+def test_children_forked_during_patching_neither_crash_nor_keep_the_skew(keeper: Keeper, run) -> None:
     node = run("python3", "-c", FORKS)
     node.line()
     for _ in range(15):
@@ -146,7 +146,7 @@ while True:
 """
 
 
-def test_keepers_killed_in_the_act_leave_targets_that_run_on(folder: Path, keeper: Keeper, run) -> None:
+def test_target_survives_tracers_that_are_killed_while_patching(folder: Path, keeper: Keeper, run) -> None:
     node = run(compiled(folder, "hammer"), "3", "1")
     assert node.line() == "ready"
     chance = random.Random(7)
@@ -192,7 +192,7 @@ print("good", os.getuid())
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="becomes nobody, which takes root")
-def test_it_works_for_nobody_inside_a_user_namespace() -> None:
+def test_clock_skew_works_unprivileged_inside_a_user_namespace() -> None:
     root = world_readable_checkout.checkout()
     python = os.path.realpath("/usr/bin/python3")
     outcome = subprocess.run(
@@ -219,8 +219,8 @@ def test_it_works_for_nobody_inside_a_user_namespace() -> None:
     assert outcome.stdout.split() == ["good", "0"], outcome.stderr
 
 
-def test_a_thread_that_stands_where_the_jump_goes_is_moved(folder: Path, keeper: Keeper, run) -> None:
-    """Provoked, as chance would take a million attempts: it is stopped at the second instruction."""
+def test_thread_stopped_inside_the_patched_bytes_is_relocated(folder: Path, keeper: Keeper, run) -> None:
+    """Stop the thread at the second instruction deliberately: by chance it would take a million attempts."""
     from faults.agent.clock import ptrace_stops
 
     inside = [at for at, new in patch_plan().inside.items() if new is not None]
@@ -259,7 +259,7 @@ def test_a_thread_that_stands_where_the_jump_goes_is_moved(folder: Path, keeper:
     assert wrong == 0
 
 
-def test_a_process_amid_its_exec_is_no_program_without_a_vdso(run) -> None:
+def test_process_in_mid_exec_is_not_mistaken_for_one_without_a_vdso(run) -> None:
     node = run("sh", "-c", 'exec sh -c "$0" "$0"', 'exec sh -c "$0" "$0"')
     until = time.monotonic() + 1
     while time.monotonic() < until:

@@ -29,7 +29,7 @@ def described(c: ClockCondition) -> dict:
 
 
 @given(offset=offsets, drift=drifts, strobe=strobes, frozen=st.none() | seconds, later=seconds)
-def test_the_line_shows_what_the_model_says(offset, drift, strobe, frozen, later) -> None:
+def test_compiled_skew_matches_the_model(offset, drift, strobe, frozen, later) -> None:
     condition = ClockCondition(offset, drift, strobe, frozen)
     line = compile_skew(described(condition), AHEAD_NS)
     start = max([frozen or 0, *(s for s, _ in drift), *(s for s, _, _ in strobe)])
@@ -47,19 +47,19 @@ def test_the_line_shows_what_the_model_says(offset, drift, strobe, frozen, later
     assert abs(error_ns - wanted * NS) < 2_000 + 2e-10 * later * NS * (1 + len(drift))
 
 
-def test_no_error_is_no_line() -> None:
+def test_zero_skew_compiles_to_none() -> None:
     assert compile_skew({}, AHEAD_NS) is None
     assert compile_skew(described(ClockCondition()), AHEAD_NS) is None
     assert compile_skew(described(ClockCondition(drifts=((0.0, 100.0), (0.0, -100.0)))), AHEAD_NS) is None
 
 
-def test_a_frozen_clock_stands_still() -> None:
+def test_frozen_clock_does_not_advance() -> None:
     line = compile_skew(described(ClockCondition(offset_s=5, frozen_since=100.0)), AHEAD_NS)
     assert line
     for t in (100, 101, 5000):
         assert skewed_time(line, t * NS + AHEAD_NS) == 105 * NS + AHEAD_NS
 
 
-def test_two_strobes_are_refused_in_words() -> None:
+def test_two_simultaneous_strobes_are_rejected() -> None:
     with pytest.raises(ValueError, match="one strobe at a time"):
         compile_skew({"strobes": [[0, 1, 1], [0, 2, 3]]}, AHEAD_NS)

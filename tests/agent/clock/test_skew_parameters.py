@@ -71,7 +71,7 @@ def blob() -> Blob:
 @example(line=Line(offset_ns=-1), now=NOW, slot=0)
 @example(line=Line(rate_q32=-(1 << 32), ref_ns=NOW), now=NOW + 1, slot=1)
 @example(line=Line(strobe_half_ns=SECOND, strobe_ns=-SECOND, ref_ns=NOW), now=NOW - SECOND, slot=2)
-def test_the_blob_computes_what_python_computes(blob: Blob, line: Line, now: int, slot: int) -> None:
+def test_injected_code_matches_the_python_formula(blob: Blob, line: Line, now: int, slot: int) -> None:
     blob.put(line, now, slot=slot)
     want = divmod(line.fake(now), SECOND)
     assert blob.ask(0) == want
@@ -85,34 +85,34 @@ def test_the_blob_computes_what_python_computes(blob: Blob, line: Line, now: int
 
 @settings(deadline=None)
 @given(line=lines, now=st.integers(NOW - YEAR, NOW + YEAR), tai=st.sampled_from([0, 37 * SECOND]))
-def test_tai_is_bent_by_as_much_as_realtime(blob: Blob, line: Line, now: int, tai: int) -> None:
+def test_clock_tai_gets_the_same_skew_as_clock_realtime(blob: Blob, line: Line, now: int, tai: int) -> None:
     blob.put(line, now + tai, tai)
     assert blob.ask(11) == divmod(now + tai + line.error(now), SECOND)
 
 
 @pytest.mark.parametrize("clock", [1, 2, 3, 4, 6, 7, 8, 9, 10, 12, 16, -1, -6])
-def test_other_clocks_are_true(blob: Blob, clock: int) -> None:
+def test_other_clock_ids_are_not_skewed(blob: Blob, clock: int) -> None:
     blob.put(Line(offset_ns=5 * SECOND), NOW)
     assert blob.ask(clock) == divmod(NOW, SECOND)
 
 
 @given(line=lines)
-def test_a_block_says_which_line_it_was(line: Line) -> None:
+def test_skew_parameters_round_trip_through_bytes(line: Line) -> None:
     assert Line.unpack(line.pack()) == line
 
 
 @given(line=lines)
-def test_the_dictionary_says_which_line_it_was(line: Line) -> None:
+def test_skew_parameters_round_trip_through_a_dictionary(line: Line) -> None:
     assert Line.read(line.describe()) == line
 
 
-def test_the_first_half_period_is_without_the_strobe_on_both_sides() -> None:
+def test_strobe_is_off_for_half_a_period_before_and_after_the_reference_time() -> None:
     line = Line(strobe_half_ns=10, strobe_ns=5, ref_ns=100)
     assert [line.error(100 + d) for d in (0, 9, 10, 19, 20)] == [0, 0, 5, 5, 0]
     assert [line.error(100 - d) for d in (9, 10, 19, 20)] == [0, 5, 5, 0]
 
 
-def test_freezing_shows_the_reference_for_ever() -> None:
+def test_frozen_clock_always_returns_the_reference_time_plus_offset() -> None:
     line = Line(rate_q32=-(1 << 32), ref_ns=NOW, offset_ns=7)
     assert {line.fake(NOW + d) for d in (0, 1, SECOND, YEAR)} == {NOW + 7}
 
@@ -127,6 +127,6 @@ def test_freezing_shows_the_reference_for_ever() -> None:
         ({"strobe_half_ns": -1}, "must not be negative"),
     ],
 )
-def test_a_bad_line_is_refused_in_words(values: dict[str, object], words: str) -> None:
+def test_invalid_skew_parameters_are_rejected_with_a_reason(values: dict[str, object], words: str) -> None:
     with pytest.raises(Refusal, match=words):
         Line.read(values)

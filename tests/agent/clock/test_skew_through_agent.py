@@ -38,7 +38,7 @@ def program() -> list[str]:
     return [unprivileged_python(), "-I", "-S", "-c", "import time; time.sleep(1000)"]
 
 
-def test_running_new_and_restarted_processes_are_under_the_condition(bending: Agent) -> None:
+def test_skew_applies_to_running_new_and_restarted_processes(bending: Agent) -> None:
     agent = bending
     agent.ask("renew", lease=60)
     agent.ask("create", nodes=[node("a", *program()), node("b", *program())])
@@ -61,8 +61,8 @@ def test_running_new_and_restarted_processes_are_under_the_condition(bending: Ag
     assert not [e for e in agent.events if e["event"] == "problem"]
 
 
-def test_the_first_instruction_of_a_program_sees_the_bent_clock(agent: Agent, tmp_path: Path) -> None:
-    """Held at exec: even a program that ends at once never sees the true time."""
+def test_clock_is_skewed_from_the_first_instruction_of_a_program(agent: Agent, tmp_path: Path) -> None:
+    """The process is stopped at exec, so even a program that exits at once never sees the real time."""
     if not agent.ask("hello")["capabilities"]["vdso"]:
         pytest.skip("clock skew is unavailable on this machine")
     log = tmp_path / "log"
@@ -75,7 +75,7 @@ def test_the_first_instruction_of_a_program_sees_the_bent_clock(agent: Agent, tm
     assert abs(int(log.read_text()) - true + 7200 * NS) < 30 * NS
 
 
-def test_a_clock_and_a_pause_and_a_kill_at_once(agent: Agent) -> None:
+def test_clock_skew_combines_with_pause_and_kill(agent: Agent) -> None:
     if not agent.ask("hello")["capabilities"]["vdso"]:
         pytest.skip("clock skew is unavailable on this machine")
     names = ["a", "b", "c"]
@@ -100,8 +100,8 @@ def test_a_clock_and_a_pause_and_a_kill_at_once(agent: Agent) -> None:
     assert agent.ask("bye") == {"left": []}
 
 
-def test_a_clock_that_others_put_back_has_lapsed(agent: Agent) -> None:
-    """Known even where nobody measures it while it is wrong."""
+def test_externally_restored_clock_is_reported_as_lapsed(agent: Agent) -> None:
+    """The lapse is detected even if the clock is never measured during the fault."""
     if not agent.ask("hello")["capabilities"]["vdso"]:
         pytest.skip("clock skew is unavailable on this machine")
     names = ["a", "b"]

@@ -25,7 +25,7 @@ from tests.builders.clock_lab import needs_clock
 
 
 @pytest.mark.parametrize("machine", ARCHITECTURES)
-def test_the_carried_bytes_are_the_assembled_source(machine: str) -> None:
+def test_shipped_machine_code_matches_the_assembled_source(machine: str) -> None:
     for tool in tools(machine):
         if shutil.which(tool) is None and machine != platform.machine():
             pytest.skip(f"{tool} is missing: install binutils-{machine.replace('_', '-')}-linux-gnu")
@@ -38,8 +38,8 @@ def test_the_carried_bytes_are_the_assembled_source(machine: str) -> None:
 
 
 @pytest.mark.parametrize("machine", ARCHITECTURES)
-def test_the_layout_is_what_its_readers_in_python_assume(machine: str) -> None:
-    """The same on every machine but for the code."""
+def test_blob_layout_matches_the_offsets_that_python_assumes(machine: str) -> None:
+    """Only the code section differs between architectures."""
     code, symbols = ARCHITECTURES[machine].code, ARCHITECTURES[machine].symbols
     assert code[:8] == MAGIC
     assert struct.unpack_from("<II", code, 8) == (1, len(code)) == (1, symbols["end"])
@@ -55,7 +55,7 @@ def test_the_layout_is_what_its_readers_in_python_assume(machine: str) -> None:
 
 
 @needs_clock
-def test_this_kernels_vdso_is_read_as_binutils_reads_it(tmp_path: Path) -> None:
+def test_parsed_vdso_symbols_match_binutils(tmp_path: Path) -> None:
     _, image = vdso.own_vdso()
     (tmp_path / "vdso.so").write_bytes(image)
     table = subprocess.run(
@@ -71,7 +71,7 @@ def test_this_kernels_vdso_is_read_as_binutils_reads_it(tmp_path: Path) -> None:
 
 
 @needs_clock
-def test_instructions_have_the_length_that_the_disassembler_gives_them(tmp_path: Path) -> None:
+def test_decoded_instruction_lengths_match_objdump(tmp_path: Path) -> None:
     _, image = vdso.own_vdso()
     (tmp_path / "vdso.so").write_bytes(image)
     text = subprocess.run(
@@ -94,8 +94,8 @@ def test_instructions_have_the_length_that_the_disassembler_gives_them(tmp_path:
 
 
 @needs_clock
-def test_every_entry_of_this_kernel_can_be_moved() -> None:
-    """Not a promise for all kernels, but a fall back to system calls would hide what others test."""
+def test_every_vdso_entry_of_the_running_kernel_is_relocatable() -> None:
+    """Not guaranteed on every kernel, but a fallback to system calls would weaken the other tests."""
     assert all(new is not None for new in patch_plan().inside.values())
 
 
@@ -110,7 +110,7 @@ def test_every_entry_of_this_kernel_can_be_moved() -> None:
         ("813d 3a95ffff ffffff7f", {}),
     ],
 )
-def test_moved_instructions_do_what_they_did(code: str, inside: dict[int, int]) -> None:
+def test_relocated_instructions_keep_their_absolute_targets(code: str, inside: dict[int, int]) -> None:
     image = bytes.fromhex(code).ljust(64, b"\x90")
     got = move(image, 0, 0x8000)
     assert got.inside == inside
@@ -155,19 +155,19 @@ def _absolute(code: bytes, place: int) -> list[tuple[object, ...]]:
         "55",
     ],
 )
-def test_what_is_not_understood_is_not_moved(code: str) -> None:
+def test_unsupported_instructions_are_not_relocated(code: str) -> None:
     with pytest.raises(RelocationError):
         move(bytes.fromhex(code), 0, 0x8000)
 
 
 @given(st.binary(max_size=300))
-def test_no_image_breaks_the_reader(noise: bytes) -> None:
+def test_vdso_parser_rejects_random_bytes_without_crashing(noise: bytes) -> None:
     for image in (noise, b"\x7fELF\x02\x01" + noise, vdso.own_vdso()[1][:64] + noise):
         with pytest.raises(Refusal):
             vdso.parse(image)
 
 
-def test_a_32_bit_program_is_told_from_one_without_a_vdso() -> None:
+def test_a_32_bit_program_is_distinguished_from_one_without_a_vdso() -> None:
     assert vdso.address_in(struct.pack("<QQQQ", 33, 0x7F00, 0, 0)) == 0x7F00
     assert vdso.address_in(struct.pack("<QQQQ", 6, 4096, 0, 0)) == 0
     with pytest.raises(Refusal, match="32-bit program"):

@@ -26,7 +26,7 @@ HOSTS = ["peers.example", "deep.down.below.test"]
 STATE = {"dns": {"n1": HOSTS}}
 
 
-def test_a_name_on_the_wire() -> None:
+def test_host_names_are_validated_and_encoded_in_dns_wire_format() -> None:
     assert encode_name("ab-9.Zz.")[0] == b"\4AB-9\2ZZ\0"
     assert encode_name("a")[1] == b"\xff\xdf\xff"
     assert encode_name("bücher.example")[0] == b"\x0dXN--BCHER-KVA\7EXAMPLE\0"
@@ -47,7 +47,7 @@ def spaces(lab: Lab) -> dict[str, str]:
     return {name: f"/proc/{pid}/ns/net" for name, pid in lab.host_pids.items()}
 
 
-def test_names_fail_with_all_below_them_and_others_resolve(lab: Lab, server: str) -> None:
+def test_blocked_domain_and_its_subdomains_fail_while_other_names_resolve(lab: Lab, server: str) -> None:
     before = snapshot(spaces(lab))
     asks: Callable[..., bool] = partial(resolves, partial(lab.inside, "n1"), server)
     assert asks("peers.example")
@@ -77,7 +77,7 @@ def test_names_fail_with_all_below_them_and_others_resolve(lab: Lab, server: str
     assert difference(before, snapshot(spaces(lab))) == []
 
 
-def test_the_longest_names_below_are_met(lab: Lab, server: str) -> None:
+def test_subdomains_of_maximum_length_are_blocked(lab: Lab, server: str) -> None:
     lab.agent.change(1, {"dns": {"n1": ["t"]}})
     longest = ".".join(["x" * 62] * 3 + ["y" * 62, "t"])
     assert len(question(longest)) == 12 + 255 + 4
@@ -86,7 +86,7 @@ def test_the_longest_names_below_are_met(lab: Lab, server: str) -> None:
             assert not resolves(partial(lab.inside, "n1"), server, host, tcp=tcp), host
 
 
-def test_a_resolver_on_the_own_loopback_answers_no_more(lab: Lab) -> None:
+def test_dns_fault_applies_to_a_resolver_on_the_nodes_loopback(lab: Lab) -> None:
     inside: Callable[[Callable[[], Any]], Any] = partial(lab.inside, "n1")
     lab.agent.ask("renew", lease=60)
     with NameServer("127.0.0.1", inside):
@@ -96,7 +96,7 @@ def test_a_resolver_on_the_own_loopback_answers_no_more(lab: Lab) -> None:
         assert resolves(inside, "127.0.0.1", "other.test")
 
 
-def test_an_answer_that_only_mentions_the_name_passes(lab: Lab) -> None:
+def test_response_with_the_blocked_name_only_as_an_alias_passes(lab: Lab) -> None:
     lab.agent.ask("renew", lease=60)
     alias = question("peers.example")[12:-4]
     with NameServer(lab.addresses["n2"], partial(lab.inside, "n2"), alias=alias):
@@ -106,7 +106,7 @@ def test_an_answer_that_only_mentions_the_name_passes(lab: Lab) -> None:
         assert not asks("peers.example")
 
 
-def test_names_resolve_again_with_the_lease_even_if_nobody_of_ours_lives_on(lab: Lab, server: str) -> None:
+def test_dns_fault_expires_with_the_lease_even_if_the_agent_is_stopped(lab: Lab, server: str) -> None:
     pid = host_pid(lab.agent, lab.agent.ask("hello")["pid"])
     lab.agent.ask("renew", lease=1)
     lab.agent.change(1, STATE)
@@ -119,7 +119,7 @@ def test_names_resolve_again_with_the_lease_even_if_nobody_of_ours_lives_on(lab:
         os.kill(pid, signal.SIGCONT)
 
 
-def test_what_others_take_away_is_reported_and_not_repaired(lab: Lab, server: str) -> None:
+def test_externally_deleted_dns_table_is_reported_and_not_repaired(lab: Lab, server: str) -> None:
     lab.agent.change(1, STATE)
     pid = lab.host_pids["n1"]
     nft = ["nsenter", f"--net=/proc/{pid}/ns/net", "nft"]
@@ -133,7 +133,7 @@ def test_what_others_take_away_is_reported_and_not_repaired(lab: Lab, server: st
     assert lab.agent.change(3)["problems"] == []
 
 
-def test_what_is_no_host_name_is_refused(lab: Lab) -> None:
+def test_invalid_host_name_and_unknown_node_are_rejected(lab: Lab) -> None:
     with pytest.raises(Refused, match="is not a valid host name"):
         lab.agent.change(1, {"dns": {"n1": ["a..b"]}})
     with pytest.raises(Refused, match="no node 'n9'"):
@@ -151,7 +151,9 @@ def found() -> Iterator[tuple[ExternalNetwork, FoundAgent]]:
             agent.close()
 
 
-def test_nodes_of_others_over_both_protocols(found: tuple[ExternalNetwork, FoundAgent]) -> None:
+def test_dns_fault_applies_to_attached_nodes_over_ipv4_and_ipv6(
+    found: tuple[ExternalNetwork, FoundAgent],
+) -> None:
     network, agent = found
     before = network.snapshot()
     for address in network.addresses["n2"]:
@@ -174,7 +176,9 @@ def agent_generation() -> int:
     return next(_generations)
 
 
-def test_in_a_new_namespace_its_names_fail_again(found: tuple[ExternalNetwork, FoundAgent]) -> None:
+def test_dns_fault_is_reapplied_when_a_nodes_namespace_is_replaced(
+    found: tuple[ExternalNetwork, FoundAgent],
+) -> None:
     network, agent = found
     agent.change(1, STATE)
     network.replace_namespace("n1")
@@ -186,7 +190,7 @@ def test_in_a_new_namespace_its_names_fail_again(found: tuple[ExternalNetwork, F
         assert asks("peers.example")
 
 
-def test_a_killed_agent_leaves_no_table(found: tuple[ExternalNetwork, FoundAgent]) -> None:
+def test_killed_agent_leaves_no_nftables_table(found: tuple[ExternalNetwork, FoundAgent]) -> None:
     network, agent = found
     before = network.snapshot()
     agent.change(1, STATE)
@@ -196,7 +200,9 @@ def test_a_killed_agent_leaves_no_table(found: tuple[ExternalNetwork, FoundAgent
     assert agent.heal()["left"] == []
 
 
-def test_anothers_table_is_left_alone(found: tuple[ExternalNetwork, FoundAgent]) -> None:
+def test_foreign_nftables_table_is_reported_and_left_unchanged(
+    found: tuple[ExternalNetwork, FoundAgent],
+) -> None:
     network, agent = found
     nft = ["ip", "netns", "exec", network.netns["n1"], "nft"]
     subprocess.run([*nft, "add", "table", "inet", "seatrial_dns"], check=True)
@@ -207,7 +213,7 @@ def test_anothers_table_is_left_alone(found: tuple[ExternalNetwork, FoundAgent])
     assert differences(before, network.snapshot()) == []
 
 
-def test_nodes_that_share_a_namespace_are_not_told_apart() -> None:
+def test_dns_fault_is_refused_for_nodes_that_share_a_namespace() -> None:
     with ExternalNetwork(2, shared=True) as network:
         agent = FoundAgent()
         try:

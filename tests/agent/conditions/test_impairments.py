@@ -54,12 +54,12 @@ class Numbers:
         ({"blocks": [["a"]], "shaped": [[0, 0, {"smell": 1}]]}, "unknown link impairment: smell"),
     ],
 )
-def test_what_is_no_condition_is_refused_in_words(raw: dict, said: str) -> None:
+def test_invalid_link_impairment_is_rejected_with_a_reason(raw: dict, said: str) -> None:
     with pytest.raises(ValueError, match=said):
         read_links(raw)
 
 
-def test_a_condition_that_does_nothing_is_none() -> None:
+def test_no_op_impairment_shapes_no_link() -> None:
     assert not read_links({"blocks": [["a"], ["b"]], "shaped": [[0, 1, {"delay_s": 0}]]}).shaped
     assert not read_links(None).shaped
 
@@ -86,7 +86,7 @@ def wanted(model: NetworkModel, a: str, b: str) -> Impairment:
 
 @settings(max_examples=200, deadline=None)
 @given(rules=st.lists(st.tuples(subsets, subsets, conditions), max_size=4), by_source=st.booleans())
-def test_every_packet_finds_the_class_of_its_link(rules: list, by_source: bool) -> None:
+def test_every_link_maps_to_the_traffic_class_of_its_impairment(rules: list, by_source: bool) -> None:
     model = model_of(rules)
     numbers = Numbers()
     links = read_links(model.describe().get("links"))
@@ -105,7 +105,7 @@ def test_every_packet_finds_the_class_of_its_link(rules: list, by_source: bool) 
 
 @settings(max_examples=100, deadline=None)
 @given(rules=st.lists(st.tuples(subsets, subsets, conditions), max_size=4), sending=st.booleans())
-def test_a_node_tells_its_own_packets_apart(rules: list, sending: bool) -> None:
+def test_per_node_layout_maps_each_link_to_its_impairment(rules: list, sending: bool) -> None:
     model = model_of(rules)
     links = read_links(model.describe().get("links"))
     numbers = Numbers()
@@ -118,7 +118,7 @@ def test_a_node_tells_its_own_packets_apart(rules: list, sending: bool) -> None:
             assert a == b or found == wanted(model, a, b)
 
 
-def test_a_thousand_nodes_in_zones_are_told_apart_by_few_elements() -> None:
+def test_thousand_nodes_in_five_zones_need_few_classifier_entries() -> None:
     names = [f"z{i}" for i in range(1000)]
     model = NetworkModel(tuple(names))
     zones = [frozenset(names[i::5]) for i in range(5)]
@@ -133,7 +133,7 @@ def test_a_thousand_nodes_in_zones_are_told_apart_by_few_elements() -> None:
     assert len(layout.classes) == 4000
 
 
-def test_twins_are_refused() -> None:
+def test_nodes_that_share_a_namespace_or_address_are_rejected() -> None:
     with pytest.raises(ValueError, match="a and b share a network namespace"):
         reject_indistinguishable({"a": 7, "b": 7}, {"a": ["10.0.0.1"], "b": ["10.0.0.2"]})
     with pytest.raises(ValueError, match=r"a and b share the address 10\.0\.0\.1"):
@@ -141,7 +141,7 @@ def test_twins_are_refused() -> None:
     reject_indistinguishable({"a": 0, "b": 0}, {"a": [], "b": []})
 
 
-def test_what_a_kernel_cannot_mix_is_refused() -> None:
+def test_duplication_mixed_with_other_netem_links_on_one_interface_is_rejected() -> None:
     double = {"duplicate": 0.1}
     blocks = [["a"], ["b"], ["c"]]
     alone = read_links(
@@ -154,21 +154,21 @@ def test_what_a_kernel_cannot_mix_is_refused() -> None:
     reject_mixed_duplication(mixed, by_source=False)
 
 
-def test_delay_and_jitter_are_around_what_was_asked() -> None:
+def test_delays_are_spread_over_the_configured_jitter_range() -> None:
     fate = PacketModel(Impairment(delay_s=0.04, jitter_s=0.01), Random(1).random)
     due = [fate.due(5.0, b"", 100) for _ in range(2000)]
     assert all(d is not None and 5.03 <= d <= 5.05 for d in due)
     assert sum(d < 5.035 for d in due if d) == pytest.approx(500, abs=80)
 
 
-def test_a_rate_sends_one_after_the_other_for_each_link_by_itself() -> None:
+def test_rate_limit_queues_packets_separately_per_link() -> None:
     fate = PacketModel(Impairment(rate_bit_s=8e5, delay_s=1), Random(1).random)
     assert [fate.due(0.0, b"a", 1000) for _ in range(3)] == pytest.approx([1.01, 1.02, 1.03])
     assert fate.due(0.0, b"b", 1000) == pytest.approx(1.01)
     assert fate.due(5.0, b"a", 1000) == pytest.approx(6.01)
 
 
-def test_a_link_that_is_full_loses_packets() -> None:
+def test_link_with_a_full_backlog_drops_packets() -> None:
     condition = Impairment(rate_bit_s=8e5)
     fate = PacketModel(condition, Random(1).random)
     due = [fate.due(0.0, b"a", 1000) for _ in range(100)]
@@ -177,14 +177,14 @@ def test_a_link_that_is_full_loses_packets() -> None:
     assert passed[-1] <= condition.longest_s + 0.011
 
 
-def test_losses_and_copies_are_independent() -> None:
+def test_loss_and_duplication_are_independent() -> None:
     fate = PacketModel(Impairment(loss=0.5, duplicate=0.5), Random(1).random)
     count = [fate.copies() for _ in range(4000)]
     for copies, share in ((0, 0.25), (1, 0.5), (2, 0.25)):
         assert count.count(copies) / 4000 == pytest.approx(share, abs=0.03)
 
 
-def test_what_is_sent_at_once_is_not_delayed() -> None:
+def test_reordered_packets_skip_the_delay() -> None:
     fate = PacketModel(Impairment(delay_s=0.1, reorder=0.25), Random(1).random)
     due = [fate.due(0.0, b"", 1) for _ in range(2000)]
     assert due.count(0.0) == pytest.approx(500, abs=80)
@@ -192,7 +192,7 @@ def test_what_is_sent_at_once_is_not_delayed() -> None:
 
 
 @given(size=st.integers(1, 200), seed=st.integers(0, 1000), version=st.sampled_from([4, 6]))
-def test_one_bit_behind_the_head_turns(size: int, seed: int, version: int) -> None:
+def test_corruption_flips_one_bit_after_the_ip_header(size: int, seed: int, version: int) -> None:
     head = (b"\x45" + bytes(19)) if version == 4 else (b"\x60" + bytes(39))
     packet = head + bytes(size)
     bent = flip_bit(packet, Random(seed))
@@ -200,7 +200,7 @@ def test_one_bit_behind_the_head_turns(size: int, seed: int, version: int) -> No
     assert sum((a ^ b).bit_count() for a, b in zip(packet, bent, strict=True)) == 1
 
 
-def test_a_netem_with_a_rate_holds_what_is_under_way_and_what_waits() -> None:
+def test_rate_limited_netem_queue_fits_in_flight_packets_plus_backlog() -> None:
     kind, options = leaf_of(Impairment(delay_s=0.1, rate_bit_s=1e7))
     assert kind == "netem"
     _, limit, *_ = struct.unpack_from("=6I", options)

@@ -56,7 +56,7 @@ def run(agent: Agent, folder: Path, text: str, **fields: object) -> int:
     return host_pid(agent, started["pids"]["a"])
 
 
-def test_a_busy_node_gets_its_share_and_no_more(loaded: Agent, tmp_path: Path) -> None:
+def test_cpu_limit_throttles_a_busy_node_until_healed(loaded: Agent, tmp_path: Path) -> None:
     pid = run(loaded, tmp_path, BUSY)
     before = snapshot({"a": f"/proc/{pid}/ns/net"}, marked=mark(loaded))
     assert wait_for(lambda: share(pid, 0.5) > 0.1, 20)
@@ -75,7 +75,7 @@ def test_a_busy_node_gets_its_share_and_no_more(loaded: Agent, tmp_path: Path) -
     assert difference(before, snapshot({"a": f"/proc/{pid}/ns/net"}, marked=mark(loaded))) == []
 
 
-def test_children_of_children_are_in_the_share_together(loaded: Agent, tmp_path: Path) -> None:
+def test_descendant_processes_share_one_cpu_limit(loaded: Agent, tmp_path: Path) -> None:
     home = group_of(run(loaded, tmp_path, FORKING), "memory")
     loaded.change(1, {"limits": {"a": {"cpu": 0.3, "memory": 1 << 30}}})
     first = loaded.ask("usage")["a"]
@@ -96,7 +96,7 @@ def test_children_of_children_are_in_the_share_together(loaded: Agent, tmp_path:
     assert not [e for e in loaded.events if e["event"] in ("lapsed", "problem")]
 
 
-def test_a_node_that_starts_again_comes_under_what_holds(loaded: Agent, tmp_path: Path) -> None:
+def test_active_cpu_limit_applies_to_a_restarted_node(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, BUSY, restarts="always")
     loaded.change(1, {"limits": {"a": {"cpu": 0.2}}})
     loaded.change(2, {"limits": {"a": {"cpu": 0.2}}}, events=[{"do": "restart", "nodes": ["a"]}])
@@ -107,7 +107,7 @@ def test_a_node_that_starts_again_comes_under_what_holds(loaded: Agent, tmp_path
     assert mark(loaded) not in group_of(pid, "cpu")
 
 
-def test_shares_become_wider_and_narrower_while_they_hold(loaded: Agent, tmp_path: Path) -> None:
+def test_active_cpu_limit_can_be_changed(loaded: Agent, tmp_path: Path) -> None:
     pid = run(loaded, tmp_path, BUSY)
     for number, cpu in enumerate((0.5, 0.1, 0.004), 1):
         assert loaded.change(number, {"limits": {"a": {"cpu": cpu}}})["problems"] == []
@@ -117,7 +117,7 @@ def test_shares_become_wider_and_narrower_while_they_hold(loaded: Agent, tmp_pat
     loaded.change(9)
 
 
-def test_memory_is_bounded_and_what_was_held_before_counts(loaded: Agent, tmp_path: Path) -> None:
+def test_memory_limit_counts_memory_allocated_before_the_fault(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, GREEDY)
     assert wait_for(lambda: len(said(tmp_path, "a")) > 20)
     assert loaded.change(1, {"limits": {"a": {"memory": 64 << 20}}})["problems"] == []
@@ -133,7 +133,7 @@ def test_memory_is_bounded_and_what_was_held_before_counts(loaded: Agent, tmp_pa
     assert snapshot(marked=mark(loaded)).groups == {}
 
 
-def test_who_holds_more_than_it_may_is_ended_though_it_wants_no_more(loaded: Agent, tmp_path: Path) -> None:
+def test_idle_process_already_above_the_memory_limit_is_killed(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, IDLE.replace("CHILDREN", "0"), restarts="always")
     assert wait_for(lambda: said(tmp_path, "a") == ["full"])
     assert loaded.change(1, {"limits": {"a": {"memory": 40 << 20}}})["problems"] == []
@@ -149,7 +149,7 @@ def test_who_holds_more_than_it_may_is_ended_though_it_wants_no_more(loaded: Age
     assert wait_for(lambda: said(tmp_path, "a") == ["full"] * 2, 15)
 
 
-def test_a_limit_that_becomes_narrower_ends_who_holds_more(loaded: Agent, tmp_path: Path) -> None:
+def test_lowering_the_memory_limit_kills_a_process_that_exceeds_it(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, IDLE.replace("CHILDREN", "0"))
     assert wait_for(lambda: said(tmp_path, "a") == ["full"])
     assert loaded.change(1, {"limits": {"a": {"memory": 200 << 20}}})["problems"] == []
@@ -159,7 +159,7 @@ def test_a_limit_that_becomes_narrower_ends_who_holds_more(loaded: Agent, tmp_pa
     assert loaded.event("exited", node="a")["code"] == -signal.SIGKILL
 
 
-def test_what_processes_share_counts_once(loaded: Agent, tmp_path: Path) -> None:
+def test_shared_memory_is_counted_once(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, IDLE.replace("CHILDREN", "4"))
     assert wait_for(lambda: said(tmp_path, "a") == ["full"] * 5)
     assert loaded.change(1, {"limits": {"a": {"memory": 200 << 20}}})["problems"] == []
@@ -177,7 +177,7 @@ def anyones_folder() -> Iterator[Path]:
 
 
 @pytest.mark.parametrize("who", ["root", "nobody"])
-def test_a_full_disk_is_full_for_the_program_itself(who: str, anyones_folder: Path) -> None:
+def test_full_disk_makes_the_nodes_own_writes_fail(who: str, anyones_folder: Path) -> None:
     tmp_path = anyones_folder
     with started_as(who) as agent:
         agent.ask("renew", lease=60)
@@ -204,7 +204,7 @@ def test_a_full_disk_is_full_for_the_program_itself(who: str, anyones_folder: Pa
     assert snapshot(marked=str(tmp_path)).mounts == {}
 
 
-def test_a_slow_disk_is_slow_for_the_program_itself(loaded: Agent, tmp_path: Path) -> None:
+def test_slow_disk_throttles_the_nodes_own_writes(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, WRITING, disk={"bytes": 256 << 20, "slow": True})
     assert wait_for(lambda: len(said(tmp_path, "a")) > 3)
     assert loaded.change(1, {"limits": {"a": {"disk_bytes_s": 200_000}}})["problems"] == []
@@ -232,10 +232,10 @@ def speeds(agent: Agent, asked: int) -> tuple[int | None, int | None, str | None
 
 
 @pytest.mark.parametrize("busy", [0, 4])
-def test_the_speed_that_is_measured_is_the_one_that_a_program_finds(
+def test_measured_disk_speed_matches_the_speed_that_a_program_gets(
     loaded: Agent, tmp_path: Path, busy: int
 ) -> None:
-    """Whatever was saved up in a rest, and whatever else the machine does."""
+    """This is true regardless of burst credit saved while idle, and of other load on the machine."""
     others = [subprocess.Popen([sys.executable, "-c", BUSY]) for _ in range(busy)]
     try:
         run(loaded, tmp_path, STREAMING, disk={"bytes": 256 << 20, "slow": True})
@@ -266,7 +266,7 @@ def test_the_speed_that_is_measured_is_the_one_that_a_program_finds(
             other.wait()
 
 
-def test_a_speed_is_not_measured_where_that_would_cost_the_node_too_much(
+def test_disk_speed_is_not_measured_if_the_test_write_would_be_too_large(
     loaded: Agent, tmp_path: Path
 ) -> None:
     run(loaded, tmp_path, "import time; time.sleep(100)", disk={"bytes": 16 << 20, "slow": True})
@@ -278,7 +278,7 @@ def test_a_speed_is_not_measured_where_that_would_cost_the_node_too_much(
     assert loaded.ask("usage")["a"]["disk"]["bytes_s"] is None
 
 
-def test_a_disk_that_is_too_slow_to_measure_is_slower_than_that(loaded: Agent, tmp_path: Path) -> None:
+def test_disk_too_slow_to_measure_reports_an_upper_bound(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, "import time; time.sleep(100)", disk={"bytes": 64 << 20, "slow": True})
     loaded.change(1, {"limits": {"a": {"disk_bytes_s": 800}}})
     disk = loaded.ask("usage", speeds={"a": 800})["a"]["disk"]
@@ -288,8 +288,10 @@ def test_a_disk_that_is_too_slow_to_measure_is_slower_than_that(loaded: Agent, t
     loaded.change(2)
 
 
-def test_what_a_file_system_keeps_back_is_not_slow(loaded: Agent, tmp_path: Path) -> None:
-    """Without writing through, programs are as fast as memory, and that is what is measured."""
+def test_async_remount_bypasses_the_disk_throttle_and_is_reported_as_lapsed(
+    loaded: Agent, tmp_path: Path
+) -> None:
+    """Without 'sync', writes complete at page cache speed, and the measurement shows it."""
     run(loaded, tmp_path, "import time; time.sleep(100)", disk={"bytes": 64 << 20, "slow": True})
     loaded.change(1, {"limits": {"a": {"disk_bytes_s": MIB}}})
     folder = f"/proc/{host_pid(loaded, loaded.members('a')[0]['pid'])}/cwd"
@@ -308,8 +310,10 @@ def _loops() -> list[str]:
     ).stdout.splitlines()
 
 
-def test_use_that_is_measured_while_limits_change_is_measured_again(loaded: Agent, tmp_path: Path) -> None:
-    """Else a write that began slow would be said to have been fast while it was to be slow."""
+def test_usage_is_measured_again_if_limits_change_during_the_measurement(
+    loaded: Agent, tmp_path: Path
+) -> None:
+    """Otherwise a write that sped up after the heal would be reported as fast during the fault."""
     run(loaded, tmp_path, "import time; time.sleep(100)", disk={"bytes": 64 << 20, "slow": True})
     loaded.change(1, {"limits": {"a": {"disk_bytes_s": 50_000}}})
     asked = loaded.send("usage", speeds={"a": 50_000})
@@ -320,7 +324,7 @@ def test_use_that_is_measured_while_limits_change_is_measured_again(loaded: Agen
     assert usage["disk"]["bytes_s"] > 60_000
 
 
-def test_what_cannot_be_is_refused_in_words(loaded: Agent, tmp_path: Path) -> None:
+def test_invalid_or_impossible_limits_are_rejected_with_a_reason(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, BUSY)
     for limits, why in (
         ({"disk_full": True}, "is not a mount point"),
@@ -340,7 +344,7 @@ def test_what_cannot_be_is_refused_in_words(loaded: Agent, tmp_path: Path) -> No
         loaded.ask("create", nodes=[program("d", tmp_path, BUSY, disk={"size": 4})])
 
 
-def test_an_ordinary_user_is_told_why_and_what_to_do() -> None:
+def test_cpu_limit_error_for_an_unprivileged_user_gives_the_cause_and_fix() -> None:
     with started_as("nobody") as agent:
         can = agent.ask("hello")["capabilities"]
         assert "Permission denied" in can["cgroup_cpu"]
@@ -349,7 +353,7 @@ def test_an_ordinary_user_is_told_why_and_what_to_do() -> None:
             agent.change(1, {"limits": {"a": {"cpu": 0.1}}})
 
 
-def test_what_others_change_is_reported_and_not_repaired(loaded: Agent, tmp_path: Path) -> None:
+def test_external_cgroup_changes_are_reported_and_not_repaired(loaded: Agent, tmp_path: Path) -> None:
     pid = run(loaded, tmp_path, BUSY)
     loaded.change(1, {"limits": {"a": {"cpu": 0.2}}})
     group = Path("/sys/fs/cgroup/cpu" + group_of(pid, "cpu"))
@@ -367,7 +371,7 @@ def test_what_others_change_is_reported_and_not_repaired(loaded: Agent, tmp_path
     assert snapshot(marked=mark(loaded)).groups == {}
 
 
-def test_a_killed_agent_leaves_no_group(loaded: Agent, tmp_path: Path) -> None:
+def test_killed_agent_leaves_no_cgroup(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, BUSY)
     loaded.change(1, {"limits": {"a": {"cpu": 0.2, "memory": 1 << 28}}})
     assert len(snapshot(marked=mark(loaded)).groups) == 3
@@ -376,8 +380,8 @@ def test_a_killed_agent_leaves_no_group(loaded: Agent, tmp_path: Path) -> None:
     assert snapshot(marked=mark(loaded)).groups == {}
 
 
-def test_what_a_killed_lab_leaves_is_healed(loaded: Agent, tmp_path: Path) -> None:
-    """Its outermost process is killed as well: nobody is left who could take its groups away."""
+def test_leftover_cgroups_of_a_killed_lab_can_be_removed(loaded: Agent, tmp_path: Path) -> None:
+    """The outermost process is killed too, so no process remains to remove the cgroups."""
     pid = run(loaded, tmp_path, BUSY)
     loaded.change(1, {"limits": {"a": {"cpu": 0.2}}})
     groups = snapshot(marked=mark(loaded)).groups

@@ -65,7 +65,9 @@ def groups_of(agent: FoundAgent) -> list[str]:
     return sorted(map(str, groups(f"{MARK}{agent.pid}-")))
 
 
-def test_processes_go_back_to_the_groups_they_came_from(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_healing_returns_processes_to_their_original_cgroups(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     network.group("n1", "cpu")
     network.group("n1", "memory")
     before = network.snapshot()
@@ -79,7 +81,7 @@ def test_processes_go_back_to_the_groups_they_came_from(network: ExternalNetwork
     assert agent.ask("bye") == {"left": []}
 
 
-def test_narrower_limits_of_before_hold_on(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_stricter_existing_limits_stay_in_effect(network: ExternalNetwork, agent: FoundAgent) -> None:
     cpu, memory = (Path(network.group("n1", one)) for one in ("cpu", "memory"))
     (cpu / "cpu.cfs_quota_us").write_text("5000")
     (memory / "memory.limit_in_bytes").write_text(str(100 << 20))
@@ -93,7 +95,7 @@ def test_narrower_limits_of_before_hold_on(network: ExternalNetwork, agent: Foun
 
 
 @pytest.mark.parametrize("also", ["daemon", "everybody"])
-def test_a_killed_agent_leaves_nothing(
+def test_killed_agent_leaves_no_cgroups_files_or_mount_changes(
     network: ExternalNetwork, alone: FoundAgent, also: str, disk: Path
 ) -> None:
     agent = alone
@@ -131,7 +133,7 @@ def _of_session(leader: int) -> list[int]:
     return found
 
 
-def test_a_disk_of_its_own_is_filled_and_slowed_and_is_as_before(
+def test_dedicated_disk_is_filled_throttled_and_restored(
     network: ExternalNetwork, alone: FoundAgent, disk: Path
 ) -> None:
     agent = alone
@@ -155,15 +157,15 @@ def test_a_disk_of_its_own_is_filled_and_slowed_and_is_as_before(
     assert groups_of(agent) == []
 
 
-def test_what_would_meet_the_host_is_refused(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_disk_fault_that_would_affect_the_host_is_refused(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     for limits in ({"disk_full": True}, {"disk_bytes_s": 1000}):
         with pytest.raises(Refused, match="is not a mount point"):
             agent.change(1, {"limits": {"n1": limits}})
 
 
-def test_a_node_that_others_start_again_comes_under_its_limits(
-    network: ExternalNetwork, agent: FoundAgent
-) -> None:
+def test_limits_apply_to_an_externally_restarted_node(network: ExternalNetwork, agent: FoundAgent) -> None:
     agent.change(1, {"limits": LIMITS})
     network.end("n1")
     network.start("n1")

@@ -96,14 +96,14 @@ def within_chance(share: float, chance: float, count: int) -> bool:
     return abs(share - chance) <= 3.9 * math.sqrt(chance * (1 - chance) / count)
 
 
-def test_hello_names_what_the_kernel_has(agent: Agent) -> None:
+def test_hello_reports_the_kernels_traffic_shaping_capabilities(agent: Agent) -> None:
     can = agent.ask("hello")["capabilities"]
     has = {name for name in ("netem", "htb", "nfqueue") if can[name] is True}
     assert can["links"] == ("netem" if {"netem", "htb"} <= has else "nfqueue" if "nfqueue" in has else "")
     assert all(isinstance(can[name], str) and can[name] for name in {"netem", "htb", "nfqueue"} - has)
 
 
-def test_delay(wires: Wires) -> None:
+def test_delay_affects_only_the_shaped_link_and_direction(wires: Wires) -> None:
     assert wires.hold(("n1", "n2", {"delay_s": 0.04})) == []
     seen = wires.send("n1", "n2")
     assert len(seen.arrived) == seen.sent
@@ -114,7 +114,7 @@ def test_delay(wires: Wires) -> None:
     assert wires.send("n1", "n3").median < 0.02
 
 
-def test_jitter(wires: Wires) -> None:
+def test_jitter_spreads_delays_and_reorders_packets(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.06, "jitter_s": 0.05}))
     seen = wires.send("n1", "n2", 600)
     assert len(seen.arrived) == seen.sent
@@ -125,7 +125,7 @@ def test_jitter(wires: Wires) -> None:
     assert seen.overtaken > 0.1
 
 
-def test_loss(wires: Wires) -> None:
+def test_loss_drops_the_configured_fraction_in_one_direction(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"loss": 0.2}))
     seen = wires.send("n1", "n2", 1000, every_s=0.0005)
     assert within_chance(seen.lost, 0.2, seen.sent)
@@ -133,12 +133,12 @@ def test_loss(wires: Wires) -> None:
     assert wires.send("n2", "n1").lost == 0
 
 
-def test_everything_is_lost(wires: Wires) -> None:
+def test_total_loss_drops_every_packet(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"loss": 1.0}))
     assert not wires.send("n1", "n2").arrived
 
 
-def test_duplicates(wires: Wires) -> None:
+def test_duplication_copies_the_configured_fraction_of_packets(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"duplicate": 0.2, "delay_s": 0.02}))
     seen = wires.send("n1", "n2", 1000)
     assert seen.lost == 0
@@ -147,7 +147,7 @@ def test_duplicates(wires: Wires) -> None:
     assert seen.delays[0] >= 0.02
 
 
-def test_reordering(wires: Wires) -> None:
+def test_reordering_lets_the_configured_fraction_skip_the_delay(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.1, "reorder": 0.25}))
     seen = wires.send("n1", "n2", 1000)
     assert seen.lost == 0
@@ -155,7 +155,7 @@ def test_reordering(wires: Wires) -> None:
     assert seen.overtaken > 0.3
 
 
-def test_corruption(wires: Wires) -> None:
+def test_corruption_damages_the_configured_fraction_of_packets(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"corrupt": 0.2}))
     seen = wires.send("n1", "n2", 1000, every_s=0.0005, size=500)
     # One bit anywhere behind the IP header: some hit that of UDP, and the packet is thrown away.
@@ -163,8 +163,8 @@ def test_corruption(wires: Wires) -> None:
     assert seen.corrupted > 0.1
 
 
-def test_a_checksum_tells_what_is_corrupted(wires: Wires) -> None:
-    """With checksums the receiver's kernel throws away what was bent: it is lost and never taken for good."""
+def test_udp_checksum_drops_corrupted_packets(wires: Wires) -> None:
+    """The receiver's kernel discards corrupted packets, so they are never delivered as valid."""
     wires.hold(("n1", "n2", {"corrupt": 1.0}))
     a, b = wires.lab.socket("n1", socket.SOCK_DGRAM), wires.sockets["n2"]
     with a:
@@ -177,7 +177,7 @@ def test_a_checksum_tells_what_is_corrupted(wires: Wires) -> None:
 
 
 @pytest.mark.parametrize("rate", [1e6, 1e7])
-def test_rate(wires: Wires, rate: float) -> None:
+def test_rate_limit_caps_throughput_and_drops_the_excess(wires: Wires, rate: float) -> None:
     wires.hold(("n1", "n2", {"rate_bit_s": rate}))
     count = int(rate / 8 / 1000 * 1.5)
     seen = wires.send("n1", "n2", count, size=1000 - 28, every_s=0.7 * 8000 / rate)
@@ -187,8 +187,8 @@ def test_rate(wires: Wires, rate: float) -> None:
     assert seen.lost > 0.1
 
 
-def test_every_link_has_its_rate_for_itself(wires: Wires) -> None:
-    """Two senders under one condition: neither takes from the other."""
+def test_rate_limit_applies_per_link(wires: Wires) -> None:
+    """Two senders with the same impairment do not share bandwidth."""
     blocks = [["n1", "n3"], ["n2"]]
     state = {"links": {"blocks": blocks, "shaped": [[0, 1, {"rate_bit_s": 1e6}]]}}
     assert wires.agent.change(1000, state)["problems"] == []
@@ -210,8 +210,8 @@ def test_every_link_has_its_rate_for_itself(wires: Wires) -> None:
     assert (len(seen.arrived) - 1) * 8000 / seen.within_s >= 0.8e6
 
 
-def test_conditions_of_two_faults_are_one(wires: Wires) -> None:
-    """As the model joins them: delays add up, the narrower rate and both losses hold."""
+def test_combined_impairments_apply_together_per_direction(wires: Wires) -> None:
+    """The model merges overlapping faults: delays add up, and the lower rate and both losses apply."""
     wires.hold(
         ("n1", "n2", {"delay_s": 0.05, "loss": 0.3, "rate_bit_s": 2e6}), ("n2", "n1", {"delay_s": 0.02})
     )
@@ -221,7 +221,7 @@ def test_conditions_of_two_faults_are_one(wires: Wires) -> None:
     assert 0.02 <= wires.send("n2", "n1").delays[0] < 0.05
 
 
-def test_cuts_and_conditions_hold_together(wires: Wires) -> None:
+def test_cuts_and_link_impairments_apply_together(wires: Wires) -> None:
     cut = {"cuts": {"blocks": [["n1"], ["n2"]], "cut": [[1, 0]]}}
     wires.hold(("n1", "n2", {"delay_s": 0.03}), ("n2", "n1", {"delay_s": 0.03}), **cut)
     assert wires.send("n1", "n2", 30).delays[0] >= 0.03
@@ -230,8 +230,8 @@ def test_cuts_and_conditions_hold_together(wires: Wires) -> None:
     assert wires.send("n2", "n1", 30).delays[0] >= 0.03
 
 
-def test_a_change_loses_and_overtakes_nothing_that_waits(wires: Wires) -> None:
-    """A longer delay in the middle of a stream, and another link's condition: every packet in its order."""
+def test_changing_impairments_neither_drops_nor_reorders_queued_packets(wires: Wires) -> None:
+    """Increase the delay in mid-stream, then impair another link."""
     wires.hold(("n1", "n2", {"delay_s": 0.1}))
     seen: list[Arrivals] = []
     thread = threading.Thread(target=lambda: seen.append(wires.send("n1", "n2", 400, patience_s=1.0)))
@@ -258,7 +258,7 @@ def test_healing_lets_waiting_packets_arrive(wires: Wires) -> None:
     assert [b.recv(10)[0] for _ in range(50)] == list(range(50))
 
 
-def test_the_kernel_is_as_before(wires: Wires) -> None:
+def test_healing_restores_the_kernel_state(wires: Wires) -> None:
     before = wires.kernel()
     kinds = {
         "delay_s": 0.02,
@@ -276,8 +276,8 @@ def test_the_kernel_is_as_before(wires: Wires) -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_random_changes_leave_nothing(wires: Wires, seed: int) -> None:
-    """Overlapping conditions of every kind, changed while packets fly; the model's pairs and no others."""
+def test_random_impairment_changes_leave_no_kernel_state_behind(wires: Wires, seed: int) -> None:
+    """Overlapping impairments of every kind change under traffic and affect only the model's pairs."""
     before = wires.kernel()
     random = Random(seed)
     parts = {
@@ -310,7 +310,7 @@ def test_random_changes_leave_nothing(wires: Wires, seed: int) -> None:
     assert wait_for(lambda: not difference(before, wires.kernel()), 5), difference(before, wires.kernel())
 
 
-def test_loopback_and_the_switch_are_not_touched(wires: Wires) -> None:
+def test_loopback_and_switch_traffic_is_not_shaped(wires: Wires) -> None:
     everybody = {"blocks": [wires.lab.names], "shaped": [[0, 0, {"loss": 1.0}]]}
     wires.agent.change(1000, {"links": everybody})
     for name, to in (
@@ -321,7 +321,7 @@ def test_loopback_and_the_switch_are_not_touched(wires: Wires) -> None:
         assert answers(wires.agent, name, to), (name, to)
 
 
-def test_conditions_hold_after_a_restart(wires: Wires) -> None:
+def test_impairments_persist_across_a_node_restart(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.05}))
     again = {"do": "restart", "nodes": ["n2"], "signal": "kill"}
     links = {"blocks": [["n1"], ["n2"]], "shaped": [[0, 1, {"delay_s": 0.05}]]}
@@ -330,12 +330,12 @@ def test_conditions_hold_after_a_restart(wires: Wires) -> None:
     assert wires.send("n1", "n2", 30).delays[0] >= 0.05
 
 
-def test_a_stream_through_a_delay_is_fast(wires: Wires) -> None:
+def test_tcp_throughput_stays_high_on_a_delayed_link(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.01}), ("n2", "n1", {"delay_s": 0.01}))
     assert throughput(wires, 20e6) > 20e6
 
 
-def test_a_stream_comes_through_loss_and_corruption_whole(wires: Wires) -> None:
+def test_tcp_stream_survives_loss_and_corruption(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"loss": 0.02, "corrupt": 0.02, "duplicate": 0.02, "delay_s": 0.001}))
     assert throughput(wires, 1e6) > 0
 
@@ -395,7 +395,7 @@ def by_hand(wires: Wires, *commands: bytes) -> None:
         ),
     ],
 )
-def test_what_others_take_away_is_reported_and_comes_back_with_a_new_order(
+def test_externally_removed_rules_are_reported_and_restored_by_the_next_change(
     wires: Wires, damage: list[bytes], detail: str
 ) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.05}))
@@ -410,7 +410,7 @@ def test_what_others_take_away_is_reported_and_comes_back_with_a_new_order(
     assert not [e for e in wires.agent.events if e["event"] in ("lapsed", "problem")]
 
 
-def test_conditions_end_with_the_lease_even_if_nobody_of_ours_lives_on(wires: Wires) -> None:
+def test_impairments_expire_with_the_lease_even_if_the_agent_is_stopped(wires: Wires) -> None:
     wires.agent.ask("renew", lease=1)
     wires.hold(("n1", "n2", {"loss": 1.0}))
     os.kill(wires.pid, signal.SIGSTOP)
@@ -423,7 +423,7 @@ def test_conditions_end_with_the_lease_even_if_nobody_of_ours_lives_on(wires: Wi
 
 
 @needs_engine
-def test_traffic_flows_when_the_engine_is_killed(wires: Wires) -> None:
+def test_traffic_flows_when_the_nfqueue_engine_is_killed(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.05}))
     assert wires.send("n1", "n2", 30).delays[0] >= 0.05
     engine = wires.engine()
@@ -439,7 +439,7 @@ def test_traffic_flows_when_the_engine_is_killed(wires: Wires) -> None:
 
 
 @needs_engine
-def test_an_engine_that_stands_still_is_reported(wires: Wires) -> None:
+def test_unresponsive_nfqueue_engine_is_reported_as_lapsed(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.05}))
     engine = wires.engine()
     os.kill(engine, signal.SIGSTOP)
@@ -451,14 +451,14 @@ def test_an_engine_that_stands_still_is_reported(wires: Wires) -> None:
 
 
 @needs_engine
-def test_the_engine_ends_with_its_agent(wires: Wires) -> None:
+def test_nfqueue_engine_exits_with_its_agent(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.05}))
     engine = wires.engine()
     os.kill(wires.pid, signal.SIGKILL)
     assert wait_for(lambda: not Path(f"/proc/{engine}/ns/net").exists(), 5)
 
 
-def test_names_and_blocks_that_are_not_there_are_refused(wires: Wires) -> None:
+def test_unknown_nodes_unknown_blocks_and_invalid_loss_are_rejected(wires: Wires) -> None:
     for links, said in (
         ({"blocks": [["n9"]], "shaped": [[0, 0, {"loss": 0.1}]]}, "there is no node 'n9'"),
         ({"blocks": [["n1"]], "shaped": [[0, 3, {"loss": 0.1}]]}, "not in 'blocks'"),
@@ -469,8 +469,7 @@ def test_names_and_blocks_that_are_not_there_are_refused(wires: Wires) -> None:
 
 
 @pytest.mark.parametrize("who", ["nobody"])
-def test_rootless(who: str) -> None:
-    """An ordinary user's lab: the delay is seen by programs of the nodes."""
+def test_link_delay_works_in_a_rootless_lab(who: str) -> None:
     with started_as(who) as agent:
         agent.ask("renew", lease=60)
         addresses = agent.ask("create", nodes=[node("n1"), node("n2")])["addresses"]
@@ -482,8 +481,8 @@ def test_rootless(who: str) -> None:
         assert time.monotonic() - before >= 0.2
 
 
-def test_a_thousand_links_change_at_once(agent: Agent) -> None:
-    """Zones among 100 nodes: the change itself takes milliseconds."""
+def test_thousands_of_links_are_reshaped_within_half_a_second(agent: Agent) -> None:
+    """The network has 100 nodes in four zones."""
     names = [f"n{i}" for i in range(100)]
     agent.ask("create", nodes=[node(n) for n in names])
     agent.ask("renew", lease=60)
@@ -495,7 +494,7 @@ def test_a_thousand_links_change_at_once(agent: Agent) -> None:
     assert began["done"] - began["at"] < 0.5
 
 
-def test_the_nft_program_can_list_our_table(wires: Wires) -> None:
+def test_nft_can_list_the_link_shaping_table(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.01}))
     said = subprocess.run(
         ["nsenter", f"--net=/proc/{wires.pid}/ns/net", "nft", "list", "table", "inet", TABLE],

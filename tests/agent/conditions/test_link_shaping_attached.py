@@ -69,7 +69,9 @@ def send(
         return stream(sender, receiver, (address, PORT), count=count, **{"patience_s": 0.5, **how})
 
 
-def test_delay_between_found_nodes_and_all_is_as_before(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_delay_between_attached_nodes_is_applied_and_fully_removed(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     before = network.snapshot()
     agent.attach(network)
     assert agent.change(1, {"links": links(("1", "2", {"delay_s": 0.05}))})["problems"] == []
@@ -85,7 +87,7 @@ def test_delay_between_found_nodes_and_all_is_as_before(network: ExternalNetwork
 
 
 @pytest.mark.parametrize("kind", [False, True, "only"], ids=["ipv4", "both", "ipv6"])
-def test_every_kind_of_condition_for_every_address(kind: bool | str) -> None:
+def test_impairments_apply_to_every_ipv4_and_ipv6_address(kind: bool | str) -> None:
     with ExternalNetwork(2, ipv6=kind) as network, FoundAgent() as agent:
         agent.attach(network)
         shaped = {"delay_s": 0.04, "loss": 0.2, "duplicate": 0.3, "corrupt": 0.3}
@@ -99,15 +101,17 @@ def test_every_kind_of_condition_for_every_address(kind: bool | str) -> None:
             assert ":" in address or seen.corrupted > 0.1
 
 
-def test_every_packet_is_doubled_once(network: ExternalNetwork, agent: FoundAgent) -> None:
-    """The second copy comes over the loopback, and is not doubled again."""
+def test_full_duplication_delivers_every_packet_exactly_twice(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
+    """The copy arrives over loopback and is not duplicated again."""
     agent.attach(network)
     agent.change(1, {"links": links(("1", "2", {"duplicate": 1.0, "delay_s": 0.02}))})
     seen = send(network, "n1", "n2", 50)
     assert sorted(n for n, _, _ in seen.arrived) == sorted([*range(50), *range(50)])
 
 
-def test_loopback_is_not_touched(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_loopback_traffic_is_not_shaped(network: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(network)
     everybody = {"blocks": [["n1", "n2", "n3"]], "shaped": [[0, 0, {"loss": 1.0}]]}
     agent.change(1, {"links": everybody})
@@ -115,7 +119,7 @@ def test_loopback_is_not_touched(network: ExternalNetwork, agent: FoundAgent) ->
     assert network.ask("n1", "n2", 0.3) is None
 
 
-def test_cuts_and_conditions(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_cuts_and_link_impairments_apply_together(network: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(network)
     cut = {"blocks": [["n1"], ["n2"]], "cut": [[0, 1]]}
     both = links(("1", "2", {"delay_s": 0.03}), ("2", "1", {"delay_s": 0.03}))
@@ -126,7 +130,9 @@ def test_cuts_and_conditions(network: ExternalNetwork, agent: FoundAgent) -> Non
     assert send(network, "n1", "n2", 20).delays[0] >= 0.03
 
 
-def test_a_namespace_that_was_replaced_is_followed(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_impairments_are_reapplied_in_a_replaced_namespace(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(network)
     agent.change(1, {"links": links(("1", "2", {"delay_s": 0.05}), ("2", "3", {"delay_s": 0.05}))})
     network.replace_namespace("n2")
@@ -135,7 +141,7 @@ def test_a_namespace_that_was_replaced_is_followed(network: ExternalNetwork, age
     assert send(network, "n2", "n3", 20).delays[0] >= 0.05
 
 
-def test_another_address_is_followed(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_impairments_follow_a_nodes_address_change(network: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(network)
     agent.change(1, {"links": links(("1", "2", {"delay_s": 0.05}))})
     new = network.addresses["n2"][0].rpartition(".")[0] + ".222"
@@ -143,7 +149,9 @@ def test_another_address_is_followed(network: ExternalNetwork, agent: FoundAgent
     assert wait_for(lambda: send(network, "n1", "n2", 20, to=new).delays[0] >= 0.05, 10)
 
 
-def test_a_table_of_anothers_is_not_touched(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_foreign_nftables_table_is_refused_and_left_in_place(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(network)
     make = f'add table inet {TABLE} {{ comment "somebody" ; }}'
     network.inside("n2", lambda: subprocess.run(["nft", make], check=True))
@@ -162,7 +170,7 @@ def test_nodes_that_share_a_namespace_are_refused() -> None:
             agent.change(1, {"links": links(("1", "2", {"delay_s": 0.05}))})
 
 
-def test_when_all_of_ours_is_killed_the_watcher_or_heal_leaves_nothing(network: ExternalNetwork) -> None:
+def test_shaping_is_fully_removed_after_the_agent_is_killed(network: ExternalNetwork) -> None:
     before = network.snapshot()
     with FoundAgent() as agent:
         agent.attach(network)
@@ -245,7 +253,7 @@ def rate_of(seen: Arrivals, size: int) -> float:
     return (len(seen.arrived) - 1) * (size + 42) * 8 / seen.within_s
 
 
-def test_each_link_of_a_sender_has_a_rate_of_its_own(network: ExternalNetwork, trees: Trees) -> None:
+def test_each_link_of_a_sender_has_its_own_rate_limit(network: ExternalNetwork, trees: Trees) -> None:
     before = network.snapshot()
     both = {"blocks": [["n1"], ["n2", "n3"]], "shaped": [[0, 1, {"rate_bit_s": 1e6}]]}
     assert trees.hold(both) == []
@@ -276,7 +284,7 @@ def test_each_link_of_a_sender_has_a_rate_of_its_own(network: ExternalNetwork, t
     assert not trees.notes.open
 
 
-def test_a_root_of_others_is_refused_and_stays(network: ExternalNetwork, trees: Trees) -> None:
+def test_foreign_root_qdisc_is_refused_and_left_in_place(network: ExternalNetwork, trees: Trees) -> None:
     link = network.link_of("n1")
     argv = ["tc", "qdisc", "add", "dev", link, "root", "handle", "7:", "tbf", "rate", "1gbit"]
     network.inside("n1", lambda: subprocess.run([*argv, "burst", "100kb", "latency", "50ms"], check=True))
@@ -286,7 +294,7 @@ def test_a_root_of_others_is_refused_and_stays(network: ExternalNetwork, trees: 
     assert differences(before, network.snapshot()) == []
 
 
-def test_what_others_take_away_is_seen(network: ExternalNetwork, trees: Trees) -> None:
+def test_externally_deleted_qdisc_is_detected_as_drift(network: ExternalNetwork, trees: Trees) -> None:
     trees.hold(links(("1", "2", {"rate_bit_s": 1e6})))
     assert trees.shape.find_drift(time.monotonic()) == {}
     link = network.link_of("n1")
@@ -296,7 +304,7 @@ def test_what_others_take_away_is_seen(network: ExternalNetwork, trees: Trees) -
     assert trees.shape.find_drift(time.monotonic()) == {}
 
 
-def test_records_are_enough_to_undo(network: ExternalNetwork, trees: Trees) -> None:
+def test_undo_records_alone_remove_shaping_idempotently(network: ExternalNetwork, trees: Trees) -> None:
     before = network.snapshot()
     trees.hold(links(("1", "2", {"rate_bit_s": 1e6}), ("2", "3", {"rate_bit_s": 1e6})))
     assert differences(before, network.snapshot())
@@ -307,7 +315,7 @@ def test_records_are_enough_to_undo(network: ExternalNetwork, trees: Trees) -> N
     assert undo_shape({**records[0], "netns": 1}) is None
 
 
-def test_undoing_leaves_what_is_not_ours(network: ExternalNetwork, trees: Trees) -> None:
+def test_undo_does_not_remove_the_shaping_of_another_run(network: ExternalNetwork, trees: Trees) -> None:
     trees.hold(links(("1", "2", {"rate_bit_s": 1e6})))
     record = next(iter(trees.notes.open.values()))
     assert record["links"]
@@ -319,7 +327,7 @@ def test_undoing_leaves_what_is_not_ours(network: ExternalNetwork, trees: Trees)
     assert TABLE in tables
 
 
-def test_when_nobody_renews_packets_pass_unshaped(network: ExternalNetwork, trees: Trees) -> None:
+def test_packets_pass_unshaped_after_the_lease_expires(network: ExternalNetwork, trees: Trees) -> None:
     trees.shape.renew(0.8, time.monotonic())
     trees.hold(links(("1", "2", {"rate_bit_s": 1e5})))
     assert rate_of(send(network, "n1", "n2", 20, size=958, every_s=0.001), 958) < 4e5

@@ -61,7 +61,7 @@ class Stream:
 
 
 @pytest.mark.lab
-def test_in_a_lab_only_these_ports_are_cut_and_only_that_way(lab: Lab) -> None:
+def test_lab_port_cut_blocks_only_the_given_ports_and_direction(lab: Lab) -> None:
     declare(lab, n1={"p2p": 6999}, n2={"p2p": P2P})
     lab.agent.change(1, cut(("n1", "n2"), ports=["p2p"]))
     passing = {
@@ -82,7 +82,7 @@ def test_in_a_lab_only_these_ports_are_cut_and_only_that_way(lab: Lab) -> None:
 
 
 @pytest.mark.lab
-def test_an_established_stream_stands_still_and_its_neighbour_goes_on(lab: Lab) -> None:
+def test_port_cut_stalls_an_established_connection_but_not_one_on_another_port(lab: Lab) -> None:
     gossip, api = Stream(lab, "n1", "n2", P2P), Stream(lab, "n1", "n2", API)
     assert gossip.passes()
     lab.agent.change(1, cut(("n1", "n2"), ("n2", "n1"), ports=[P2P]))
@@ -95,7 +95,7 @@ def test_an_established_stream_stands_still_and_its_neighbour_goes_on(lab: Lab) 
 
 
 @pytest.mark.lab
-def test_both_kinds_of_cuts_hold_beside_each_other(lab: Lab) -> None:
+def test_port_cuts_and_full_cuts_apply_together(lab: Lab) -> None:
     whole = {"cuts": {"blocks": [["n1"], ["n3"]], "cut": [[0, 1]]}}
     lab.agent.change(1, {**whole, **cut(("n1", "n2"), ports=[P2P])})
     assert lab.reach(lab.everything() - {("n1", "n3")}) == lab.everything() - {("n1", "n3")}
@@ -105,7 +105,7 @@ def test_both_kinds_of_cuts_hold_beside_each_other(lab: Lab) -> None:
 
 
 @pytest.mark.lab
-def test_what_nobody_can_mean_is_refused_in_words(lab: Lab) -> None:
+def test_invalid_port_cuts_are_rejected_with_a_reason(lab: Lab) -> None:
     for ports, said in (
         (["p2p"], "none of n1, n2 has a port 'p2p'"),
         ([], "'ports' must be a list"),
@@ -119,7 +119,7 @@ def test_what_nobody_can_mean_is_refused_in_words(lab: Lab) -> None:
 
 
 @pytest.mark.lab
-def test_a_port_that_is_none_is_refused_where_it_is_declared(agent: Agent) -> None:
+def test_invalid_port_is_rejected_when_the_node_is_created(agent: Agent) -> None:
     with pytest.raises(Refused, match="n1: 0 is not a valid port"):
         agent.ask("create", nodes=[{**node("n1"), "ports": {"p2p": 0}}])
 
@@ -134,7 +134,7 @@ def network(request: pytest.FixtureRequest) -> Iterator[ExternalNetwork]:
 
 
 @pytest.mark.root
-def test_found_nodes_are_cut_at_their_port_and_all_is_as_before(network: ExternalNetwork) -> None:
+def test_port_cut_between_attached_nodes_is_applied_and_fully_removed(network: ExternalNetwork) -> None:
     before = network.snapshot()
     with FoundAgent() as agent:
         agent.attach(network)
@@ -151,7 +151,7 @@ def test_found_nodes_are_cut_at_their_port_and_all_is_as_before(network: Externa
 
 
 @pytest.mark.root
-def test_in_a_shared_namespace_a_port_of_one_is_cut() -> None:
+def test_port_cut_in_a_shared_namespace_affects_only_the_target_node() -> None:
     with ExternalNetwork(3, shared=2) as mixed, FoundAgent() as agent:
         agent.attach(mixed)
         agent.change(1, cut(("n3", "n1"), ports=["api"]))
@@ -161,7 +161,7 @@ def test_in_a_shared_namespace_a_port_of_one_is_cut() -> None:
 
 
 @pytest.mark.root
-def test_between_hosts_the_others_ports_are_known_by_name() -> None:
+def test_port_cut_between_hosts_resolves_the_port_names_of_remote_nodes() -> None:
     with ExternalNetwork(2) as network, FoundAgent() as east, FoundAgent() as west:
         for agent, own, other in ((east, "n1", "n2"), (west, "n2", "n1")):
             agent.attach(network, own)

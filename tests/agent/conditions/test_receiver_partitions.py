@@ -69,7 +69,9 @@ def has_table(network: ExternalNetwork, name: str) -> bool:
     return bool(network.inside(name, look))
 
 
-def test_halves_are_cut_and_all_is_as_before(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_partition_into_halves_is_applied_and_fully_removed(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     before = network.snapshot()
     agent.attach(network)
     began = agent.change(1, halves(network.names))
@@ -85,7 +87,7 @@ def test_halves_are_cut_and_all_is_as_before(network: ExternalNetwork, agent: Fo
     assert differences(before, network.snapshot()) == []
 
 
-def test_goodbye_takes_everything_away_at_once(plain: ExternalNetwork, agent: FoundAgent) -> None:
+def test_bye_removes_an_active_partition_immediately(plain: ExternalNetwork, agent: FoundAgent) -> None:
     before = plain.snapshot()
     agent.attach(plain)
     agent.change(1, halves(plain.names))
@@ -94,14 +96,14 @@ def test_goodbye_takes_everything_away_at_once(plain: ExternalNetwork, agent: Fo
     assert differences(before, plain.snapshot()) == []
 
 
-def test_one_way_is_one_end(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_one_way_cut_installs_rules_only_at_the_receiver(network: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(network)
     agent.change(1, cuts([["n1"], ["n2"]], (0, 1)))
     assert network.reach() == network.everything() - {("n1", "n2")}
     assert [n for n in network.names if has_table(network, n)] == ["n2"]
 
 
-def test_one_cut_replaces_another(plain: ExternalNetwork, agent: FoundAgent) -> None:
+def test_new_partition_replaces_the_previous_one(plain: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(plain)
     agent.change(1, cuts([["n1"], ["n2"]], (0, 1), (1, 0)))
     agent.change(2, cuts([plain.names], (0, 0)))
@@ -110,7 +112,9 @@ def test_one_cut_replaces_another(plain: ExternalNetwork, agent: FoundAgent) -> 
     assert plain.reach() == plain.everything() - {("n2", "n3"), ("n3", "n2")}
 
 
-def test_changes_sent_ahead_are_ready_at_their_moment(plain: ExternalNetwork, agent: FoundAgent) -> None:
+def test_changes_sent_in_advance_take_effect_at_their_scheduled_time(
+    plain: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(plain)
     at = agent.ask("hello")["now"] + 0.4
     changes = [
@@ -127,7 +131,7 @@ def test_changes_sent_ahead_are_ready_at_their_moment(plain: ExternalNetwork, ag
     assert plain.reach() == plain.everything()
 
 
-def test_loopback_stays(plain: ExternalNetwork, agent: FoundAgent) -> None:
+def test_loopback_traffic_is_never_cut(plain: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(plain)
     agent.change(1, cuts([plain.names], (0, 0)))
     assert plain.ask("n1", "n1")
@@ -136,7 +140,9 @@ def test_loopback_stays(plain: ExternalNetwork, agent: FoundAgent) -> None:
     assert {k: v["status"] for k, v in answers.items()} == dict.fromkeys(plain.names, 200)
 
 
-def test_an_established_stream_stops_and_goes_on(plain: ExternalNetwork, agent: FoundAgent) -> None:
+def test_established_connection_stalls_during_a_partition_and_resumes_after_heal(
+    plain: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(plain)
     server = plain.inside("n4", lambda: socket.create_server((plain.addresses["n4"][0], 7777)))
     client = plain.inside("n1", lambda: socket.create_connection((plain.addresses["n4"][0], 7777), 2))
@@ -163,7 +169,7 @@ def mixed() -> Iterator[ExternalNetwork]:
         yield made
 
 
-def test_of_a_shared_namespace_only_declared_ports_are_cut(mixed: ExternalNetwork, agent: FoundAgent) -> None:
+def test_only_declared_ports_are_cut_in_a_shared_namespace(mixed: ExternalNetwork, agent: FoundAgent) -> None:
     before = mixed.snapshot()
     found = agent.attach(mixed)
     assert [found[n]["shared"] for n in mixed.names] == [True, True, False, False]
@@ -178,8 +184,8 @@ def test_of_a_shared_namespace_only_declared_ports_are_cut(mixed: ExternalNetwor
     assert differences(before, mixed.snapshot()) == []
 
 
-def test_answers_of_a_cut_peer_do_not_come_back(mixed: ExternalNetwork, agent: FoundAgent) -> None:
-    """One way, from n3 to n1: what n1 asks n3 is heard, and what n3 answers is not."""
+def test_one_way_cut_drops_the_responses_of_the_cut_peer(mixed: ExternalNetwork, agent: FoundAgent) -> None:
+    """With a cut from n3 to n1, the packets of n1 reach n3, but the responses are dropped."""
     agent.attach(mixed)
 
     def ask() -> bytes:
@@ -194,14 +200,18 @@ def test_answers_of_a_cut_peer_do_not_come_back(mixed: ExternalNetwork, agent: F
         mixed.inside("n1", ask)
 
 
-def test_two_in_one_namespace_are_cut_by_their_addresses(mixed: ExternalNetwork, agent: FoundAgent) -> None:
+def test_two_nodes_in_one_namespace_are_partitioned_by_address(
+    mixed: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(mixed)
     agent.change(1, cuts([["n1"], ["n2"]], (0, 1), (1, 0)))
     assert mixed.reach(BEATS) == mixed.everything() - {("n1", "n2"), ("n2", "n1")}
     assert mixed.ask("n3", "n2")
 
 
-def test_who_cannot_be_told_apart_is_not_cut_and_named(mixed: ExternalNetwork, agent: FoundAgent) -> None:
+def test_cut_that_separates_nodes_with_the_same_address_is_refused(
+    mixed: ExternalNetwork, agent: FoundAgent
+) -> None:
     same = mixed.addresses["n1"]
     agent.attach(mixed, "n1", "n2", addresses=same)
     agent.attach(mixed, "n3", "n4")
@@ -220,7 +230,7 @@ def test_who_cannot_be_told_apart_is_not_cut_and_named(mixed: ExternalNetwork, a
     assert mixed.ask("n4", "n1")
 
 
-def test_without_ports_a_node_of_a_shared_namespace_is_not_cut(
+def test_cut_is_refused_for_a_node_without_ports_in_a_shared_namespace(
     mixed: ExternalNetwork, agent: FoundAgent
 ) -> None:
     agent.attach(mixed, "n1", ports={})
@@ -232,9 +242,9 @@ def test_without_ports_a_node_of_a_shared_namespace_is_not_cut(
 
 
 @pytest.mark.parametrize("is_sshd", [True, False])
-def test_the_agents_own_path_is_never_cut(mixed: ExternalNetwork, is_sshd: bool) -> None:
-    """Ssh says on which way the agent is spoken to; here n3 plays the runner's host, and n1 has the sshd. A
-    connection that is made again comes from another port.
+def test_ssh_connection_to_the_agent_is_never_cut(mixed: ExternalNetwork, is_sshd: bool) -> None:
+    """SSH_CONNECTION identifies the path: n3 is the runner's host and n1 runs sshd. Reconnects use a new
+    port.
     """
     client, here = mixed.addresses["n3"][0], mixed.addresses["n1"][0]
 
@@ -254,7 +264,9 @@ def test_the_agents_own_path_is_never_cut(mixed: ExternalNetwork, is_sshd: bool)
                 mixed.inside("n3", ask)
 
 
-def test_how_ssh_names_the_path(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ssh_connection_variable_is_parsed_into_client_address_and_server_port(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setenv("SSH_CONNECTION", "2001:db8::1 4000 2001:db8::2 22")
     assert ssh_connection() == ("2001:db8::1", 22)
     monkeypatch.setenv("SSH_CONNECTION", "nonsense")
@@ -264,7 +276,9 @@ def test_how_ssh_names_the_path(monkeypatch: pytest.MonkeyPatch) -> None:
 # --- others' hands
 
 
-def test_a_table_of_another_run_is_not_touched_and_named(plain: ExternalNetwork, agent: FoundAgent) -> None:
+def test_nftables_table_of_another_run_is_reported_and_left_unchanged(
+    plain: ExternalNetwork, agent: FoundAgent
+) -> None:
     mine = nft.table("seatrial", family=FAMILY, note="run of-somebody-else")
     nft_inside(plain, "n2", mine)
     before = plain.snapshot()
@@ -289,7 +303,7 @@ def test_a_table_of_another_run_is_not_touched_and_named(plain: ExternalNetwork,
         ([nft.rule("seatrial", "ingress", nft.verdict(nft.ACCEPT), family=FAMILY)], "rules for partitions"),
     ],
 )
-def test_what_others_take_away_is_reported_and_not_repaired(
+def test_externally_removed_rules_are_reported_and_not_repaired(
     plain: ExternalNetwork, agent: FoundAgent, damage: list[bytes], detail: str
 ) -> None:
     agent.attach(plain)
@@ -306,7 +320,7 @@ def test_what_others_take_away_is_reported_and_not_repaired(
     assert plain.reach() == plain.everything() - {("n1", "n3")}
 
 
-def test_what_others_add_is_nobodys_business_and_stays(plain: ExternalNetwork, agent: FoundAgent) -> None:
+def test_unrelated_nftables_table_is_ignored_and_preserved(plain: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(plain)
     agent.change(1, halves(plain.names))
     nft_inside(plain, "n1", nft.table("theirs"), nft.chain("theirs", "c", nft.HOOK_FORWARD, 0))
@@ -320,7 +334,9 @@ def test_what_others_add_is_nobodys_business_and_stays(plain: ExternalNetwork, a
 # --- when nobody of ours is there
 
 
-def test_the_kernel_heals_when_all_of_ours_stand_still(plain: ExternalNetwork, agent: FoundAgent) -> None:
+def test_partition_expires_with_the_lease_even_if_the_agent_is_stopped(
+    plain: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(plain)
     agent.ask("renew", lease=1)
     agent.change(1, halves(plain.names))
@@ -333,7 +349,7 @@ def test_the_kernel_heals_when_all_of_ours_stand_still(plain: ExternalNetwork, a
     assert agent.event("lease")["left"] == []
 
 
-def test_a_killed_agents_tables_are_removed_from_the_records(
+def test_tables_of_a_killed_agent_are_removed_using_its_undo_records(
     plain: ExternalNetwork, agent: FoundAgent
 ) -> None:
     before = plain.snapshot()
@@ -347,7 +363,9 @@ def test_a_killed_agents_tables_are_removed_from_the_records(
     assert differences(before, plain.snapshot()) == []
 
 
-def test_a_record_never_removes_the_table_of_another_run(plain: ExternalNetwork, agent: FoundAgent) -> None:
+def test_undo_record_never_removes_the_table_of_another_run(
+    plain: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(plain)
     agent.change(1, cuts([["n1"], ["n2"]], (0, 1)))
     other = nft.table("seatrial", family=FAMILY, note="run other")
@@ -359,8 +377,8 @@ def test_a_record_never_removes_the_table_of_another_run(plain: ExternalNetwork,
     assert has_table(plain, "n2")
 
 
-def test_many_ends_take_a_moment(agent: FoundAgent) -> None:
-    """Fifty namespaces; the bound is generous, the figure is printed."""
+def test_partitioning_fifty_namespaces_takes_under_half_a_second(agent: FoundAgent) -> None:
+    """The bound is generous; the measured time is printed."""
     home = os.stat("/proc/self/ns/net").st_ino
     spaces: list[Any] = []
     try:
@@ -392,8 +410,10 @@ def test_many_ends_take_a_moment(agent: FoundAgent) -> None:
             process.wait()
 
 
-def test_addresses_of_a_link_are_no_way_around(plain: ExternalNetwork, agent: FoundAgent) -> None:
-    """IPv6 works beside IPv4 wherever there is a link, with addresses that nobody gave."""
+def test_ipv6_link_local_addresses_do_not_bypass_a_partition(
+    plain: ExternalNetwork, agent: FoundAgent
+) -> None:
+    """Every link carries IPv6 as well as IPv4, with addresses that the scenario does not declare."""
     places = {"n1": "fe80::1:1", "n2": "fe80::1:2"}
     for name, address in places.items():
         more = ("addr", "add", f"{address}/64", "dev", "eth0", "nodad")

@@ -26,7 +26,7 @@ def both_ways(*pairs: tuple[str, str]) -> set[tuple[str, str]]:
     return {(a, b) for a, b in pairs} | {(b, a) for a, b in pairs}
 
 
-def test_halves_and_healed(lab: Lab) -> None:
+def test_partition_into_halves_blocks_cross_traffic_until_healed(lab: Lab) -> None:
     across = both_ways(*((a, b) for a in HALVES[0] for b in HALVES[1]))
     lab.agent.change(1, cuts(HALVES, (0, 1), (1, 0)))
     assert lab.reach() == lab.everything() - across
@@ -34,31 +34,31 @@ def test_halves_and_healed(lab: Lab) -> None:
     assert lab.reach(lab.everything()) == lab.everything()
 
 
-def test_one_way(lab: Lab) -> None:
+def test_one_way_cut_blocks_only_one_direction(lab: Lab) -> None:
     lab.agent.change(1, cuts([["n1"], ["n2"]], (0, 1)))
     assert lab.reach() == lab.everything() - {("n1", "n2")}
 
 
-def test_a_ring(lab: Lab) -> None:
+def test_ring_partition_lets_nodes_reach_only_their_neighbours(lab: Lab) -> None:
     blocks = [[n] for n in NAMES]
     apart = [(i, j) for i in range(6) for j in range(6) if i != j and (i - j) % 6 not in (1, 5)]
     lab.agent.change(1, cuts(blocks, *apart))
     assert lab.reach() == {(a, NAMES[(i + s) % 6]) for i, a in enumerate(NAMES) for s in (1, 5)}
 
 
-def test_members_of_a_block_cut_from_each_other(lab: Lab) -> None:
+def test_cutting_a_block_from_itself_separates_its_members(lab: Lab) -> None:
     lab.agent.change(1, cuts(HALVES, (0, 0)))
     inside = {(a, b) for a in HALVES[0] for b in HALVES[0] if a != b}
     assert lab.reach() == lab.everything() - inside
 
 
-def test_one_cut_replaces_another(lab: Lab) -> None:
+def test_new_partition_replaces_the_previous_one(lab: Lab) -> None:
     lab.agent.change(1, cuts([["n1"], ["n2"]], (0, 1), (1, 0)))
     lab.agent.change(2, cuts([["n3"], ["n2"]], (0, 1), (1, 0)))
     assert lab.reach() == lab.everything() - both_ways(("n2", "n3"))
 
 
-def test_no_cut_reaches_loopback_or_the_switch(lab: Lab) -> None:
+def test_loopback_and_switch_traffic_is_never_cut(lab: Lab) -> None:
     everybody = [NAMES]
     lab.agent.change(1, cuts(everybody, (0, 0)))
     assert lab.reach() == set()
@@ -66,7 +66,7 @@ def test_no_cut_reaches_loopback_or_the_switch(lab: Lab) -> None:
         assert answers(lab.agent, node, to), (node, to)
 
 
-def test_an_established_stream_stops_and_goes_on(lab: Lab) -> None:
+def test_established_connection_stalls_during_a_partition_and_resumes_after_heal(lab: Lab) -> None:
     server = lab.socket("n4", socket.SOCK_STREAM, 7000)
     client = lab.socket("n1", socket.SOCK_STREAM)
     with server, client:
@@ -104,7 +104,7 @@ def packet_filter(lab: Lab):
         ([nft.rule("seatrial", "forward", nft.verdict(nft.ACCEPT))], "rules for partitions"),
     ],
 )
-def test_what_others_take_away_is_reported_and_not_repaired(lab: Lab, damage: list, detail: str) -> None:
+def test_externally_removed_rules_are_reported_and_not_repaired(lab: Lab, damage: list, detail: str) -> None:
     lab.agent.ask("renew", lease=60)
     lab.agent.change(1, cuts(HALVES, (0, 1), (1, 0)))
     before = lab.agent.ask("hello")["now"]
@@ -125,7 +125,7 @@ def test_what_others_take_away_is_reported_and_not_repaired(lab: Lab, damage: li
     assert not [e for e in lab.agent.events if e["event"] in ("lapsed", "problem")]
 
 
-def test_what_others_add_beside_ours_is_nobodys_business(lab: Lab) -> None:
+def test_unrelated_nftables_table_is_not_reported_as_a_lapse(lab: Lab) -> None:
     lab.agent.change(1, cuts(HALVES, (0, 1), (1, 0)))
     with packet_filter(lab) as by_hand:
         by_hand.commit([nft.table("other")])
@@ -135,8 +135,8 @@ def test_what_others_add_beside_ours_is_nobodys_business(lab: Lab) -> None:
     assert not [e for e in lab.agent.events if e["event"] == "lapsed"]
 
 
-def test_cuts_end_with_the_lease_even_if_nobody_of_ours_lives_on(lab: Lab) -> None:
-    """All our processes stand still: the kernel lets traffic pass by itself."""
+def test_partition_expires_with_the_lease_even_if_the_agent_is_stopped(lab: Lab) -> None:
+    """The kernel ends the partition without help from any Seatrial process."""
     pid = host_pid(lab.agent, lab.agent.ask("hello")["pid"])
     lab.agent.ask("renew", lease=1)
     lab.agent.change(1, cuts(HALVES, (0, 1), (1, 0)))
@@ -166,7 +166,7 @@ generation = iter(range(1, 1_000_000))
 
 @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(rules=st.lists(st.tuples(subsets, subsets), max_size=4))
-def test_the_kernel_agrees_with_the_model(shared_lab: Lab, rules: list) -> None:
+def test_reachability_matches_the_model_for_random_partitions(shared_lab: Lab, rules: list) -> None:
     model = NetworkModel(tuple(NAMES))
     for sources, targets in rules:
         model = model.with_cut(sources, targets)

@@ -94,10 +94,10 @@ def test_runc_is_not_the_node_before_it_renames_itself(tmp_path, name, argument,
         f"docker/{'7' * 64}/kubepods/besteffort/pod{UID}/{ID}",
     ],
 )
-def test_the_names_that_runtimes_give(
+def test_containers_are_found_under_the_cgroup_names_of_each_runtime(
     path: str, tree: str, sleeper: subprocess.Popen[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """In a folder that looks like the hierarchies of either version."""
+    """A temporary directory imitates the cgroup v1 or v2 hierarchy."""
     monkeypatch.setattr("faults.agent.discovery.container_cgroups._GROUPS", str(tmp_path))
     top = tmp_path / tree
     group = top / path
@@ -122,7 +122,7 @@ def test_the_names_that_runtimes_give(
 
 @pytest.mark.root
 @pytest.mark.parametrize("pods", [False, True], ids=["containers", "pods"])
-def test_killed_paused_and_skewed_without_touching_the_sandbox(agent: FoundAgent, pods: bool) -> None:
+def test_kill_pause_and_skew_do_not_affect_the_sandbox_process(agent: FoundAgent, pods: bool) -> None:
     with FakeContainers(2, pods=pods) as network:
         aside = subprocess.Popen(
             ["nsenter", f"--net=/run/netns/{network.netns['n1']}", "sleep", "100"], start_new_session=True
@@ -154,7 +154,7 @@ def seen(agent: FoundAgent) -> dict[str, str]:
 
 
 @pytest.mark.root
-def test_a_pod_without_containers_is_down_and_keeps_its_place(agent: FoundAgent) -> None:
+def test_pod_without_containers_is_down_but_keeps_its_namespace_and_faults(agent: FoundAgent) -> None:
     with FakeContainers(2, pods=True) as network:
         network.end("n1")
         found = agent.ask("attach", nodes=described(network))["nodes"]["n1"]
@@ -173,7 +173,7 @@ def test_a_pod_without_containers_is_down_and_keeps_its_place(agent: FoundAgent)
 
 
 @pytest.mark.root
-def test_containers_that_share_a_namespace_are_told_by_their_groups(agent: FoundAgent) -> None:
+def test_containers_that_share_a_namespace_are_distinguished_by_cgroup(agent: FoundAgent) -> None:
     with FakeContainers(2, shared=True) as network:
         found = agent.ask("attach", nodes=described(network))["nodes"]
         assert {n: p["pids"] for n, p in found.items()} == {n: [network.pids[n]] for n in network.names}
@@ -184,7 +184,7 @@ def test_containers_that_share_a_namespace_are_told_by_their_groups(agent: Found
 
 
 @pytest.mark.root
-def test_a_container_that_does_not_run_is_missing(agent: FoundAgent) -> None:
+def test_stopped_container_is_reported_as_missing(agent: FoundAgent) -> None:
     with FakeContainers(1) as network:
         network.end("n1")
         for find_by in (network.find("n1"), {"pod": UID}):
@@ -193,7 +193,7 @@ def test_a_container_that_does_not_run_is_missing(agent: FoundAgent) -> None:
             assert refused.value.kind == "missing"
 
 
-def test_the_groups_of_a_machine_are_looked_through_once(
+def test_rediscovery_does_not_rescan_the_hosts_cgroups(
     sleeper: subprocess.Popen[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("faults.agent.discovery.container_cgroups._GROUPS", str(tmp_path))
@@ -214,7 +214,7 @@ def test_the_groups_of_a_machine_are_looked_through_once(
 
 @pytest.mark.root
 @pytest.mark.parametrize("pods", [False, True], ids=["containers", "pods"])
-def test_what_holds_follows_into_the_container_that_replaced_another(agent: FoundAgent, pods: bool) -> None:
+def test_active_faults_are_reapplied_to_a_replacement_container(agent: FoundAgent, pods: bool) -> None:
     with FakeContainers(3, pods=pods) as network:
         agent.ask("attach", nodes=described(network))
         agent.ask("watch", eye=True, pairs=[["n1", "n2"], ["n2", "n1"]])
@@ -247,7 +247,7 @@ def ahead_s(network: FakeContainers, name: str) -> float:
 
 
 @pytest.mark.root
-def test_a_split_outlives_the_replacement_of_everybody_at_once(agent: FoundAgent) -> None:
+def test_partition_survives_the_replacement_of_all_containers_at_once(agent: FoundAgent) -> None:
     with FakeContainers(3) as network:
         agent.ask("attach", nodes=described(network))
         agent.change(1, cuts([["n1"], ["n2"]], (0, 1), (1, 0)))
@@ -269,8 +269,8 @@ def test_a_split_outlives_the_replacement_of_everybody_at_once(agent: FoundAgent
 
 
 @pytest.mark.root
-def test_what_a_node_was_is_let_go_as_it_was(agent: FoundAgent) -> None:
-    """The container of n1 lives on, and is nobody's; then it is the node's again."""
+def test_container_detached_from_its_node_is_restored_to_its_original_state(agent: FoundAgent) -> None:
+    """The container of n1 keeps running while detached, and is then attached to the node again."""
     with FakeContainers(3) as network:
         before = network.snapshot()
         agent.ask("attach", nodes=described(network))
@@ -292,7 +292,7 @@ def test_what_a_node_was_is_let_go_as_it_was(agent: FoundAgent) -> None:
 
 
 @pytest.mark.root
-def test_nonsense_replaces_nothing(agent: FoundAgent) -> None:
+def test_invalid_refind_request_changes_no_node(agent: FoundAgent) -> None:
     with FakeContainers(1) as network:
         agent.ask("attach", nodes=described(network))
         for nodes, why in (({"n1": {"pid": "7"}}, "needs exactly one of"), ({"n9": None}, "no node 'n9'")):
@@ -307,7 +307,7 @@ DOWN = {"status": {"n1": {"is": "down", "signal": "kill"}}}
 
 
 @pytest.mark.root
-def test_a_command_of_the_host_brings_it_back(agent: FoundAgent) -> None:
+def test_host_command_restarts_a_killed_container(agent: FoundAgent) -> None:
     with FakeContainers(2) as network:
         agent.ask("attach", nodes=described(network, "n1", back=network.back("n1")))
         for generation in (1, 3):
@@ -325,7 +325,7 @@ def test_a_command_of_the_host_brings_it_back(agent: FoundAgent) -> None:
 
 
 @pytest.mark.root
-def test_a_killed_agent_has_it_brought_back_from_the_record(agent: FoundAgent) -> None:
+def test_undo_record_restarts_the_container_after_the_agent_is_killed(agent: FoundAgent) -> None:
     with FakeContainers(2) as network:
         agent.ask("attach", nodes=described(network, "n1", back=network.back("n1")))
         agent.change(1, DOWN)
@@ -339,7 +339,7 @@ def test_a_killed_agent_has_it_brought_back_from_the_record(agent: FoundAgent) -
 
 @pytest.mark.root
 @pytest.mark.parametrize(("error", "is_left"), [("the engine is down", True), ("No such container", False)])
-def test_a_command_that_fails_is_told_and_what_is_left_too(agent: FoundAgent, error, is_left) -> None:
+def test_failed_restart_command_is_reported_with_any_leftovers(agent: FoundAgent, error, is_left) -> None:
     with FakeContainers(1) as network:
         back = ["sh", "-c", f"echo first; echo {error} >&2; exit 1"]
         agent.ask("attach", nodes=described(network, "n1", back=back))
@@ -362,9 +362,7 @@ def test_a_stop_command_that_fails_is_reported(agent: FoundAgent) -> None:
 
 
 @pytest.mark.root
-def test_its_supervisor_is_told_to_leave_it_down_and_only_then_to_bring_it_back(
-    agent: FoundAgent, tmp_path: Path
-) -> None:
+def test_restart_command_runs_only_after_the_stop_command_finishes(agent: FoundAgent, tmp_path: Path) -> None:
     left = tmp_path / "left"
     with FakeContainers(2) as network:
         down = ["sh", "-c", f"sleep 0.5; touch {left}"]
@@ -398,6 +396,6 @@ def test_a_supervised_node_is_kept_down_and_then_left_to_its_supervisor(
 
 
 @pytest.mark.root
-def test_one_alone_says_who_starts_it(agent: FoundAgent) -> None:
+def test_run_back_and_supervised_are_mutually_exclusive(agent: FoundAgent) -> None:
     with FakeContainers(1) as network, pytest.raises(Refused, match="n1: 'run', 'back' and 'supervised'"):
         agent.ask("attach", nodes=described(network, back=["true"], supervised=True))

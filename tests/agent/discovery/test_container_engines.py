@@ -32,7 +32,9 @@ def client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     return make
 
 
-def test_docker_knows_it(client: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_docker_container_is_found_by_name_and_stopped_through_docker_host(
+    client: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     client("docker", DOCKER)
     monkeypatch.setenv("DOCKER_HOST", "unix:///run/other.sock")
     found = container_engines.look_up("chain-1")
@@ -46,7 +48,7 @@ def test_docker_knows_it(client: Any, monkeypatch: pytest.MonkeyPatch, tmp_path:
     ]
 
 
-def test_podman_is_asked_where_docker_does_not_know_it(client: Any) -> None:
+def test_lookup_falls_back_to_podman_if_docker_lacks_the_container(client: Any) -> None:
     client("docker", "Error: No such container: chain-1")
     client("podman", PODMAN)
     found = container_engines.look_up("chain-1")
@@ -60,7 +62,7 @@ def test_podman_is_asked_where_docker_does_not_know_it(client: Any) -> None:
     ]
 
 
-def test_who_was_asked_in_vain_is_said(client: Any) -> None:
+def test_failed_lookup_reports_the_error_of_each_engine(client: Any) -> None:
     client("docker", "permission denied")
     client("podman", "no such container chain-1")
     with pytest.raises(LookupError, match="no container chain-1: docker: permission denied; podman: no such"):

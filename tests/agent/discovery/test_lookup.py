@@ -43,13 +43,13 @@ def command_of(network: ExternalNetwork, name: str) -> str:
     return rf"external_network\.py {name} .* {network.mark}$"
 
 
-def test_by_pid_file(network: ExternalNetwork) -> None:
+def test_node_is_found_by_pid_file(network: ExternalNetwork) -> None:
     found = find(Description("pidfile", str(network.pidfiles["n1"])), nobody())
     assert found.main
     assert found.main.pid == network.pids["n1"]
 
 
-def test_by_cgroup_in_full_or_below_any_hierarchy(network: ExternalNetwork) -> None:
+def test_node_is_found_by_full_or_relative_cgroup_path(network: ExternalNetwork) -> None:
     folder = network.group("n2")
     for name in (folder, "/" + os.path.basename(folder), os.path.basename(folder)):
         found = find(Description("cgroup", name), nobody())
@@ -57,14 +57,14 @@ def test_by_cgroup_in_full_or_below_any_hierarchy(network: ExternalNetwork) -> N
         assert (found.main.pid, found.group) == (network.pids["n2"], folder)
 
 
-def test_by_name_of_the_namespace(network: ExternalNetwork) -> None:
+def test_node_is_found_by_network_namespace_name(network: ExternalNetwork) -> None:
     name = network.netns["n3"]
     assert find(Description("netns", name), nobody()).namespace == f"/run/netns/{name}"
     assert find(Description("netns", f"/run/netns/{name}"), nobody()).main is None
 
 
-def test_by_command_the_root_of_one_tree() -> None:
-    """A shell and its child fit the same words: the child is the shell's."""
+def test_lookup_by_command_returns_the_root_of_the_matching_process_tree() -> None:
+    """A shell and its child both match the pattern; the shell is the main process."""
     mark = f"seatrial-tree-{os.getpid()}"
     script = f"{sys.executable} -c 'import time; time.sleep(100)  # {mark}' & wait  # {mark}"
     shell = subprocess.Popen(["sh", "-c", script], start_new_session=True)
@@ -80,7 +80,7 @@ def test_by_command_the_root_of_one_tree() -> None:
         shell.wait()
 
 
-def test_a_command_that_fits_several_is_refused_with_their_pids(network: ExternalNetwork) -> None:
+def test_ambiguous_command_pattern_is_rejected_with_the_matching_pids(network: ExternalNetwork) -> None:
     with pytest.raises(ValueError, match="matches 3 processes") as refused:
         find(Description("command", rf"external_network\.py n\d .* {network.mark}$"), nobody())
     assert all(str(pid) in str(refused.value) for pid in network.pids.values())
@@ -96,18 +96,18 @@ def test_a_command_that_fits_several_is_refused_with_their_pids(network: Externa
         ("netns", "no-such-name", "no network namespace /run/netns/no-such-name"),
     ],
 )
-def test_what_is_not_there(way: str, value: str, text: str) -> None:
+def test_lookup_of_a_missing_target_raises_not_found(way: str, value: str, text: str) -> None:
     with pytest.raises(NotFound, match=text):
         find(Description(way, value), nobody())
 
 
 @pytest.mark.skipif(os.path.isdir("/run/systemd/system"), reason="systemd runs here")
-def test_a_unit_without_systemd_is_missing_and_says_why() -> None:
+def test_unit_lookup_reports_that_systemd_is_not_running() -> None:
     with pytest.raises(NotFound, match=r"unit geth.service cannot be looked up: systemd is not running"):
         find(Description("unit", "geth.service"), nobody())
 
 
-def test_a_pid_file_of_a_process_that_ended(tmp_path: Path) -> None:
+def test_stale_or_invalid_pid_file_raises_not_found(tmp_path: Path) -> None:
     ended = subprocess.Popen(["true"])
     ended.wait()
     file = tmp_path / "x.pid"
@@ -121,7 +121,7 @@ def test_a_pid_file_of_a_process_that_ended(tmp_path: Path) -> None:
             find(Description("pidfile", str(file)), nobody())
 
 
-def test_pid_files_that_are_rubbish(tmp_path: Path) -> None:
+def test_fifo_oversized_and_binary_pid_files_raise_not_found(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
     (tmp_path / "huge").write_text("9" * 40)
     (tmp_path / "bytes").write_bytes(bytes(range(256)))
@@ -130,7 +130,7 @@ def test_pid_files_that_are_rubbish(tmp_path: Path) -> None:
             find(Description("pidfile", str(tmp_path / name)), nobody())
 
 
-def test_an_expression_that_takes_for_ever_is_given_up() -> None:
+def test_catastrophically_slow_command_pattern_times_out() -> None:
     sleeper = subprocess.Popen(
         [sys.executable, "-c", "import time; time.sleep(1000)", "a" * 60], start_new_session=True
     )
@@ -143,7 +143,7 @@ def test_an_expression_that_takes_for_ever_is_given_up() -> None:
         sleeper.wait()
 
 
-def test_the_root_of_a_hierarchy_is_no_node() -> None:
+def test_root_cgroup_is_rejected_as_a_node() -> None:
     for name in (".", "/sys/fs/cgroup/pids", "/sys/fs/cgroup/pids/"):
         with pytest.raises(ValueError, match="contains every process"):
             find(Description("cgroup", name), nobody())
@@ -152,13 +152,13 @@ def test_the_root_of_a_hierarchy_is_no_node() -> None:
 @pytest.mark.parametrize(
     "raw", [{}, {"pidfile": "a", "netns": "b"}, {"pid": "7"}, {"netns": ""}, {"pidfile": 7}, {"command": "("}]
 )
-def test_descriptions_that_are_none(raw: dict[str, object]) -> None:
+def test_invalid_find_descriptions_are_rejected(raw: dict[str, object]) -> None:
     with pytest.raises(ValueError):
         read_description(raw)
 
 
 @pytest.mark.parametrize("value", ["a/b", ".."])
-def test_names_that_lead_elsewhere(value: str) -> None:
+def test_namespace_names_with_path_components_are_rejected(value: str) -> None:
     with pytest.raises(ValueError, match="is not a valid network namespace name"):
         find(Description("netns", value), nobody())
 
@@ -166,7 +166,9 @@ def test_names_that_lead_elsewhere(value: str) -> None:
 # --- attach
 
 
-def test_attach_says_where_nodes_are(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_attach_returns_the_addresses_pids_and_namespace_of_each_node(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     before = network.snapshot()
     by_netns = agent.attach(network, "n1", by="netns")
     by_pid = agent.attach(network, "n2")
@@ -184,7 +186,7 @@ def test_attach_says_where_nodes_are(network: ExternalNetwork, agent: FoundAgent
     assert differences(before, network.snapshot()) == []
 
 
-def test_all_that_are_missing_are_named_and_none_is_attached(
+def test_attach_lists_all_missing_nodes_and_attaches_none(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     ways = [{"netns": "nowhere"}, {"pidfile": str(network.pidfiles["n2"])}, {"pidfile": "/nowhere"}]
@@ -195,7 +197,7 @@ def test_all_that_are_missing_are_named_and_none_is_attached(
     assert agent.ask("members") == {}
 
 
-def test_two_nodes_are_not_the_same_processes(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_two_nodes_cannot_refer_to_the_same_processes(network: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(network, "n1")
     same = [{"name": "again", "find": {"pidfile": str(network.pidfiles["n1"])}, "ports": {"api": 7000}}]
     with pytest.raises(Refused, match="n1 and again are the same processes"):
@@ -214,7 +216,7 @@ def test_two_nodes_are_not_the_same_processes(network: ExternalNetwork, agent: F
         ({"name": "@x"}, "not a valid node name"),
     ],
 )
-def test_nonsense_is_refused_in_words(
+def test_invalid_attach_request_is_rejected_with_a_reason(
     network: ExternalNetwork, agent: FoundAgent, fields: dict[str, object], text: str
 ) -> None:
     node = {"name": "n1", "find": {"pidfile": str(network.pidfiles["n1"])}, **fields}
@@ -224,7 +226,7 @@ def test_nonsense_is_refused_in_words(
         agent.ask("create", nodes=[{"name": "n1"}])
 
 
-def test_a_namespace_of_any_name_is_known_by_its_number() -> None:
+def test_namespace_with_an_unusual_name_is_found_by_inode() -> None:
     name = f"{os.getpid()} odd\\ n\u00e4me"
     subprocess.run(["ip", "netns", "add", name], check=True)
     try:
@@ -237,14 +239,18 @@ def test_a_namespace_of_any_name_is_known_by_its_number() -> None:
         subprocess.run(["ip", "netns", "del", name], check=True)
 
 
-def test_what_is_no_network_namespace_is_named(agent: FoundAgent, tmp_path: Path) -> None:
+def test_path_that_is_not_a_network_namespace_is_named_in_the_error(
+    agent: FoundAgent, tmp_path: Path
+) -> None:
     os.mkfifo(tmp_path / "pipe")
     for path in (tmp_path / "pipe", Path("/proc/self/ns/uts"), tmp_path):
         with pytest.raises(Refused, match=f"x: .*{path}"):
             agent.ask("attach", nodes=[{"name": "x", "find": {"netns": str(path)}}])
 
 
-def test_who_speaks_to_the_agent_is_no_node(agent: FoundAgent, tmp_path: Path) -> None:
+def test_a_process_that_connects_to_the_agent_is_not_counted_as_a_node(
+    agent: FoundAgent, tmp_path: Path
+) -> None:
     (tmp_path / "us").write_text(str(os.getpid()))
     with pytest.raises(Refused, match="belongs to Seatrial") as refused:
         agent.ask("attach", nodes=[{"name": "x", "find": {"pidfile": str(tmp_path / "us")}}])
@@ -262,7 +268,7 @@ def test_who_speaks_to_the_agent_is_no_node(agent: FoundAgent, tmp_path: Path) -
         sleeper.wait()
 
 
-def test_one_node_is_not_descended_from_another(agent: FoundAgent, tmp_path: Path) -> None:
+def test_node_cannot_be_a_descendant_of_another_node(agent: FoundAgent, tmp_path: Path) -> None:
     parent = subprocess.Popen(
         ["sh", "-c", "sleep 1000 & echo $!; wait"], stdout=subprocess.PIPE, text=True, start_new_session=True
     )
@@ -283,7 +289,7 @@ def test_one_node_is_not_descended_from_another(agent: FoundAgent, tmp_path: Pat
         parent.wait()
 
 
-def test_processes_in_a_shared_namespace_are_told_by_descent_or_cgroup(agent: FoundAgent) -> None:
+def test_processes_in_a_shared_namespace_are_assigned_by_ancestry_or_cgroup(agent: FoundAgent) -> None:
     with ExternalNetwork(3, shared=True) as network:
         child = subprocess.Popen(
             ["nsenter", f"--net=/run/netns/{network.netns['n1']}", "sleep", "100"], start_new_session=True
@@ -301,10 +307,10 @@ def test_processes_in_a_shared_namespace_are_told_by_descent_or_cgroup(agent: Fo
             child.wait()
 
 
-def test_a_unit_is_its_cgroup(
+def test_systemd_unit_is_resolved_to_its_cgroup_once(
     network: ExternalNetwork, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """With a program that answers as systemctl does."""
+    """A script imitates systemctl."""
     group = network.group("n1", "freezer")
     systemctl = tmp_path / "systemctl"
     systemctl.write_text(f'#!/bin/sh\ntest "$5" = geth.service && echo /{os.path.basename(group)} || echo\n')

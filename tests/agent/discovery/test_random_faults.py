@@ -123,7 +123,7 @@ def without_identity(snapshot: dict) -> dict:
     phases=[Phase.explicit, Phase.reuse, Phase.generate],  # every example takes seconds
 )
 @given(drawn=st.lists(faults, min_size=1, max_size=5), by_others=st.lists(others, max_size=2))
-def test_the_kernel_agrees_with_the_model(
+def test_kernel_state_matches_the_model_under_random_faults(
     network: ExternalNetwork, drawn: list[Fault], by_others: list[Others]
 ) -> None:
     before = network.snapshot()

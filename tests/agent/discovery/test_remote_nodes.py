@@ -50,7 +50,9 @@ def across(network: ExternalNetwork) -> set[tuple[str, str]]:
     return {(a, b) for x, y in ((left, right), (right, left)) for a in x for b in y}
 
 
-def test_halves_are_cut_both_ways_and_all_is_as_before(network: ExternalNetwork, hosts: Pair) -> None:
+def test_cross_host_partition_is_applied_both_ways_and_fully_removed(
+    network: ExternalNetwork, hosts: Pair
+) -> None:
     before = network.snapshot()
     change(hosts, 1, halves(network.names))
     assert network.reach() == network.everything() - across(network)
@@ -71,7 +73,7 @@ def test_a_cut_follows_a_peer_to_its_new_address(network: ExternalNetwork, hosts
     assert network.reach() == network.everything() - out
 
 
-def test_who_was_never_told_of_is_refused_and_nobody_elses_processes_are_ours(hosts: Pair) -> None:
+def test_unknown_peers_invalid_addresses_and_pausing_remote_nodes_are_rejected(hosts: Pair) -> None:
     east, _ = hosts
     with pytest.raises(Refused, match="n9"):
         east.change(1, {"cuts": {"blocks": [["n1"], ["n9"]], "cut": [[0, 1]]}})
@@ -81,7 +83,9 @@ def test_who_was_never_told_of_is_refused_and_nobody_elses_processes_are_ours(ho
         east.ask("peers", peers={"n3": ["nowhere"]})
 
 
-def test_links_between_hosts_are_shaped_one_way_and_follow(network: ExternalNetwork, hosts: Pair) -> None:
+def test_cross_host_delay_is_directional_and_follows_address_changes(
+    network: ExternalNetwork, hosts: Pair
+) -> None:
     state = {"links": links(("1", "3", {"delay_s": 0.15}), ("3", "2", {"delay_s": 0.3}), names="123")}
     change(hosts, 1, state)
 
@@ -118,7 +122,7 @@ def watch(hosts: Pair, *pairs: tuple[str, str]) -> None:
         agent.ask("watch", eye=True, pairs=[list(p) for p in pairs], mark="one")
 
 
-def test_heartbeats_between_hosts_date_a_cut_by_the_senders_clock(
+def test_cross_host_heartbeats_timestamp_a_cut_with_the_senders_clock(
     network: ExternalNetwork, hosts: Pair
 ) -> None:
     _, west = hosts
@@ -138,7 +142,7 @@ def test_heartbeats_between_hosts_date_a_cut_by_the_senders_clock(
     assert not [e for e in west.events if e["event"] == "beat"]
 
 
-def test_the_sender_tells_since_when_all_was_sent(hosts: Pair) -> None:
+def test_sending_host_reports_the_period_in_which_it_sent_all_heartbeats(hosts: Pair) -> None:
     east, west = hosts
     watch(hosts, ("n1", "n3"))
     first = east.event("sending")
@@ -147,7 +151,7 @@ def test_the_sender_tells_since_when_all_was_sent(hosts: Pair) -> None:
     assert not [e for e in west.events if e["event"] == "sending"], "it sends nothing to others"
 
 
-def test_who_reaches_whom_is_seen_where_it_arrives(network: ExternalNetwork, hosts: Pair) -> None:
+def test_reachability_scan_reports_a_cut_at_the_receiving_host(network: ExternalNetwork, hosts: Pair) -> None:
     change(hosts, 1, {"cuts": {"blocks": [["n1"], ["n3"]], "cut": [[0, 1]]}})
     at = time.monotonic() + 1.0
     asked = [(agent, agent.send("sweep", eye=True, at=at, mark=7)) for agent in hosts]
@@ -160,7 +164,7 @@ def test_who_reaches_whom_is_seen_where_it_arrives(network: ExternalNetwork, hos
     assert missing == [set(), {("n1", "n3")}]
 
 
-def test_connections_between_hosts_are_told_by_both(network: ExternalNetwork, hosts: Pair) -> None:
+def test_cross_host_connection_is_reported_by_both_agents(network: ExternalNetwork, hosts: Pair) -> None:
     streams = Streams(network.inside)
     try:
         client, server = streams.between("n1", "n3", network.addresses["n3"][0])

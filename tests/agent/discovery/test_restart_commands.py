@@ -7,7 +7,7 @@ from faults.agent.event_loop import Loop
 from faults.agent.node_state import DOWN, RUNNING
 
 
-def test_what_a_late_command_still_ends_is_not_the_node_that_came_back(tmp_path):
+def test_process_that_a_slow_stop_command_will_kill_does_not_count_as_restarted(tmp_path):
     def command(text, first="true"):
         return ("sh", "-c", f"{first}; echo {text} >> {tmp_path}/log")
 

@@ -59,7 +59,9 @@ def run_of(network: ExternalNetwork, name: str) -> list[str]:
 # --- kill, restart, start
 
 
-def test_a_node_that_nobody_starts_again_stays_down(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_killed_node_without_a_start_command_or_supervisor_stays_down(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(network)
     agent.change(1, down("n1"))
     gone = agent.event("down", node="n1")
@@ -72,7 +74,7 @@ def test_a_node_that_nobody_starts_again_stays_down(network: ExternalNetwork, ag
     assert not [e for e in agent.events if e["event"] in ("started", "lapsed", "problem")]
 
 
-def test_what_a_supervisor_starts_is_killed_again_while_down(
+def test_node_restarted_by_its_supervisor_during_a_kill_fault_is_killed_again(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     agent.attach(network)
@@ -87,7 +89,7 @@ def test_what_a_supervisor_starts_is_killed_again_while_down(
     assert not [e for e in agent.events if e["event"] == "started"]
 
 
-def test_with_run_too_it_is_killed_again_and_left_to_its_supervisor_afterwards(
+def test_supervised_node_with_a_run_command_is_left_to_its_supervisor_after_heal(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     agent.attach(network, "n1", run=run_of(network, "n1"))
@@ -104,7 +106,7 @@ def test_with_run_too_it_is_killed_again_and_left_to_its_supervisor_afterwards(
     assert not [e for e in agent.events if e["event"] in ("lapsed", "problem")]
 
 
-def test_a_supervisor_that_is_slower_than_the_fault_gets_the_node(
+def test_late_supervisor_takes_over_from_the_process_that_the_agent_started(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     agent.attach(network, "n1", run=run_of(network, "n1"))
@@ -119,10 +121,10 @@ def test_a_supervisor_that_is_slower_than_the_fault_gets_the_node(
     assert wait_for(lambda: [m["pid"] for m in agent.members("n1")] == [network.pids["n1"]])
 
 
-def test_other_programs_of_whoever_started_the_node_are_no_supervisor(
+def test_unrelated_child_of_the_nodes_launcher_is_not_mistaken_for_a_restart(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
-    """Such as a script that starts the nodes and looks at them from their own namespaces."""
+    """An example is a script that starts the nodes and then inspects them from inside their namespaces."""
     agent.attach(network, "n1", run=run_of(network, "n1"))
     agent.change(1, down("n1"))
     agent.event("down", node="n1")
@@ -138,10 +140,8 @@ def test_other_programs_of_whoever_started_the_node_are_no_supervisor(
         beside.wait()
 
 
-def test_one_that_its_supervisor_starts_again_without_a_fault_is_told(
-    network: ExternalNetwork, agent: FoundAgent
-) -> None:
-    """Else it would count as gone for good."""
+def test_supervisor_restart_outside_a_fault_is_reported(network: ExternalNetwork, agent: FoundAgent) -> None:
+    """Otherwise the node would count as permanently down."""
     agent.attach(network, "n1", run=run_of(network, "n1"))
     agent.attach(network, "n2", by="netns")
     network.supervise("n1", "n2")
@@ -151,10 +151,10 @@ def test_one_that_its_supervisor_starts_again_without_a_fault_is_told(
         assert agent.event("place", node=name)["pids"]
 
 
-def test_a_wiping_restart_leaves_nobody_on_the_old_data(
+def test_restart_with_wipe_leaves_no_process_running_on_the_old_data(
     network: ExternalNetwork, agent: FoundAgent, tmp_path: Path
 ) -> None:
-    """The supervisor starts it before the disk is wiped: who began then is ended too."""
+    """A process that the supervisor starts before the wipe is killed too."""
     (tmp_path / "old").write_text("x" * 1000)
     agent.attach(network, "n1", data=str(tmp_path))
     network.supervise("n1")
@@ -164,12 +164,16 @@ def test_a_wiping_restart_leaves_nobody_on_the_old_data(
     assert not (tmp_path / "old").exists()
 
 
-def test_start_needs_to_be_told_how(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_start_fails_for_an_attached_node_without_a_run_command(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(network, "n1")
     assert "not started by Seatrial" in agent.ask("start", nodes=["n1"])["errors"]["n1"]
 
 
-def test_killed_and_started_again_as_it_was(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_killed_node_is_restarted_with_its_original_process_attributes(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     group = network.group("n1")
     before = network.snapshot()
     agent.attach(network, "n1", run=run_of(network, "n1"), log=str(network.folder / "again.log"))
@@ -190,7 +194,9 @@ def test_killed_and_started_again_as_it_was(network: ExternalNetwork, agent: Fou
     }
 
 
-def test_started_again_as_the_user_that_it_was(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_node_is_restarted_with_its_original_user_and_groups(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     prefix = ["setpriv", "--reuid", "65534", "--regid", "65533", "--groups", "65532"]
     argv = ["nsenter", f"--net=/run/netns/{network.netns['n1']}", *prefix, "sleep", "1000"]
     network.end("n1")
@@ -210,7 +216,9 @@ def test_started_again_as_the_user_that_it_was(network: ExternalNetwork, agent: 
         process.wait()
 
 
-def test_a_restart_is_a_kill_where_others_decide(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_restart_of_a_supervised_node_kills_only_the_old_process(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(network)
     network.supervise("n1")
     old = network.pids["n1"]
@@ -224,7 +232,7 @@ def test_a_restart_is_a_kill_where_others_decide(network: ExternalNetwork, agent
     assert [e for e in agent.events if e["event"] == "exited" and e["pid"] == old]
 
 
-def test_a_killed_agent_starts_the_node_again_from_the_record(
+def test_undo_record_restarts_the_node_after_the_agent_is_killed(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     agent.attach(network, "n1", run=run_of(network, "n1"))
@@ -236,7 +244,7 @@ def test_a_killed_agent_starts_the_node_again_from_the_record(
     assert wait_for(lambda: len(network.snapshot()["processes"]["n1"]) == 1, 2)
 
 
-def test_the_record_starts_also_a_node_whose_namespace_others_share(agent: FoundAgent) -> None:
+def test_undo_record_restarts_a_node_in_a_shared_namespace(agent: FoundAgent) -> None:
     with ExternalNetwork(3, shared=2) as network:
         agent.attach(network, "n1", run=run_of(network, "n1"))
         agent.attach(network, "n2", "n3")
@@ -250,7 +258,9 @@ def test_the_record_starts_also_a_node_whose_namespace_others_share(agent: Found
 # --- pause
 
 
-def test_pause_and_resume(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_attached_node_is_paused_and_resumed_without_leftovers(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     before = network.snapshot()
     agent.attach(network)
     agent.change(1, paused("n1"))
@@ -262,7 +272,7 @@ def test_pause_and_resume(network: ExternalNetwork, agent: FoundAgent) -> None:
     assert differences(before, network.snapshot()) == []
 
 
-def test_who_is_started_under_a_pause_is_let_go_from_the_records(
+def test_node_started_during_a_pause_is_resumed_after_the_agent_is_killed(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     agent.attach(network, "n1", run=run_of(network, "n1"))
@@ -275,7 +285,9 @@ def test_who_is_started_under_a_pause_is_let_go_from_the_records(
     assert wait_for(lambda: network.ask("n2", "n1", 0.3) is not None)
 
 
-def test_who_was_stopped_before_by_its_owner_stays_so(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_process_already_stopped_before_a_pause_stays_stopped_after_heal(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(network)
     os.kill(network.pids["n1"], signal.SIGSTOP)
     assert wait_for(lambda: stopped(network.pids["n1"]))
@@ -291,7 +303,7 @@ def test_who_was_stopped_before_by_its_owner_stays_so(network: ExternalNetwork, 
         assert not stopped(network.pids["n2"])
 
 
-def test_a_replaced_process_is_paused_within_a_second(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_replacement_process_is_paused_promptly(network: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(network)
     agent.change(1, paused("n1"))
     agent.event("paused", node="n1")
@@ -307,7 +319,9 @@ def test_a_replaced_process_is_paused_within_a_second(network: ExternalNetwork, 
     assert not [e for e in agent.events if e["event"] == "lapsed"]
 
 
-def test_one_that_others_let_go_is_reported_and_left_so(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_externally_resumed_node_is_reported_and_not_paused_again(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(network)
     agent.change(1, paused("n1"))
     agent.event("paused", node="n1")
@@ -330,7 +344,7 @@ def skew_s(network: ExternalNetwork, name: str) -> float:
 
 
 @pytest.mark.parametrize("shared", [0, 2], ids=["own", "shared"])
-def test_clocks_of_found_nodes(agent: FoundAgent, shared: int) -> None:
+def test_clock_skew_on_an_attached_node_is_applied_and_fully_removed(agent: FoundAgent, shared: int) -> None:
     with ExternalNetwork(3, shared=shared) as network:
         before = network.snapshot()
         agent.attach(network)
@@ -359,7 +373,9 @@ def test_clocks_of_found_nodes(agent: FoundAgent, shared: int) -> None:
 # --- places
 
 
-def test_a_replaced_namespace_is_cut_within_a_second(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_partition_is_promptly_reapplied_in_a_replaced_namespace(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(network)
     agent.ask("watch", eye=True, pairs=[["n1", "n2"], ["n2", "n1"], ["n2", "n3"]])
     agent.change(1, cuts([["n1"], ["n2"]], (0, 1), (1, 0)))
@@ -378,7 +394,9 @@ def test_a_replaced_namespace_is_cut_within_a_second(network: ExternalNetwork, a
 
 
 @pytest.mark.parametrize("new", ["10.88.7.77", "fd88:77::7"])
-def test_a_changed_address_is_cut_at_the_peers(network: ExternalNetwork, agent: FoundAgent, new: str) -> None:
+def test_new_address_of_a_partitioned_node_is_blocked_at_its_peers(
+    network: ExternalNetwork, agent: FoundAgent, new: str
+) -> None:
     agent.attach(network)
     agent.change(1, cuts([["n1"], ["n2"]], (0, 1)))
     space, link = network.netns["n1"], network.link_of("n1")
@@ -398,8 +416,8 @@ def test_a_changed_address_is_cut_at_the_peers(network: ExternalNetwork, agent: 
     assert space in network.snapshot()["namespaces"]
 
 
-def test_a_namespace_that_is_gone_is_let_go(network: ExternalNetwork, agent: FoundAgent) -> None:
-    """Its links end with it: nothing of ours holds it."""
+def test_agent_releases_a_deleted_namespace(network: ExternalNetwork, agent: FoundAgent) -> None:
+    """The agent keeps no reference to the namespace, so its links are destroyed with it."""
     agent.attach(network, by="netns")
     agent.ask("watch", eye=True, pairs=[["n1", "n2"], ["n2", "n1"]])
     for pair in (["n1", "n2"], ["n2", "n1"]):
@@ -424,14 +442,14 @@ def test_a_namespace_that_is_gone_is_let_go(network: ExternalNetwork, agent: Fou
         agent.event("beat", pair=pair, through=True)
 
 
-def test_forks_of_a_node_are_no_news(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_forks_of_a_node_emit_no_location_event(network: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(network)
     agent.change(1, halves(network.names))
     agent.listen(0.5)
     assert not [e for e in agent.events if e["event"] == "place"]
 
 
-def test_following_costs_little(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_tracking_nodes_uses_little_cpu(network: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(network)
 
     def used() -> int:
@@ -448,7 +466,7 @@ def test_following_costs_little(network: ExternalNetwork, agent: FoundAgent) -> 
 # --- nodes in the agent's own namespace, and started again by us
 
 
-def test_a_process_on_its_way_into_its_namespace_is_not_believed_to_stay(
+def test_temporary_namespace_of_a_starting_process_is_ignored(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     agent.attach(network)
@@ -470,8 +488,8 @@ def test_a_process_on_its_way_into_its_namespace_is_not_believed_to_stay(
         process.wait()
 
 
-def test_nodes_in_the_agents_own_namespace(tmp_path: Path) -> None:
-    """As on a host whose nodes are plain processes: each with an address and a port of its own."""
+def test_nodes_in_the_agents_own_namespace_can_be_partitioned_and_observed(tmp_path: Path) -> None:
+    """This models a host whose nodes are plain processes, each with its own address and port."""
     with ExternalNetwork(3, shared=2) as network:
         before = network.snapshot()
         with FoundAgent(prefix=["nsenter", f"--net=/run/netns/{network.netns['n1']}"]) as agent:
@@ -498,7 +516,7 @@ def test_nodes_in_the_agents_own_namespace(tmp_path: Path) -> None:
         assert differences(before, network.snapshot()) == []
 
 
-def test_a_node_of_a_shared_namespace_started_again_is_known_by_its_new_process(agent: FoundAgent) -> None:
+def test_restarted_node_in_a_shared_namespace_is_tracked_by_its_new_process(agent: FoundAgent) -> None:
     with ExternalNetwork(3, shared=2) as network:
         agent.attach(network, "n1", run=run_of(network, "n1"))
         agent.attach(network, "n2", "n3")
@@ -528,7 +546,7 @@ def test_two_nodes_at_one_address_are_both_observed(agent: FoundAgent) -> None:
         assert agent.ask("sweep", eye=True)["reach"]["cut"] == []
 
 
-def test_only_ipv6(agent: FoundAgent) -> None:
+def test_ipv6_only_nodes_can_be_partitioned_and_observed(agent: FoundAgent) -> None:
     with ExternalNetwork(3, ipv6="only") as network:
         agent.attach(network)
         assert agent.ask("sweep", eye=True)["reach"]["cut"] == []

@@ -45,7 +45,7 @@ def stdin(client: object) -> int:
 # --- coming and going
 
 
-def test_bye_heals_and_ends_and_leaves_nothing(host: Host) -> None:
+def test_bye_stops_the_daemon_and_removes_its_state_folder(host: Host) -> None:
     client = host.client()
     assert client.greeting["run"] == RUN
     assert (client.greeting["resumed"], client.greeting["undone"], client.greeting["left"]) == (False, [], [])
@@ -58,7 +58,7 @@ def test_bye_heals_and_ends_and_leaves_nothing(host: Host) -> None:
     assert host.heal() == {"undone": [], "left": [], "holder": None}
 
 
-def test_a_host_so_slow_that_all_patience_is_over_gets_a_daemon_all_the_same(tmp_path: Path) -> None:
+def test_relay_starts_a_daemon_even_if_its_timeout_has_already_expired(tmp_path: Path) -> None:
     code = f"""
 import sys; sys.path.insert(0, {str(AGENT.parents[2])!r})
 from faults.agent.host import relay
@@ -71,7 +71,7 @@ relay.relay(Folder({str(tmp_path / "state")!r}), "test", "")
     client.close()
 
 
-def test_the_folder_is_ours_alone_and_says_who_holds_it(host: Host) -> None:
+def test_state_folder_is_private_and_its_lock_names_the_holder(host: Host) -> None:
     host.client()
     assert stat.S_IMODE(host.state.stat().st_mode) == 0o700
     assert stat.S_IMODE((host.state / "socket").stat().st_mode) == 0o600
@@ -80,7 +80,7 @@ def test_the_folder_is_ours_alone_and_says_who_holds_it(host: Host) -> None:
     assert holder["pid"] == host.daemon()
 
 
-def test_the_daemon_outlives_its_relay_and_resumes(host: Host) -> None:
+def test_daemon_outlives_its_relay_and_resumes_the_session(host: Host) -> None:
     first = host.client()
     daemon = host.daemon()
     first.cut()
@@ -89,7 +89,7 @@ def test_the_daemon_outlives_its_relay_and_resumes(host: Host) -> None:
     assert second.greeting["resumed"] is True
 
 
-def test_the_daemon_belongs_to_no_terminal_session_or_parent(host: Host) -> None:
+def test_daemon_is_detached_from_the_terminal_session_and_process_group(host: Host) -> None:
     client = host.client()
     for pid in host.processes().values():
         fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
@@ -100,7 +100,7 @@ def test_the_daemon_belongs_to_no_terminal_session_or_parent(host: Host) -> None
     assert os.getpgid(host.daemon()) != os.getpgid(client.process.pid)
 
 
-def test_the_closing_of_a_terminal_ends_the_relay_alone(host: Host) -> None:
+def test_closing_the_terminal_stops_the_relay_but_not_the_daemon(host: Host) -> None:
     ours, theirs = os.openpty()
     argv = [sys.executable, "-I", "-S", str(AGENT), "attach", "--state", str(host.state), "--run", RUN]
     relay = subprocess.Popen(["setsid", "--ctty", *argv], stdin=theirs, stdout=theirs, stderr=theirs)
@@ -120,13 +120,13 @@ def test_the_closing_of_a_terminal_ends_the_relay_alone(host: Host) -> None:
     assert host.client().greeting["resumed"] is True
 
 
-def test_with_nobody_connected_and_nothing_held_it_ends(host: Host) -> None:
+def test_daemon_exits_when_it_has_no_client_and_no_active_fault(host: Host) -> None:
     host.client().cut()
     assert host.ended(15)
     assert host.daemon() == 0
 
 
-def test_sigterm_heals_and_ends_and_what_it_said_is_kept(host: Host) -> None:
+def test_daemon_heals_and_exits_on_sigterm_and_persists_its_events(host: Host) -> None:
     client = host.client()
     os.kill(host.daemon(), signal.SIGTERM)
     told = client.event("problem")
@@ -139,7 +139,7 @@ def test_sigterm_heals_and_ends_and_what_it_said_is_kept(host: Host) -> None:
     assert again.event("began", key="SIGTERM")["seq"] == told["seq"] + 1
 
 
-def test_another_runs_events_are_not_told(host: Host) -> None:
+def test_events_of_a_previous_run_are_not_sent_to_another_run(host: Host) -> None:
     client = host.client()
     os.kill(host.daemon(), signal.SIGTERM)
     client.process.wait(10)
@@ -151,7 +151,7 @@ def test_another_runs_events_are_not_told(host: Host) -> None:
 # --- one client at a time
 
 
-def test_another_run_is_refused_and_told_who_holds_the_host(host: Host) -> None:
+def test_second_run_is_refused_with_the_name_of_the_lock_holder(host: Host) -> None:
     first = host.client(hello=False)
     first.ask("hello", run=RUN, owner="ann@desk")
     with pytest.raises(Refused, match=r"held by run run-1 of ann@desk since 20") as refused:
@@ -160,7 +160,7 @@ def test_another_run_is_refused_and_told_who_holds_the_host(host: Host) -> None:
     assert first.ask("hello", run=RUN)["pid"] == host.daemon()
 
 
-def test_nodes_that_another_run_has_found_in_another_way_are_its_own(tmp_path: Path) -> None:
+def test_nodes_attached_by_another_run_are_locked_under_any_lookup_method(tmp_path: Path) -> None:
     with (
         ExternalNetwork(3, shared=2) as network,
         Host(tmp_path / "one") as one,
@@ -191,7 +191,7 @@ def test_nodes_that_another_run_has_found_in_another_way_are_its_own(tmp_path: P
         second.ask("attach", nodes=rows)
 
 
-def test_another_run_is_let_in_when_the_first_is_over(host: Host) -> None:
+def test_second_run_is_admitted_after_the_first_has_ended(host: Host) -> None:
     host.client().cut()
     with pytest.raises(Refused, match="its runner has disconnected, and its faults heal within"):
         host.client("run-2")
@@ -199,7 +199,7 @@ def test_another_run_is_let_in_when_the_first_is_over(host: Host) -> None:
     assert host.client("run-2").greeting["run"] == "run-2"
 
 
-def test_the_same_run_takes_the_place_of_a_connection_that_hangs(host: Host) -> None:
+def test_new_connection_of_the_same_run_replaces_a_hung_one(host: Host) -> None:
     first = host.client()
     os.kill(first.process.pid, signal.SIGSTOP)
     second = host.client()
@@ -209,7 +209,7 @@ def test_the_same_run_takes_the_place_of_a_connection_that_hangs(host: Host) -> 
     assert second.ask("hello", run=RUN)["run"] == RUN
 
 
-def test_who_does_not_say_hello_is_refused(host: Host) -> None:
+def test_client_that_does_not_send_hello_first_is_refused(host: Host) -> None:
     host.client()
     stranger = host.client(hello=False)
     with pytest.raises(Refused, match="the first request must be 'hello'"):
@@ -217,7 +217,7 @@ def test_who_does_not_say_hello_is_refused(host: Host) -> None:
     assert lives(host.daemon())
 
 
-def test_two_relays_that_come_at_once_share_one_daemon(host: Host) -> None:
+def test_concurrently_started_relays_share_one_daemon(host: Host) -> None:
     argv = [sys.executable, "-I", "-S", str(AGENT), "attach", "--state", str(host.state), "--run", RUN]
     relays = [subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) for _ in range(6)]
     try:
@@ -239,7 +239,7 @@ def test_two_relays_that_come_at_once_share_one_daemon(host: Host) -> None:
 # --- events
 
 
-def test_events_are_numbered_kept_and_told_again_until_acknowledged(host: Host) -> None:
+def test_events_are_numbered_and_redelivered_until_acknowledged(host: Host) -> None:
     first = host.client()
     for _ in range(3):
         problem(host, stdin(first))
@@ -256,7 +256,7 @@ def test_events_are_numbered_kept_and_told_again_until_acknowledged(host: Host) 
     assert third.events == []
 
 
-def test_what_happens_while_nobody_is_connected_is_told_to_the_next(host: Host) -> None:
+def test_events_emitted_with_no_client_connected_reach_the_next_client(host: Host) -> None:
     client = host.client()
     watcher = host.processes()["watcher"]
     client.cut()
@@ -266,7 +266,7 @@ def test_what_happens_while_nobody_is_connected_is_told_to_the_next(host: Host) 
     assert again.event("watcher")["pid"] == watcher
 
 
-def test_events_beyond_the_memory_for_them_are_counted() -> None:
+def test_event_buffer_counts_events_dropped_on_overflow() -> None:
     events = EventBuffer(most=1000)
     line = b'{"event": "x", "at": 1.0}\n'
     for _ in range(100):
@@ -282,7 +282,7 @@ def test_events_beyond_the_memory_for_them_are_counted() -> None:
     assert copy.after(100)[0] == 0
 
 
-def test_the_next_client_is_told_how_many_events_are_lost(tmp_path: Path) -> None:
+def test_next_client_receives_the_count_of_lost_events(tmp_path: Path) -> None:
     loop, listener = Loop(), socket.socket(socket.AF_UNIX)
     listener.bind(str(tmp_path / "s"))
     channel = SocketChannel(loop, listener, RUN, EventBuffer(most=1000), dict, lambda _: {})
@@ -304,7 +304,7 @@ def test_the_next_client_is_told_how_many_events_are_lost(tmp_path: Path) -> Non
 # --- pipes that are cut
 
 
-def test_a_pipe_that_is_cut_in_the_middle_of_a_request_costs_that_request_alone(host: Host) -> None:
+def test_disconnect_during_a_request_loses_only_that_request(host: Host) -> None:
     first = host.client()
     os.write(stdin(first), b'{"id": 5, "do": "by')
     time.sleep(0.1)
@@ -315,8 +315,8 @@ def test_a_pipe_that_is_cut_in_the_middle_of_a_request_costs_that_request_alone(
     assert second.ask("hello", run=RUN)["resumed"] is True
 
 
-def test_a_pipe_that_is_cut_in_the_middle_of_a_big_reply_costs_that_reply_alone(host: Host) -> None:
-    """The client stops reading while much is sent to it."""
+def test_disconnect_during_a_large_reply_loses_only_that_reply(host: Host) -> None:
+    """The client stops reading while large replies are queued for it."""
     sock = socket.socket(socket.AF_UNIX)
     host.client().cut()
     sock.connect(str(host.state / "socket"))
@@ -335,8 +335,8 @@ def test_a_pipe_that_is_cut_in_the_middle_of_a_big_reply_costs_that_reply_alone(
     assert again.ask("command", argv=["echo", "whole"], timeout=5)["out"] == "whole\n"
 
 
-def test_a_reply_to_a_former_connection_reaches_nobody(host: Host, tmp_path: Path) -> None:
-    """Two clients ask with the same number; the first is answered when the second is connected."""
+def test_reply_for_a_closed_connection_is_not_sent_to_the_next_client(host: Host, tmp_path: Path) -> None:
+    """Two clients use the same request ID; the first request completes while the second is connected."""
 
     def when(name: str) -> list[str]:
         return ["sh", "-c", f"until [ -e {tmp_path / name} ]; do sleep 0.05; done; echo {name}"]
@@ -364,7 +364,7 @@ def free(folder: StateFolder) -> bool:
     return True
 
 
-def test_what_the_holder_of_the_lock_forks_does_not_hold_it(tmp_path: Path) -> None:
+def test_forked_child_does_not_inherit_the_state_folder_lock(tmp_path: Path) -> None:
     folder = StateFolder(str(tmp_path / "s"))
     (tmp_path / "s" / "else").touch()  # so that the folder stays
     lock = folder.lock({"run": "x"})
@@ -398,26 +398,26 @@ def refused(done: subprocess.CompletedProcess[str], what: str) -> None:
     assert what in done.stderr
 
 
-def test_without_the_rights_one_line_says_what_is_missing(tmp_path: Path) -> None:
+def test_missing_capabilities_are_listed_in_a_one_line_error(tmp_path: Path) -> None:
     prefix = ("setpriv", "--bounding-set", "-all", "--inh-caps", "-all")
     refused(attach(tmp_path / "s", *prefix), "needs CAP_KILL, CAP_NET_ADMIN")
     assert not (tmp_path / "s").exists()
 
 
-def test_a_link_in_the_place_of_the_folder_is_not_followed(tmp_path: Path) -> None:
+def test_symlinked_state_folder_is_refused(tmp_path: Path) -> None:
     (tmp_path / "real").mkdir()
     (tmp_path / "link").symlink_to(tmp_path / "real")
     refused(attach(tmp_path / "link"), "is not a usable state folder")
     assert list((tmp_path / "real").iterdir()) == []
 
 
-def test_somebody_elses_folder_is_not_used(tmp_path: Path) -> None:
+def test_state_folder_owned_by_another_user_is_refused(tmp_path: Path) -> None:
     (tmp_path / "theirs").mkdir()
     os.chown(tmp_path / "theirs", 65534, 65534)
     refused(attach(tmp_path / "theirs"), "belongs to user 65534")
 
 
-def test_a_link_in_the_place_of_the_lock_is_not_followed(tmp_path: Path) -> None:
+def test_symlinked_lock_file_is_not_followed(tmp_path: Path) -> None:
     (tmp_path / "s").mkdir(mode=0o700)
     (tmp_path / "precious").write_text("as it was")
     (tmp_path / "s" / "lock").symlink_to(tmp_path / "precious")
@@ -428,7 +428,7 @@ def test_a_link_in_the_place_of_the_lock_is_not_followed(tmp_path: Path) -> None
 @pytest.mark.parametrize(
     "arguments", [["attach"], ["attach", "--run", "x"], ["what", "--state", "x"], ["--x", "y"]]
 )
-def test_a_wrong_command_line_is_told(arguments: list[str]) -> None:
+def test_invalid_command_line_prints_usage_and_exits_with_64(arguments: list[str]) -> None:
     done = subprocess.run(
         [sys.executable, "-I", "-S", str(AGENT), *arguments], capture_output=True, text=True
     )

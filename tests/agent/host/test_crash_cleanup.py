@@ -144,7 +144,7 @@ def hurt(host: Host, victims: Victims, lease: float = 60) -> Client:
     return client
 
 
-def test_the_death_of_the_daemon_is_undone_at_once_by_the_watcher(host: Host, victims: Victims) -> None:
+def test_watchdog_undoes_faults_when_the_daemon_is_killed(host: Host, victims: Victims) -> None:
     client = hurt(host, victims)
     assert {r["what"] for r in read_open(str(host.state))} >= {"stopped", "clock", "table"}
     kill(host.processes()["daemon"])
@@ -160,7 +160,9 @@ def test_the_death_of_the_daemon_is_undone_at_once_by_the_watcher(host: Host, vi
     assert host.ended()
 
 
-def test_the_watcher_undoes_also_what_the_keeper_can_no_longer(host: Host, victims: Victims) -> None:
+def test_watchdog_restores_clocks_when_the_tracer_is_killed_with_the_daemon(
+    host: Host, victims: Victims
+) -> None:
     hurt(host, victims)
     found = host.processes()
     os.kill(found["daemon"], signal.SIGSTOP)  # so that it does not notice
@@ -169,7 +171,7 @@ def test_the_watcher_undoes_also_what_the_keeper_can_no_longer(host: Host, victi
     assert host.ended()
 
 
-def test_a_dead_watcher_is_told_and_replaced(host: Host, victims: Victims) -> None:
+def test_killed_watchdog_is_reported_and_replaced(host: Host, victims: Victims) -> None:
     client = hurt(host, victims)
     first = host.processes()["watcher"]
     kill(first)
@@ -189,7 +191,7 @@ def kill_all(host: Host) -> None:
     assert host.ended()
 
 
-def test_after_the_death_of_all_heal_undoes(host: Host, victims: Victims) -> None:
+def test_heal_undoes_faults_after_all_agent_processes_are_killed(host: Host, victims: Victims) -> None:
     hurt(host, victims)
     kill_all(host)
     assert len(victims.spoilt()) >= 4
@@ -201,9 +203,7 @@ def test_after_the_death_of_all_heal_undoes(host: Host, victims: Victims) -> Non
     assert host.heal() == {"undone": [], "left": [], "holder": None}
 
 
-def test_after_the_death_of_all_the_next_daemon_undoes_before_it_answers(
-    host: Host, victims: Victims
-) -> None:
+def test_new_daemon_undoes_leftover_faults_before_it_answers_hello(host: Host, victims: Victims) -> None:
     hurt(host, victims)
     kill_all(host)
     other = host.client("run-2")
@@ -215,7 +215,7 @@ def test_after_the_death_of_all_the_next_daemon_undoes_before_it_answers(
     assert other.ask("bye") == {"left": []}
 
 
-def test_the_clock_is_taken_back_also_when_only_the_keeper_has_died(host: Host, victims: Victims) -> None:
+def test_clocks_are_restored_when_only_the_tracer_is_killed(host: Host, victims: Victims) -> None:
     client = hurt(host, victims)
     kill(host.processes()["keeper"])
     client.change(2)
@@ -225,7 +225,9 @@ def test_the_clock_is_taken_back_also_when_only_the_keeper_has_died(host: Host, 
     assert client.ask("bye") == {"left": []}
 
 
-def test_a_lease_that_runs_out_heals_and_a_client_in_time_keeps_it(host: Host, victims: Victims) -> None:
+def test_faults_survive_a_timely_reconnect_and_heal_when_the_lease_expires(
+    host: Host, victims: Victims
+) -> None:
     hurt(host, victims, lease=6).cut()
     client = host.client()
     assert client.greeting["resumed"] is True
@@ -241,7 +243,7 @@ def test_a_lease_that_runs_out_heals_and_a_client_in_time_keeps_it(host: Host, v
     assert again.event("lease")["left"] == []
 
 
-def test_heal_leaves_a_daemon_alone_that_serves_somebody(host: Host, victims: Victims) -> None:
+def test_heal_skips_a_daemon_with_a_connected_client(host: Host, victims: Victims) -> None:
     client = hurt(host, victims)
     result = host.heal()
     assert result["holder"]["run"] == RUN
@@ -254,7 +256,7 @@ def test_heal_leaves_a_daemon_alone_that_serves_somebody(host: Host, victims: Vi
     assert victims.spoilt() == []
 
 
-def test_heal_leaves_a_daemon_alone_whose_client_is_just_coming_back(host: Host, victims: Victims) -> None:
+def test_heal_skips_a_daemon_whose_client_is_reconnecting(host: Host, victims: Victims) -> None:
     hurt(host, victims).cut()
     daemon = host.daemon()
     healing = subprocess.Popen(
@@ -268,7 +270,7 @@ def test_heal_leaves_a_daemon_alone_whose_client_is_just_coming_back(host: Host,
     assert victims.spoilt() != []
 
 
-def test_heal_ends_a_daemon_that_stands_still(host: Host, victims: Victims) -> None:
+def test_heal_kills_an_unresponsive_daemon_and_undoes_its_faults(host: Host, victims: Victims) -> None:
     hurt(host, victims)
     os.kill(host.daemon(), signal.SIGSTOP)
     result = host.heal()
@@ -277,7 +279,7 @@ def test_heal_ends_a_daemon_that_stands_still(host: Host, victims: Victims) -> N
     assert victims.spoilt() == []
 
 
-def test_heal_is_done_when_whoever_held_the_folder_ends_and_takes_it_along(
+def test_heal_succeeds_if_the_lock_holder_concurrently_removes_the_state_folder(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     holder = StateFolder(str(tmp_path / "s")).lock({"run": RUN, "owner": "watcher"})
@@ -293,13 +295,13 @@ def test_heal_is_done_when_whoever_held_the_folder_ends_and_takes_it_along(
     assert not (tmp_path / "s").exists()
 
 
-def test_events_that_nobody_came_back_for_go_with_healing(tmp_path: Path) -> None:
+def test_heal_deletes_undelivered_events(tmp_path: Path) -> None:
     StateFolder(str(tmp_path / "s")).write(EVENTS, [{"run": RUN}])
     heal_module.heal(str(tmp_path / "s"))
     assert not (tmp_path / "s").exists()
 
 
-def test_bye_and_sigterm_leave_everything_as_it_was(host: Host, victims: Victims) -> None:
+def test_bye_and_sigterm_undo_all_faults(host: Host, victims: Victims) -> None:
     assert hurt(host, victims).ask("bye") == {"left": []}
     assert victims.spoilt() == []
     assert host.ended()
@@ -310,7 +312,9 @@ def test_bye_and_sigterm_leave_everything_as_it_was(host: Host, victims: Victims
     assert "seatrial" not in victims.tables()
 
 
-def test_a_full_disk_is_refused_in_words_and_nothing_is_touched(tmp_path: Path, victims: Victims) -> None:
+def test_faults_are_refused_without_side_effects_when_the_state_disk_is_full(
+    tmp_path: Path, victims: Victims
+) -> None:
     disk = tmp_path / "small"
     disk.mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256k", "none", str(disk)], check=True)
@@ -381,7 +385,7 @@ def one_kill(host: Host, victims: Victims, draw: random.Random) -> str:
     return kind
 
 
-def test_killed_at_random_moments_nothing_is_left(host: Host, victims: Victims) -> None:
+def test_killing_agent_processes_at_random_times_leaves_no_fault_behind(host: Host, victims: Victims) -> None:
     draw = random.Random(SEED)
     for number in range(KILLS):
         kind = one_kill(host, victims, draw)
@@ -395,7 +399,7 @@ def test_killed_at_random_moments_nothing_is_left(host: Host, victims: Victims) 
 # --- the functions themselves
 
 
-def test_a_process_that_has_the_pid_of_another_is_not_touched(victims: Victims) -> None:
+def test_undo_does_not_signal_a_process_that_reused_the_recorded_pid(victims: Victims) -> None:
     sleeper = subprocess.Popen(["sleep", "100"])
     try:
         os.kill(sleeper.pid, signal.SIGSTOP)
@@ -411,7 +415,7 @@ def test_a_process_that_has_the_pid_of_another_is_not_touched(victims: Victims) 
     assert undo_stopped({"pid": sleeper.pid, "started": 1}) is None
 
 
-def test_records_that_are_rubbish_keep_nobody_from_undoing_the_others(tmp_path: Path) -> None:
+def test_corrupt_undo_records_do_not_block_the_valid_ones(tmp_path: Path) -> None:
     odd = [
         '{"n": 1e400, "what": "stopped"}',
         '{"n": "7", "what": "enchanted"}',
@@ -440,7 +444,7 @@ def test_records_that_are_rubbish_keep_nobody_from_undoing_the_others(tmp_path: 
         sleeper.wait()
 
 
-def test_records_are_whole_after_a_kill_in_the_middle_of_writing(tmp_path: Path) -> None:
+def test_undo_log_stays_consistent_after_a_kill_during_a_write(tmp_path: Path) -> None:
     draw = random.Random(SEED)
     for _ in range(30):
         told, tell = os.pipe()

@@ -49,7 +49,7 @@ def lab(folder: Path) -> Agent:
 
 
 @pytest.mark.parametrize("how", ["bye", "end of input", "the agent is killed"])
-def test_what_is_open_at_the_end_is_undone_and_the_folder_removed(
+def test_exit_undoes_open_records_and_removes_the_state_folder(
     tmp_path: Path, sleeper: int, how: str
 ) -> None:
     recorded(tmp_path / "s", sleeper)
@@ -66,7 +66,7 @@ def test_what_is_open_at_the_end_is_undone_and_the_folder_removed(
     assert not (tmp_path / "s").exists()
 
 
-def test_what_a_lab_does_to_its_own_processes_is_not_recorded(tmp_path: Path) -> None:
+def test_pausing_a_lab_node_writes_no_undo_record(tmp_path: Path) -> None:
     with lab(tmp_path / "s") as agent:
         agent.ask("create", nodes=[node("a")])
         agent.ask("start", nodes=["a"])
@@ -75,7 +75,9 @@ def test_what_a_lab_does_to_its_own_processes_is_not_recorded(tmp_path: Path) ->
         assert (tmp_path / "s" / "undo.jsonl").read_text() == ""
 
 
-def test_a_folder_serves_one_agent_and_heal_leaves_it_alone(tmp_path: Path, sleeper: int) -> None:
+def test_state_folder_in_use_is_refused_to_a_second_agent_and_skipped_by_heal(
+    tmp_path: Path, sleeper: int
+) -> None:
     recorded(tmp_path / "s", sleeper)
     with lab(tmp_path / "s") as first:
         first.ask("hello")
@@ -93,7 +95,7 @@ def test_a_folder_serves_one_agent_and_heal_leaves_it_alone(tmp_path: Path, slee
         assert state(sleeper) == "T"
 
 
-def test_after_the_death_of_the_outer_process_heal_undoes(tmp_path: Path, sleeper: int) -> None:
+def test_heal_undoes_records_after_the_outer_process_is_killed(tmp_path: Path, sleeper: int) -> None:
     recorded(tmp_path / "s", sleeper)
     agent = lab(tmp_path / "s")
     agent.ask("hello")
@@ -109,7 +111,7 @@ def test_after_the_death_of_the_outer_process_heal_undoes(tmp_path: Path, sleepe
     assert wait_for(lambda: state(sleeper) == "S")
 
 
-def test_a_lab_whose_folder_is_cleared_away_while_it_begins_makes_it_again(tmp_path: Path) -> None:
+def test_lab_recreates_a_state_folder_that_is_removed_during_startup(tmp_path: Path) -> None:
     folder = StateFolder(str(tmp_path / "s"))
     healer = StateFolder(str(tmp_path / "s"))
     held = healer.lock({"run": "heal"})  # the folder is empty: its end removes it
@@ -123,7 +125,7 @@ def test_a_lab_whose_folder_is_cleared_away_while_it_begins_makes_it_again(tmp_p
     assert not (tmp_path / "s").exists()
 
 
-def test_healing_everything_leaves_the_folders_of_living_labs_alone(
+def test_heal_all_skips_the_state_folders_of_running_labs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path))
@@ -137,7 +139,7 @@ def test_healing_everything_leaves_the_folders_of_living_labs_alone(
     assert wait_for(lambda: not (tmp_path / "lab-lives-a1b2c3").exists())
 
 
-def test_healing_touches_no_folder_of_somebody_else(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_heal_all_does_not_modify_unrelated_folders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path))
     for name in ("lab-results", "lab-results-a1b2c3", "mine"):
         (tmp_path / name).mkdir(mode=0o755)

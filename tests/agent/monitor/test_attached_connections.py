@@ -66,8 +66,10 @@ class Peers:
 
 
 @pytest.mark.parametrize("apart", [False, True], ids=["one namespace", "one on the host's side"])
-def test_connections_are_told_by_whose_process_has_them(agent, tmp_path, apart):
-    """Whoever talks within a namespace has the address of the other, which no cut by addresses reaches."""
+def test_connections_are_attributed_to_nodes_by_owning_process(agent, tmp_path, apart):
+    """Within a namespace a client may use its peer's address as the source, which bypasses address-based
+    cuts.
+    """
     with ExternalNetwork(3, shared=2) as network:
         a, b, c = (network.addresses[n][0] for n in network.names)
         shared = network.netns["n1"]
@@ -100,7 +102,7 @@ def edges(agent):
 
 
 @pytest.mark.parametrize("declared", [False, True])
-def test_connections_over_ipv6_are_seen_also_where_it_was_not_declared(agent, declared):
+def test_ipv6_connections_are_detected_even_on_undeclared_addresses(agent, declared):
     with ExternalNetwork(2, ipv6=True) as network:
         for name in network.names:
             given = {"addresses": network.addresses[name][:1]} if declared else {}
@@ -114,7 +116,7 @@ def test_connections_over_ipv6_are_seen_also_where_it_was_not_declared(agent, de
             streams.close()
 
 
-def test_an_address_that_a_node_gets_later_is_known(agent):
+def test_connections_on_an_address_added_after_attach_are_detected(agent):
     with ExternalNetwork(2) as network:
         agent.attach(network)
         for i, name in enumerate(network.names, 1):

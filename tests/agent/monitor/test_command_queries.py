@@ -32,7 +32,7 @@ def children(pid):
         return file.read().split()
 
 
-def test_a_program_runs_inside_the_nodes_network(eye):
+def test_command_runs_in_the_nodes_network_namespace(eye):
     for i in (0, 1):
         said = run(eye, "ip", "-o", "-4", "addr", "show", "dev", "eth0", node=f"n{i}")
         assert said["status"] == 200
@@ -55,21 +55,21 @@ def test_a_program_runs_inside_the_nodes_network(eye):
         ("cat; pwd", {"status": 200, "body": "/tmp\n"}),
     ],
 )
-def test_what_a_program_says(eye, script, seen):
+def test_command_result_reports_its_output_or_failure(eye, script, seen):
     timeout = 0.5 if "yes >" in script else 10
     said = run(eye, "sh", "-c", script, env={"SECRET": "s3"}, cwd="/tmp", timeout=timeout)
     assert said == seen
 
 
-def test_a_program_that_is_not_there(eye):
+def test_missing_program_or_working_directory_fails_only_that_query(eye):
     said = run(eye, "no-such-program")
     assert said == {"status": 0, "why": "no-such-program cannot be run: No such file or directory"}
     assert run(eye, "true", cwd="/no/such/folder")["status"] == 0
     assert run(eye, "true")["status"] == 200
 
 
-def test_a_program_that_hangs_is_ended_with_all_that_it_started(eye, tmp_path):
-    """Also what has detached itself; and none is left as a zombie."""
+def test_timed_out_command_is_killed_with_all_its_descendants(eye, tmp_path):
+    """Detached descendants are killed too, and no zombies remain."""
     beats = tmp_path / "beats"
     detached = f"setsid sh -c 'while :; do echo >>{beats}; sleep 0.02; done' & sleep 60"
     assert run(eye, "sh", "-c", detached, timeout=0.5)["why"] == "timeout"
@@ -83,7 +83,7 @@ def test_a_program_that_hangs_is_ended_with_all_that_it_started(eye, tmp_path):
     assert beats.stat().st_size == size
 
 
-def test_what_a_program_leaves_behind_ends_with_it(eye, tmp_path):
+def test_background_processes_are_killed_when_the_command_exits(eye, tmp_path):
     beats = tmp_path / "beats"
     left = f"setsid sh -c 'while :; do echo >>{beats}; sleep 0.02; done' & sleep 0.2; echo done"
     assert run(eye, "sh", "-c", left)["body"] == "done\n"
@@ -92,8 +92,8 @@ def test_what_a_program_leaves_behind_ends_with_it(eye, tmp_path):
     assert beats.stat().st_size == size
 
 
-def test_slow_programs_hold_up_no_sample_but_their_first(eye):
-    """They are asked as often as they say, and their answers are told when they come."""
+def test_slow_command_delays_only_its_first_sample(eye):
+    """Each command runs at its own interval, and its result is reported when it arrives."""
     quick = {"key": "quick", "node": "n0", "command": ["date", "+%N"]}
     slow = {
         "key": "slow",
@@ -112,7 +112,7 @@ def test_slow_programs_hold_up_no_sample_but_their_first(eye):
     assert len(held_up) <= 8
 
 
-def test_programs_end_with_the_observation_and_with_the_eye(lab, eye):
+def test_running_commands_are_killed_when_observation_stops(lab, eye):
     eye.ask("observe", every=0.1, fetch=[{"node": "n0", "command": ["sleep", "60"], "timeout": 60}])
     while not children(eye.pid):
         time.sleep(0.01)
@@ -137,12 +137,12 @@ def test_programs_end_with_the_observation_and_with_the_eye(lab, eye):
         {"command": ["date"], "timeout": 0},
     ],
 )
-def test_commands_that_make_no_sense(eye, wrong):
+def test_invalid_command_queries_are_rejected(eye, wrong):
     assert eye.refused("fetch", gets=[{"key": "it", "node": "n0", **wrong}])["kind"] == "refused"
 
 
-def test_a_program_of_ours_is_none_of_the_nodes(eye):
-    """Nor what it starts in a session of its own."""
+def test_query_command_is_not_counted_as_a_process_of_the_node(eye):
+    """Neither are the children that it starts in a new session."""
     words = ["sh", "-c", "setsid sleep 60 & sleep 60"]
     number = eye.send("fetch", gets=[{"key": "it", "node": "n0", "command": words}], timeout=1.0)
     end = time.monotonic() + 0.9

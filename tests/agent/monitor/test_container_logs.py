@@ -48,7 +48,9 @@ def by_docker(text: str, stream: str = "stdout") -> str:
         ("plain", ("", "plain", True)),
     ],
 )
-def test_what_a_line_of_a_file_holds(line: str, entry: tuple[str, str, bool]) -> None:
+def test_runtime_log_line_is_parsed_into_stream_text_and_end_flag(
+    line: str, entry: tuple[str, str, bool]
+) -> None:
     said = container_logs.read(line.encode())
     assert (said.stream, said.text.decode(), said.ends) == entry
 
@@ -59,7 +61,7 @@ def told(eye, count: int) -> list[tuple[str, str]]:
 
 @pytest.mark.lab
 @lab_needed
-def test_a_pattern_sees_the_text_alone_and_the_pieces_of_a_line_as_one(lab, eye, tmp_path):
+def test_patterns_match_reassembled_lines_without_runtime_metadata(lab, eye, tmp_path):
     log = tmp_path / "0.log"
     long = "x" * (container_logs.DOCKER_PIECE - 4)
     log.write_text(
@@ -87,8 +89,8 @@ def test_a_pattern_sees_the_text_alone_and_the_pieces_of_a_line_as_one(lab, eye,
 @pytest.mark.root
 @pytest.mark.lab
 @lab_needed
-def test_links_below_the_root_of_a_host_lead_to_that_hosts_files(lab, eye, tmp_path):
-    """As behind cri-dockerd, whose link is absolute, on a host that has its logs on another disk."""
+def test_log_symlinks_are_resolved_relative_to_the_host_root(lab, eye, tmp_path):
+    """This models cri-dockerd, which uses absolute symlinks, on a host with its logs on another disk."""
     pod, kept = tmp_path / "disk/log/pods/net_v-0_uid/node", tmp_path / "var/lib/docker/containers/c"
     pod.mkdir(parents=True)
     kept.mkdir(parents=True)

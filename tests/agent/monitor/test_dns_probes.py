@@ -50,7 +50,7 @@ def until_served(eye):
         assert time.monotonic() < end
 
 
-def test_every_answer_counts_and_says_what_it_was(eye):
+def test_any_dns_response_counts_as_answered_and_reports_its_outcome(eye):
     until_served(eye)
     hosts = ["good.example", "no.example", "quiet.example", "slow.example"]
     found = eye.ask("resolve", node="n0", hosts=hosts, server=f"{address(1)}:53", timeout=0.6)
@@ -61,7 +61,7 @@ def test_every_answer_counts_and_says_what_it_was(eye):
     assert found["slow.example"] == {"answered": True, "why": "ok"}
 
 
-def test_without_a_server_the_eye_answers_itself_on_the_nodes_loopback(lab, eye):
+def test_monitor_serves_dns_probes_on_loopback_if_no_server_is_given(lab, eye):
     def ask():
         return eye.ask("resolve", node="n0", hosts=["api.example", "other.example"], timeout=0.3)
 
@@ -89,7 +89,7 @@ def drops_answers_about(lab, i, name):
     )
 
 
-def test_a_server_that_is_not_there(lab, eye):
+def test_missing_or_unreachable_dns_server_is_reported_as_unanswered(lab, eye):
     def ask(server):
         return eye.ask("resolve", node="n0", hosts=["good.example"], server=server, timeout=0.3)[
             "good.example"
@@ -103,7 +103,7 @@ def test_a_server_that_is_not_there(lab, eye):
     assert ask(address(1))["answered"]
 
 
-def test_what_cannot_be_asked_is_said_in_words(eye):
+def test_invalid_resolve_request_is_rejected_with_a_reason(eye):
     for fields, words in (
         ({"node": "who", "hosts": ["a.example"]}, "'who'"),
         ({"node": "n0", "hosts": []}, "hosts"),
@@ -115,7 +115,7 @@ def test_what_cannot_be_asked_is_said_in_words(eye):
         assert words in eye.refused("resolve", **{"server": "127.0.0.1", **fields})["error"]
 
 
-def test_servers_and_names_as_they_are_written():
+def test_server_addresses_are_parsed_and_host_names_encoded():
     assert _parse_server("10.0.0.1") == ("10.0.0.1", 53)
     assert _parse_server("10.0.0.1:5353") == ("10.0.0.1", 5353)
     assert _parse_server("fd00::1") == ("fd00::1", 53)

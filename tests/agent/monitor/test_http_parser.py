@@ -25,7 +25,7 @@ def read(data, cuts=()):
 
 @pytest.mark.parametrize(("data", "status"), [(PLAIN, 200), (CHUNKED, 201), (INTERIM, 200)])
 @given(cuts=st.lists(st.integers(1, 200), max_size=8))
-def test_an_answer_in_pieces_is_the_same_answer(data, status, cuts):
+def test_response_parses_the_same_however_it_is_fragmented(data, status, cuts):
     answer = read(data, cuts)
     assert (answer.status, answer.body, answer.keep) == (status, b"hello", True)
 
@@ -39,11 +39,11 @@ def test_an_answer_in_pieces_is_the_same_answer(data, status, cuts):
         (b"HTTP/1.1 200\r\n", True),
     ],
 )
-def test_whether_the_connection_can_be_used_again(head, keep):
+def test_keep_alive_follows_the_http_version_and_connection_header(head, keep):
     assert read(head + b"content-length: 1\r\n\r\nx").keep is keep
 
 
-def test_without_a_length_the_end_of_the_stream_is_the_end():
+def test_body_without_content_length_ends_at_eof():
     answer = Response()
     assert not answer.feed(b"HTTP/1.0 200 OK\r\n\r\nsome")
     assert not answer.feed(b" text")
@@ -51,13 +51,13 @@ def test_without_a_length_the_end_of_the_stream_is_the_end():
     assert answer.body == b"some text"
 
 
-def test_the_end_of_the_stream_in_the_middle_completes_nothing():
+def test_truncated_response_is_incomplete_at_eof():
     answer = Response()
     assert not answer.feed(PLAIN[:-1])
     assert not answer.end()
 
 
-def test_no_content_has_no_body():
+def test_status_204_has_no_body():
     assert read(b"HTTP/1.1 204 No Content\r\n\r\n").body == b""
 
 
@@ -87,6 +87,6 @@ def test_no_content_has_no_body():
         (b"HTTP/1.1 200 OK\r\n\r\n" + b"x" * (MAX_BODY + 1), "too large"),
     ],
 )
-def test_what_is_not_an_answer_says_why(data, why):
+def test_malformed_response_is_rejected_with_a_reason(data, why):
     with pytest.raises(MalformedResponse, match=why):
         Response().feed(data)

@@ -82,7 +82,7 @@ def lab():
 
 
 @pytest.mark.parametrize("do", REQUESTS)
-def test_every_request_gets_one_answer(eye, do):
+def test_every_malformed_request_gets_exactly_one_reply(eye, do):
     eye.ask("observe", every=1, fetch=[{**ASKED, "path": "/$height"}])
     asked, told = {}, []
     for fields in [{}, *bent(REQUESTS[do])]:
@@ -100,7 +100,7 @@ def test_every_request_gets_one_answer(eye, do):
     assert {number: fields for number, fields in asked.items() if seen[number] != 1} == {}
 
 
-def test_what_is_no_request_at_all(eye):
+def test_monitor_survives_unknown_requests_and_unparsable_lines(eye):
     for id_ in ([], {"a": 1}, "x", None, 1.5):
         assert "error" in eye.reply(eye.send("dance", id=id_) and id_)
     for line in (b"[]", b"\xff", b"7", b"{", b'{"id": ' + b"[" * 100_000):

@@ -27,7 +27,7 @@ def look(path: Path | str, text: str, start: int = 0) -> dict[str, Any]:
 
 @pytest.mark.parametrize("text", ['"up" <now> é', "up"])
 @pytest.mark.parametrize("by", ["itself", "docker", "go", "cri"])
-def test_what_was_said_is_found_however_it_is_kept(tmp_path: Path, by: str, text: str) -> None:
+def test_text_is_found_in_plain_docker_and_cri_logs(tmp_path: Path, by: str, text: str) -> None:
     said = f"it is {text} at last"
     kept = json.dumps({"log": said + "\n", "stream": "stdout"}, ensure_ascii=False, separators=(",", ":"))
     go = kept.replace("<", "\\u003c").replace(">", "\\u003e")
@@ -38,7 +38,7 @@ def test_what_was_said_is_found_however_it_is_kept(tmp_path: Path, by: str, text
     assert look(log, "stdout") == {"found": False, "read": log.stat().st_size, "last": "last"}
 
 
-def test_nothing_is_looked_through_twice_and_a_line_without_an_end_counts(tmp_path: Path) -> None:
+def test_search_resumes_at_its_offset_and_includes_an_unterminated_line(tmp_path: Path) -> None:
     log = tmp_path / "log"
     log.write_text("ready\nhalf a li")
     former = look(log, "line")
@@ -52,7 +52,9 @@ def test_nothing_is_looked_through_twice_and_a_line_without_an_end_counts(tmp_pa
     assert look(log, "ready", 400)["found"] is True, "a log that is shorter now is another one"
 
 
-def test_files_that_a_path_fits_are_one_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_files_matching_a_glob_are_searched_as_one_log(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(room, "_BLOCK", 7)
     for number in (1, 2, 10):
         (tmp_path / f"{number}.log").write_text(f"start {number} of it\n")

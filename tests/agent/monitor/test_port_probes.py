@@ -64,7 +64,7 @@ def heard(eye: MonitorClient) -> list[dict]:
         ("udp from", UDP, 0, 6999),
     ],
 )
-def test_each_way_is_seen_by_itself(lab, eye, way, protocol, place, port):
+def test_each_protocol_and_direction_is_probed_independently(lab, eye, way, protocol, place, port):
     watch(lab, eye)
     drop(lab, protocol, place, port)
     assert [(e["event"], e["way"], e["through"]) for e in heard(eye)] == [("port_beat", way, False)]
@@ -72,7 +72,7 @@ def test_each_way_is_seen_by_itself(lab, eye, way, protocol, place, port):
     assert [(e["event"], e["way"], e["through"]) for e in heard(eye)] == [("port_beat", way, True)]
 
 
-def test_between_two_hosts_the_receiver_tells_each_way(lab):
+def test_cross_host_port_probes_are_reported_by_the_receiving_host(lab):
     ports = {"n0": {"p2p": 6999}, "n1": {"p2p": P2P}}
     here, there = MonitorClient(), MonitorClient()
     here.ask("nodes", nodes=lab.described(0), far={"n1": [address(1)]}, ports=ports)
@@ -86,7 +86,7 @@ def test_between_two_hosts_the_receiver_tells_each_way(lab):
     assert (here.close(), there.close()) == (0, 0)
 
 
-def test_a_program_at_the_port_hears_nothing(lab, eye):
+def test_program_listening_on_the_port_receives_no_probes(lab, eye):
     stream = lab.inside(1, lambda: socket.create_server((address(1), P2P)))
     packets = lab.inside(1, lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
     lab.inside(1, lambda: packets.bind((address(1), P2P)))
@@ -97,7 +97,7 @@ def test_a_program_at_the_port_hears_nothing(lab, eye):
     packets.close()
 
 
-def test_a_port_that_neither_has_is_refused(lab, eye):
+def test_port_that_neither_node_declares_is_rejected(lab, eye):
     assert (
         "neither n0 nor n1 has a port" in eye.refused("watch", pairs=[], ports=[["n0", "n1", "p2p"]])["error"]
     )
@@ -105,7 +105,7 @@ def test_a_port_that_neither_has_is_refused(lab, eye):
 
 @pytest.mark.parametrize("ends", [("10.0.0.1", "10.0.0.2"), ("fd00::1", "fd00::2")])
 @pytest.mark.parametrize("protocol", [TCP, UDP])
-def test_what_was_packed_is_found_again(ends, protocol):
+def test_probe_payload_round_trips_through_encapsulation(ends, protocol):
     family = socket.AF_INET6 if ":" in ends[0] else socket.AF_INET
     packet = Path(protocol, ends[0], 9, ends[1], P2P).encapsulate(b"a beat")
     came = packet if family == socket.AF_INET6 else bytes([0x45]) + bytes(19) + packet
@@ -113,7 +113,7 @@ def test_what_was_packed_is_found_again(ends, protocol):
     assert probe_payload(protocol, family, bytes(len(came))) == b""
 
 
-def test_of_connections_across_a_cut_of_ports_only_those_at_these_ports_count():
+def test_only_connections_on_the_cut_ports_count_as_crossing_a_port_cut():
     blocks, cut = [["a"], ["b", "c"]], [[0, 1, ["p2p", 9000]]]
     declared = {"a": {"p2p": 6999}, "b": {"p2p": P2P}}
     hit = [["a", "b", f"4000>{P2P}", 1], ["b", "a", "4000.1>6999", 1], ["a", "c", "9000>4000 passed on", 1]]

@@ -48,7 +48,7 @@ def home() -> int:
     return os.stat("/proc/self/ns/net").st_ino
 
 
-def test_the_oldest_process_is_dated_and_who_came_later_does_not_change_that(start):
+def test_node_start_time_is_that_of_its_oldest_live_process(start):
     before = time.monotonic()
     first = start()
     seen = node(first)
@@ -68,7 +68,7 @@ def test_the_oldest_process_is_dated_and_who_came_later_does_not_change_that(sta
     assert summarize_processes([seen], home())["n1"] == ("none", None)
 
 
-def test_one_that_runs_among_stopped_ones_counts(start):
+def test_node_is_running_while_any_of_its_processes_is_running(start):
     first = start()
     second = start(beside=first)
     os.kill(first.pid, signal.SIGSTOP)
@@ -79,21 +79,21 @@ def test_one_that_runs_among_stopped_ones_counts(start):
     assert summarize_processes([node(first)], home())["n1"].state == "stopped"
 
 
-def test_what_runs_beside_a_node_is_not_its(start):
+def test_process_marked_seatrial_beside_is_not_counted_for_the_node(start):
     first = start(SEATRIAL_BESIDE="1")
     assert summarize_processes([node(first)], home())["n1"] == ("none", None)
     start(beside=first)
     assert summarize_processes([node(first)], home())["n1"].state == "running"
 
 
-def test_nodes_that_share_a_namespace_are_left_out(start):
+def test_nodes_that_share_a_namespace_are_omitted_from_the_summary(start):
     one = node(start())
     other = WatchedNode("n2", 1, "10.0.0.2", -1, one.identity)
     assert summarize_processes([one, other], home()) == {}
 
 
-def test_a_process_that_is_known_is_still_looked_at(start):
-    """Older ones are found once, and what they do is read again."""
+def test_state_of_a_cached_process_is_read_again(start):
+    """Older processes are discovered only once, but their state is read on every sample."""
     first = start()
     seen = node(first)
     time.sleep(2.1)
@@ -104,7 +104,7 @@ def test_a_process_that_is_known_is_still_looked_at(start):
     assert summarize_processes([seen], home())["n1"].state == "stopped"
 
 
-def test_a_known_process_whose_number_another_has(start):
+def test_reused_pid_of_a_cached_process_gets_a_new_start_time(start):
     first = start()
     seen = node(first)
     with open(f"/proc/{first.pid}/ns/net") as place:

@@ -132,7 +132,7 @@ def test_a_request_marked_once_is_not_sent_again(lab, eye):
     assert int(fetch(eye, "n0", "/count")["body"]) == before + 2
 
 
-def test_the_connection_is_kept_and_opened_anew_when_the_node_closes_it(lab, eye):
+def test_connection_is_reused_and_reopened_after_the_node_closes_it(lab, eye):
     start(lab, eye, 0)
     first = fetch(eye, "n0", "/who")["body"]
     assert fetch(eye, "n0", "/who")["body"] == first
@@ -154,7 +154,7 @@ def test_the_connection_is_kept_and_opened_anew_when_the_node_closes_it(lab, eye
         ("/rubbish", {"status": 0, "why": "not an HTTP response"}),
     ],
 )
-def test_answers_of_all_kinds(lab, eye, path, seen):
+def test_each_kind_of_http_response_is_reported_and_the_next_query_works(lab, eye, path, seen):
     start(lab, eye, 0)
     got = fetch(eye, "n0", path)
     assert got.pop("at") > 0
@@ -169,8 +169,8 @@ def test_json_is_posted(lab, eye):
     assert fetch(eye, "n0", "/echo", post=big)["body"] == f'POST "{big}"'
 
 
-def test_only_the_lines_that_are_wanted_are_kept(lab, eye):
-    """Of an answer that may be larger than others."""
+def test_keep_filters_response_lines_by_prefix(lab, eye):
+    """A filtered response may exceed the usual size limit."""
     start(lab, eye, 0)
     assert fetch(eye, "n0", "/metrics", keep=["up", "low"])["body"] == "up 1\nupper 2\nlow 3"
     eye.ask("observe", every=0.1, fetch=[{"node": "n0", "port": PORT, "path": "/metrics", "keep": ["up"]}])
@@ -178,7 +178,7 @@ def test_only_the_lines_that_are_wanted_are_kept(lab, eye):
     assert eye.event("sample", lambda s: s["answers"])["bodies"] == {}  # the other lines count up
 
 
-def test_a_header_of_ones_own_takes_the_place_of_ours(lab, eye):
+def test_custom_header_overrides_the_default_header(lab, eye):
     listening = lab.inside(0, lambda: socket.create_server(("127.0.0.1", PORT)))
     headers = {"accept": "text/plain", "X-Token": "t"}
     eye.send("fetch", gets=[{"key": "it", "node": "n0", "port": PORT, "headers": headers}], timeout=2)
@@ -191,7 +191,7 @@ def test_a_header_of_ones_own_takes_the_place_of_ours(lab, eye):
     assert "x-token: t" in lines
 
 
-def test_questions_by_height_are_asked_once_for_each_that_is_told(lab, eye):
+def test_height_query_is_sent_once_per_requested_height(lab, eye):
     start(lab, eye, 0)
     by_path = {"key": "path", "node": "n0", "port": PORT, "path": "/absent?$height"}
     posted = {"node": "n0", "port": PORT, "path": "/echo", "post": {"params": ["$height", "at $height"]}}
@@ -212,7 +212,7 @@ def test_questions_by_height_are_asked_once_for_each_that_is_told(lab, eye):
         assert eye.refused("heights", of=wrong)["kind"] == "refused"
 
 
-def test_questions_that_are_asked_more_rarely(lab, eye):
+def test_query_with_its_own_interval_is_polled_less_often(lab, eye):
     start(lab, eye, 0)
     often, seldom = ({"key": k, "node": "n0", "port": PORT, "path": "/count"} for k in ("often", "seldom"))
     eye.ask("observe", every=0.1, fetch=[often, {**seldom, "every": 0.5}])
@@ -222,7 +222,7 @@ def test_questions_that_are_asked_more_rarely(lab, eye):
     assert all("often" in s["answers"] for s in samples)
 
 
-def test_a_hanging_request_disturbs_no_other(lab, eye):
+def test_hanging_request_does_not_block_other_requests(lab, eye):
     start(lab, eye, 0)
     start(lab, eye, 1)
     gets = [
@@ -241,7 +241,7 @@ def test_a_hanging_request_disturbs_no_other(lab, eye):
     }
 
 
-def test_a_paused_node_times_out_on_one_connection_and_answers_freshly_afterwards(lab, eye):
+def test_paused_node_times_out_and_gives_a_fresh_response_on_the_same_connection(lab, eye):
     pid = start(lab, eye, 0)
     before = int(fetch(eye, "n0", "/count")["body"])
     connection = fetch(eye, "n0", "/who")["body"]
@@ -254,7 +254,7 @@ def test_a_paused_node_times_out_on_one_connection_and_answers_freshly_afterward
     assert fetch(eye, "n0", "/who")["body"] == connection
 
 
-def test_a_stuck_connection_is_given_up_in_the_end(lab, eye):
+def test_stuck_connection_is_eventually_replaced(lab, eye):
     listening = lab.inside(0, lambda: socket.create_server(("127.0.0.1", PORT)))
     assert fetch(eye, "n0", "/same", timeout=0.1)["why"] == "timeout"
     first = listening.accept()[0]
@@ -269,7 +269,7 @@ def test_a_stuck_connection_is_given_up_in_the_end(lab, eye):
         sock.close()
 
 
-def test_a_node_that_restarted_answers_in_the_same_round(lab, eye):
+def test_query_reconnects_to_a_restarted_node_within_the_same_round(lab, eye):
     pid = start(lab, eye, 0)
     assert fetch(eye, "n0", "/same")["status"] == 200
     os.kill(eye.pid, signal.SIGSTOP)
@@ -283,12 +283,12 @@ def test_a_node_that_restarted_answers_in_the_same_round(lab, eye):
     assert eye.reply(number)["ok"]["it"]["status"] == 200
 
 
-def test_an_address_that_cannot_be_reached_is_a_fact(lab, eye):
+def test_address_without_a_route_is_reported_as_unreachable(lab, eye):
     lab.inside(0, lambda: os.system("ip route del default"))
     assert fetch(eye, "n0", "/", host="192.0.2.1")["why"] == "unreachable"
 
 
-def test_samples_tell_what_changed(lab, eye):
+def test_samples_report_changes_since_the_previous_sample(lab, eye):
     start(lab, eye, 0)
     start(lab, eye, 1)
     far = lab.inside(0, lambda: socket.create_server(("", 4000)))
@@ -323,7 +323,7 @@ def test_samples_tell_what_changed(lab, eye):
     far.close()
 
 
-def test_a_paused_node_does_not_hold_up_the_samples_and_comes_back(lab, eye):
+def test_paused_node_does_not_delay_samples_and_reappears_when_resumed(lab, eye):
     pid = start(lab, eye, 0)
     start(lab, eye, 1)
     questions = [{"node": n, "port": PORT, "path": "/count"} for n in ("n0", "n1")]
@@ -340,7 +340,7 @@ def test_a_paused_node_does_not_hold_up_the_samples_and_comes_back(lab, eye):
     assert eye.event("sample", lambda s: s["answers"].get("n0") is not True)["answers"]["n0"] == "refused"
 
 
-def test_a_slow_reader_gets_no_backlog_but_the_latest(lab, eye):
+def test_slow_reader_gets_the_latest_samples_instead_of_a_backlog(lab, eye):
     start(lab, eye, 0)
     questions = [
         {"node": "n0", "port": PORT, "path": "/large"},
@@ -362,7 +362,7 @@ def lines(eye, n):
     return [(e["node"], e["pattern"], e["text"]) for e in (eye.event("line") for _ in range(n))]
 
 
-def test_declared_lines_of_a_log(eye, log):
+def test_log_lines_that_match_declared_patterns_are_reported(eye, log):
     log.write_bytes(b"before: error 1\nnothing\n")
     patterns = {"bad": {"text": "error (1"}, "number": {"match": r"error \d+$"}}
     eye.ask("tail", files={"n0": str(log), "n1": str(log) + ".absent"}, patterns=patterns)
@@ -379,8 +379,8 @@ def test_declared_lines_of_a_log(eye, log):
     ]
 
 
-def test_a_last_line_without_an_end_counts_once(eye, log):
-    """As of a program that dies; if it goes on to write, only what is new is told."""
+def test_unterminated_last_log_line_is_reported_once(eye, log):
+    """A crashing program may leave such a line. If the line is continued, only new matches are reported."""
     log.write_bytes(b"up\npanic: state")
     eye.ask("tail", files={"n0": str(log)}, patterns={"panic": "panic", "lost": "lost", "up": "up"})
     assert lines(eye, 2) == [("n0", "up", "up"), ("n0", "panic", "panic: state")]
@@ -394,7 +394,7 @@ def test_a_last_line_without_an_end_counts_once(eye, log):
     assert not [e for e in eye.listen(UNENDED_S + 0.5) if e["event"] == "line"]
 
 
-def test_all_that_was_logged_by_now_is_read_on_request(eye, log):
+def test_logs_request_reads_everything_logged_so_far(eye, log):
     log.write_bytes(b"some noise in the log\n" * 300_000 + b"one\nlast")
     eye.ask("tail", files={"n0": str(log), "n1": str(log) + ".absent"}, patterns={"l": "one|last"})
     before = time.monotonic()
@@ -404,7 +404,7 @@ def test_all_that_was_logged_by_now_is_read_on_request(eye, log):
     assert [e["text"] for e in eye.events if e["event"] == "line"] == ["one", "last"]
 
 
-def test_a_log_that_is_truncated_or_replaced(eye, log):
+def test_tail_follows_a_truncated_or_rotated_log(eye, log):
     log.write_bytes(b"hit 1 and some more text\n")
     eye.ask("tail", files={"n0": str(log)}, patterns={"hit": "hit"})
     assert lines(eye, 1) == [("n0", "hit", "hit 1 and some more text")]
@@ -419,7 +419,7 @@ def test_a_log_that_is_truncated_or_replaced(eye, log):
     assert seen == ["hit 3", "hit 3b", "hit 4"]
 
 
-def test_other_patterns_go_on_from_where_the_file_was(eye, log):
+def test_changing_patterns_keeps_the_log_read_position(eye, log):
     log.write_bytes(b"one\n")
     eye.ask("tail", files={"n0": str(log)}, patterns={"a": "one"})
     assert lines(eye, 1) == [("n0", "a", "one")]
@@ -435,7 +435,7 @@ def test_other_patterns_go_on_from_where_the_file_was(eye, log):
     assert lines(eye, 1) == [("n0", "c", "two")]
 
 
-def test_files_that_come_later(eye, tmp_path):
+def test_tail_picks_up_files_created_later(eye, tmp_path):
     (tmp_path / "0.log").write_bytes(b"hit 0\n")
     files = {"n0": f"{tmp_path}/*.log", "n1": f"{tmp_path}/*.txt"}
     asked = eye.ask("tail", files=files, patterns={"hit": "hit"}, **{"from": "end"})

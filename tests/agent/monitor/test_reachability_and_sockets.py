@@ -42,7 +42,7 @@ def beat(eye, a, b, through):
     return eye.event("beat", lambda e: e["pair"] == [a, b] and e["through"] is through)
 
 
-def test_a_one_way_cut_is_seen_by_heartbeats_with_its_moments(lab, eye):
+def test_heartbeats_detect_a_one_way_cut_with_its_start_and_end_times(lab, eye):
     assert eye.ask("watch", pairs=[["n0", "n1"], ["n1", "n0"]]) == {"pairs": 2}
     beat(eye, "n0", "n1", True)
     beat(eye, "n1", "n0", True)
@@ -71,7 +71,7 @@ def test_slow_heartbeats_see_a_cut_and_are_no_gap_in_observation(lab, eye):
     beat(eye, "n0", "n1", True)
 
 
-def test_the_tcp_connect_that_heartbeats_replace_would_blame_both_ways(lab, eye):
+def test_one_way_cut_fails_tcp_probes_both_ways_but_the_scan_shows_its_direction(lab, eye):
     listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
     back = lab.inside(0, lambda: socket.create_server(("", 4000)))
     lab.cut((0, 1))
@@ -82,7 +82,7 @@ def test_the_tcp_connect_that_heartbeats_replace_would_blame_both_ways(lab, eye)
     back.close()
 
 
-def test_a_sweep_shows_exactly_what_is_cut(lab, eye):
+def test_reachability_scan_reports_exactly_the_cut_links(lab, eye):
     assert eye.ask("sweep")["reach"] == {"blocks": [ALL], "cut": []}
     lab.cut((0, 2), (0, 3), (1, 2), (1, 3), (3, 0))
     assert eye.ask("sweep")["reach"] == {
@@ -95,7 +95,7 @@ def test_a_sweep_shows_exactly_what_is_cut(lab, eye):
     assert reach == {"blocks": [["n0", "n1"], ["n2", "n3"]], "cut": [[0, 1]]}
 
 
-def test_a_node_without_its_link_is_cut_both_ways(lab, eye):
+def test_node_whose_interface_is_down_is_reported_as_cut_both_ways(lab, eye):
     lab.link(2, "down")
     assert eye.ask("sweep")["reach"] == {
         "blocks": [["n0", "n1", "n3"], ["n2"]],
@@ -103,7 +103,7 @@ def test_a_node_without_its_link_is_cut_both_ways(lab, eye):
     }
 
 
-def test_strangers_on_our_ports_change_nothing(lab, eye):
+def test_stray_packets_on_the_probe_ports_are_ignored(lab, eye):
     eye.ask("watch", pairs=[["n0", "n1"]])
     beat(eye, "n0", "n1", True)
     eye.ask("sweep")
@@ -117,7 +117,7 @@ def test_strangers_on_our_ports_change_nothing(lab, eye):
     stray.close()
 
 
-def test_our_own_stall_is_not_a_cut(lab, eye):
+def test_monitor_stall_is_not_reported_as_a_cut(lab, eye):
     eye.ask("watch", pairs=[["n0", "n1"]])
     beat(eye, "n0", "n1", True)
     flood = lab.inside(2, lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
@@ -130,7 +130,7 @@ def test_our_own_stall_is_not_a_cut(lab, eye):
     flood.close()
 
 
-def test_a_stall_that_is_long_is_told(lab, eye):
+def test_long_monitor_stall_emits_a_blind_event(lab, eye):
     eye.ask("watch", pairs=[["n0", "n1"]])
     beat(eye, "n0", "n1", True)
     eye.listen(0.3)
@@ -144,8 +144,8 @@ def test_a_stall_that_is_long_is_told(lab, eye):
     assert told[0]["to"] - told[0]["from"] > 1.0
 
 
-def test_what_was_under_way_in_a_stall_is_given_its_time(lab, monkeypatch):
-    """With the clock in our hand: what is missing after a long stall is not lost at once."""
+def test_heartbeats_in_flight_during_a_stall_get_a_grace_period(lab, monkeypatch):
+    """With a fake clock: heartbeats missing after a long stall are not declared lost immediately."""
     clock = [100.0]
     monkeypatch.setattr("faults.agent.monitor.probes.heartbeats.monotonic", lambda: clock[0])
     ticks = []
@@ -181,7 +181,7 @@ def test_what_was_under_way_in_a_stall_is_given_its_time(lab, monkeypatch):
     in_thread(story)
 
 
-def test_a_cut_that_falls_into_a_stall_is_still_seen(lab, eye):
+def test_cut_that_starts_during_a_monitor_stall_is_still_detected(lab, eye):
     eye.ask("watch", pairs=[["n0", "n1"]])
     beat(eye, "n0", "n1", True)
     os.kill(eye.pid, signal.SIGSTOP)
@@ -191,7 +191,7 @@ def test_a_cut_that_falls_into_a_stall_is_still_seen(lab, eye):
     assert beat(eye, "n0", "n1", False)
 
 
-def test_a_new_namespace_under_the_same_name(lab, eye):
+def test_monitoring_resumes_after_a_nodes_namespace_is_replaced(lab, eye):
     eye.ask("watch", pairs=[["n0", "n1"]])
     beat(eye, "n0", "n1", True)
     eye.ask("sweep")
@@ -203,7 +203,7 @@ def test_a_new_namespace_under_the_same_name(lab, eye):
     assert eye.ask("sockets")["listening"]["n1"] == []
 
 
-def test_a_port_that_a_program_has_is_named(lab, eye):
+def test_heartbeat_port_already_in_use_is_named_in_the_error(lab, eye):
     taken = lab.inside(1, lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
     taken.bind((address(1), 9))
     error = eye.refused("watch", pairs=[["n0", "n1"]])
@@ -230,13 +230,13 @@ def test_a_port_that_a_program_has_is_named(lab, eye):
         ({"do": "nodes", "nodes": [{"name": "x", "address": "1.2.3.4", "ns": "/no"}]}, "missing", "/no"),
     ],
 )
-def test_what_cannot_be_done_is_said_in_words(eye, request_, kind, words):
+def test_invalid_request_is_rejected_with_a_kind_and_a_reason(eye, request_, kind, words):
     error = eye.refused(**request_)
     assert error["kind"] == kind
     assert words in error["error"]
 
 
-def test_the_graph_of_sockets_is_the_truth(lab, eye):
+def test_socket_graph_matches_the_open_connections_and_listeners(lab, eye):
     made = [connect(lab, 0, 1), connect(lab, 2, 1, 4001), connect(lab, 3, 0, 4002)]
     six = lab.inside(
         2, lambda: socket.create_server(("::", 4003), family=socket.AF_INET6, dualstack_ipv6=True)
@@ -257,7 +257,7 @@ def test_the_graph_of_sockets_is_the_truth(lab, eye):
         sock.close()
 
 
-def test_an_edge_is_as_lively_as_the_deafer_end_of_its_liveliest_connection():
+def test_edge_idle_time_is_that_of_the_idler_end_of_its_most_active_connection():
     nodes = {i: WatchedNode(f"n{i}", i, address(i), -1, (0, 0)) for i in range(2)}
     a, b = sorted(set(address_ids(nodes.values()).values()))
     ends = {
@@ -297,8 +297,8 @@ def second(lab):
 
 
 @pytest.mark.parametrize("which", range(3))
-def test_connections_are_seen_whichever_address_they_use(lab, eye, second, which):
-    """Also addresses that are told while the connection is open."""
+def test_connections_are_detected_on_any_address_of_a_node(lab, eye, second, which):
+    """This includes addresses that are declared while the connection is already open."""
     here, there = SECOND[0][which], SECOND[1][which]
     family = socket.AF_INET6 if ":" in there else socket.AF_INET
     listening = lab.inside(1, lambda: socket.create_server((there, 4000), family=family))
@@ -318,8 +318,8 @@ def test_connections_are_seen_whichever_address_they_use(lab, eye, second, which
         sock.close()
 
 
-def test_connections_of_the_same_ports_on_two_networks_are_two(lab, eye, second):
-    """As of programs that connect from the port on which they listen."""
+def test_connections_with_the_same_ports_on_two_networks_are_distinct(lab, eye, second):
+    """This happens with programs that connect from their listening port."""
     eye.ask("nodes", nodes=second)
     made = []
     for which in (0, 2):
@@ -334,8 +334,10 @@ def test_connections_of_the_same_ports_on_two_networks_are_two(lab, eye, second)
         sock.close()
 
 
-def test_a_program_that_passes_on_what_nodes_say_is_seen(eye, lab):
-    """Neither knows the other's address, and no cut of theirs would part them; n2 is nobody whom we know."""
+def test_proxy_that_relays_traffic_between_nodes_is_detected(eye, lab):
+    """The nodes never see each other's address, so a cut would not separate them. n2 is the unmonitored
+    proxy.
+    """
     eye.ask("nodes", nodes=[{"name": "n2", "ns": None}])
     behind = lab.inside(1, lambda: socket.create_server(("", 4000)))
     before = lab.inside(2, lambda: socket.create_server(("", 4001)))
@@ -363,8 +365,8 @@ def test_a_program_that_passes_on_what_nodes_say_is_seen(eye, lab):
         sock.close()
 
 
-def test_nodes_that_talk_by_a_unix_socket_are_told(eye, lab, tmp_path):
-    """What is done to packets does not reach them."""
+def test_unix_socket_connections_between_nodes_are_reported(eye, lab, tmp_path):
+    """Network faults do not affect such connections."""
     path = str(tmp_path / "socket")
 
     def listen():
@@ -395,8 +397,8 @@ def test_nodes_that_talk_by_a_unix_socket_are_told(eye, lab, tmp_path):
 
 
 @pytest.mark.skipif(shutil.which("nft") is None, reason="needs nft")
-def test_a_connection_to_a_published_port_is_an_edge(lab, eye):
-    """The address is rewritten on the way: the node that connects never hears of its peer's own."""
+def test_connection_through_a_dnat_published_port_is_an_edge(lab, eye):
+    """The destination is rewritten in transit, so the client never sees its peer's real address."""
     rules = [
         "add table ip t",
         "add chain ip t c { type nat hook prerouting priority -100; }",
@@ -416,8 +418,8 @@ def test_a_connection_to_a_published_port_is_an_edge(lab, eye):
         sock.close()
 
 
-def test_an_address_that_several_have_inside_tells_none_of_them():
-    """Like that of the bridge which container engines make in every machine."""
+def test_secondary_address_shared_by_several_nodes_identifies_none_of_them():
+    """An example is the bridge address that container engines create on every machine."""
     nodes = [
         WatchedNode(f"n{i}", i, address(i), -1, (0, 0), others=("172.17.0.1", f"fd00::{i}")) for i in range(3)
     ]
@@ -427,7 +429,7 @@ def test_an_address_that_several_have_inside_tells_none_of_them():
     assert node_of(known[socket.inet_pton(socket.AF_INET6, "fd00::2")]) == 2
 
 
-def test_a_connection_that_one_end_has_forgotten_is_half(lab, eye):
+def test_connection_closed_at_only_one_end_is_reported_as_half_open(lab, eye):
     listening, near, far = connect(lab, 0, 1)
     lab.cut((0, 1), (1, 0))
     far.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\0\0\0\0\0\0\0")
@@ -438,7 +440,7 @@ def test_a_connection_that_one_end_has_forgotten_is_half(lab, eye):
     near.close()
 
 
-def test_our_own_connections_are_not_edges(lab, eye):
+def test_monitors_own_connections_are_not_edges(lab, eye):
     # A program that takes the connection and says nothing: the eye's question stays under way.
     listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
     number = eye.send(
@@ -455,7 +457,7 @@ def test_our_own_connections_are_not_edges(lab, eye):
     listening.close()
 
 
-def test_established_streams_stall_in_a_cut_and_go_on_after_it(lab, eye):
+def test_established_streams_stall_during_a_cut_and_resume_after_it(lab, eye):
     listening, near, far = connect(lab, 0, 1)
     near.setblocking(False)
     of = {"blocks": [["n0"], ["n1", "n2"]], "cut": [[0, 1]]}
@@ -483,7 +485,7 @@ def test_established_streams_stall_in_a_cut_and_go_on_after_it(lab, eye):
         sock.close()
 
 
-def test_a_probe_says_why(lab, eye):
+def test_tcp_probe_distinguishes_open_refused_and_timeout(lab, eye):
     listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
     ask = {"node": "n0", "to": "n1", "kind": "tcp"}
     assert eye.ask("probe", port=4000, **ask) == {"open": True, "why": None}
@@ -493,7 +495,7 @@ def test_a_probe_says_why(lab, eye):
     listening.close()
 
 
-def test_the_end_of_the_stream_ends_the_eye_and_its_ports(lab):
+def test_monitor_exits_and_frees_its_ports_at_end_of_input(lab):
     first = MonitorClient(lab)
     first.ask("watch", pairs=[["n0", "n1"]])
     first.ask("sweep")
@@ -503,7 +505,7 @@ def test_the_end_of_the_stream_ends_the_eye_and_its_ports(lab):
     assert second.close() == 0
 
 
-def test_the_eye_does_not_outlive_the_process_that_started_it():
+def test_monitor_exits_when_its_parent_dies():
     ours, its = socket.socketpair()
     middle = os.fork()
     if middle == 0:

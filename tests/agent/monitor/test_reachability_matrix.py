@@ -28,7 +28,7 @@ def matrices(draw):
 
 
 @given(matrices())
-def test_blocks_give_the_matrix_back(matrix):
+def test_compressed_blocks_expand_to_the_original_matrix(matrix):
     n, pairs = matrix
     names = [f"n{i}" for i in range(n)]
     reach = compress(names, pairs)
@@ -37,7 +37,7 @@ def test_blocks_give_the_matrix_back(matrix):
 
 
 @given(matrices())
-def test_no_two_blocks_could_be_one(matrix):
+def test_compression_leaves_no_mergeable_blocks(matrix):
     n, pairs = matrix
     names = [f"n{i}" for i in range(n)]
     blocks = compress(names, pairs)["blocks"]
@@ -51,7 +51,7 @@ def test_no_two_blocks_could_be_one(matrix):
             assert len(inside) > 1 or len(outside) > 1
 
 
-def test_halves_are_two_blocks():
+def test_partition_into_halves_compresses_to_two_blocks():
     pairs = {(a, b) for a in range(6) for b in range(6) if (a < 3) != (b < 3)}
     assert compress("abcdef", pairs) == {
         "blocks": [["a", "b", "c"], ["d", "e", "f"]],
@@ -59,7 +59,7 @@ def test_halves_are_two_blocks():
     }
 
 
-def test_nodes_cut_from_everybody_are_one_block_cut_from_itself():
+def test_fully_isolated_nodes_form_one_block_that_is_cut_from_itself():
     pairs = {(a, b) for a in range(4) for b in range(4) if a != b and (a >= 2 or b >= 2)}
     assert compress("abcd", pairs) == {
         "blocks": [["a", "b"], ["c", "d"]],

@@ -23,7 +23,7 @@ class Refusing(Sockets):
         return (yield from super().table(names, listened_s=listened_s))
 
 
-def test_samples_without_connections_say_since_when():
+def test_samples_report_how_long_socket_tables_have_been_unreadable():
     loop, nodes, samples = MonitorLoop(), WatchedNodes(), []
 
     def emit(event):

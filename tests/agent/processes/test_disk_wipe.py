@@ -23,7 +23,7 @@ def started(agent: Agent, *nodes: dict) -> None:
     assert agent.ask("start", nodes=[n["name"] for n in nodes])["errors"] == {}
 
 
-def test_what_a_node_wrote_is_gone_and_what_set_up_had_made_is_there_again(agent, tmp_path):
+def test_wipe_deletes_node_data_and_restores_setup_files(agent, tmp_path):
     data, kept = tmp_path / "data", tmp_path / "kept"
     for folder in (data, kept):
         (folder / "keys").mkdir(parents=True)
@@ -43,7 +43,7 @@ def test_what_a_node_wrote_is_gone_and_what_set_up_had_made_is_there_again(agent
     assert (data / "keys" / "key").stat().st_mode & 0o777 == 0o600
 
 
-def test_a_program_that_keeps_its_data_elsewhere_has_lost_nothing(agent, tmp_path):
+def test_wipe_is_not_confirmed_if_the_node_has_no_data_in_its_data_folder(agent, tmp_path):
     data, home = tmp_path / "data", tmp_path / "home"
     data.mkdir()
     home.mkdir()
@@ -71,7 +71,7 @@ def test_a_program_that_keeps_its_data_elsewhere_has_lost_nothing(agent, tmp_pat
     assert (lost["c"]["gone"], "data folder is not specified" in lost["c"]["why"]) == (False, True)
 
 
-def test_a_node_that_is_down_already_loses_its_disk_as_well(agent, tmp_path):
+def test_wipe_applies_to_a_node_that_is_already_down(agent, tmp_path):
     own = tmp_path / "chain"
     started(agent, node("a", *writes(own), data=str(tmp_path)))
     assert wait_for(own.exists)
@@ -83,7 +83,7 @@ def test_a_node_that_is_down_already_loses_its_disk_as_well(agent, tmp_path):
     assert not own.exists()
 
 
-def test_a_disk_that_is_wiped_again_before_the_node_wrote_is_empty_all_the_same(agent, tmp_path):
+def test_second_wipe_is_confirmed_even_if_the_node_wrote_nothing_since_the_first(agent, tmp_path):
     own = tmp_path / "chain"
     started(agent, node("a", "sh", "-c", f"sleep 0.2; echo > {own}; exec sleep 1000", data=str(tmp_path)))
     assert wait_for(own.exists)

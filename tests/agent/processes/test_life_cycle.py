@@ -38,7 +38,7 @@ def hiding(agent: Agent) -> int:
     return pid
 
 
-def test_kill_reaches_children_that_hid_themselves(anyones: Agent) -> None:
+def test_kill_includes_detached_children(anyones: Agent) -> None:
     pid = hiding(anyones)
     before = {m["pid"] for m in anyones.members("a")}
     theirs = [host_pid(anyones, p) for p in before]
@@ -57,7 +57,7 @@ def test_kill_reaches_children_that_hid_themselves(anyones: Agent) -> None:
     assert again["pid"] != pid
 
 
-def test_pause_reaches_children_that_hid_themselves(anyones: Agent) -> None:
+def test_pause_includes_detached_children(anyones: Agent) -> None:
     hiding(anyones)
     everybody = {m["pid"] for m in anyones.members("a")}
     anyones.change(1, status(a="paused"))
@@ -69,7 +69,7 @@ def test_pause_reaches_children_that_hid_themselves(anyones: Agent) -> None:
     assert wait_for(lambda: {m["state"] for m in anyones.members("a")} == {"S"})
 
 
-def test_the_worse_of_two_conditions_and_what_is_left_when_it_ends(agent: Agent) -> None:
+def test_kill_overrides_pause_and_the_pause_reapplies_when_the_kill_ends(agent: Agent) -> None:
     running(agent, node("a"))
     agent.change(1, status(a="paused"))
     agent.event("paused", node="a")
@@ -92,7 +92,7 @@ def test_a_node_started_while_down_waits_for_the_heal(agent: Agent) -> None:
     agent.event("started", node="a", why="heal")
 
 
-def test_a_node_that_was_never_started_stays_so_when_down_ends(agent: Agent) -> None:
+def test_healing_a_kill_does_not_start_a_node_that_was_never_started(agent: Agent) -> None:
     agent.ask("create", nodes=[node("a")])
     agent.change(1, status(a="down"))
     agent.event("down", node="a")
@@ -101,7 +101,7 @@ def test_a_node_that_was_never_started_stays_so_when_down_ends(agent: Agent) -> 
     assert not [e for e in agent.events if e["event"] == "started"]
 
 
-def test_a_gentle_signal_lets_a_node_finish(agent: Agent, tmp_path: Path) -> None:
+def test_sigterm_lets_a_node_shut_down_gracefully(agent: Agent, tmp_path: Path) -> None:
     farewell = tmp_path / "farewell"
     ready = tmp_path / "ready"
     script = f"trap 'echo done > {farewell}; exit 7' TERM; echo > {ready}; while true; do sleep 0.01; done"
@@ -114,7 +114,7 @@ def test_a_gentle_signal_lets_a_node_finish(agent: Agent, tmp_path: Path) -> Non
     assert agent.event("exited", node="a")["code"] == 7
 
 
-def test_a_node_deaf_to_a_gentle_signal_is_killed_when_its_time_is_up(agent: Agent, tmp_path: Path) -> None:
+def test_node_that_ignores_sigterm_is_killed_after_the_grace_period(agent: Agent, tmp_path: Path) -> None:
     ready = tmp_path / "ready"
     running(agent, node("a", "sh", "-c", f"trap '' TERM; echo > {ready}; while true; do sleep 0.01; done"))
     assert wait_for(ready.exists)
@@ -123,8 +123,8 @@ def test_a_node_deaf_to_a_gentle_signal_is_killed_when_its_time_is_up(agent: Age
     assert agent.event("exited", node="a")["code"] == -signal.SIGKILL
 
 
-def test_nodes_hear_signals_that_whoever_started_us_ignores() -> None:
-    """As under nohup, or in the background of a script."""
+def test_nodes_do_not_inherit_ignored_signals_from_the_agent() -> None:
+    """The agent inherits ignored signals under nohup, or as a background job of a script."""
     with Agent(prefix=["env", "--ignore-signal=HUP,QUIT,INT,USR1"]) as agent:
         pid = host_pid(agent, running(agent, node("a"))["a"])
         told = dict(line.split(":\t") for line in Path(f"/proc/{pid}/status").read_text().splitlines())
@@ -149,7 +149,7 @@ def test_wipe_empties_the_data_folder_and_nothing_else(agent: Agent, tmp_path: P
     assert (outside / "kept").exists()
 
 
-def test_restart_is_another_process_whatever_the_policy(agent: Agent, tmp_path: Path) -> None:
+def test_restart_starts_a_new_process_even_without_a_restart_policy(agent: Agent, tmp_path: Path) -> None:
     (tmp_path / "file").write_text("x")
     pids = running(agent, node("a", data=str(tmp_path)), node("b"))
     event = {"do": "restart", "nodes": ["a"], "signal": "term", "wipe": True}
@@ -179,7 +179,7 @@ def test_a_wipe_that_arrives_during_a_slow_stop_is_reported_as_unverified(
     assert (tmp_path / "file").exists()
 
 
-def test_a_crash_is_told_and_followed_by_the_policy(agent: Agent) -> None:
+def test_crash_is_reported_and_handled_by_the_restart_policy(agent: Agent) -> None:
     pids = running(agent, node("a", restarts="always"), node("b"))
     for name, pid in pids.items():
         os.kill(host_pid(agent, pid), signal.SIGSEGV)
@@ -190,7 +190,7 @@ def test_a_crash_is_told_and_followed_by_the_policy(agent: Agent) -> None:
     assert agent.members("b") == []
 
 
-def test_no_policy_starts_a_node_that_is_down(agent: Agent) -> None:
+def test_restart_policy_does_not_start_a_node_during_a_kill_fault(agent: Agent) -> None:
     running(agent, node("a", restarts="always"))
     agent.change(1, status(a="down"))
     agent.event("down", node="a")
@@ -198,8 +198,8 @@ def test_no_policy_starts_a_node_that_is_down(agent: Agent) -> None:
     assert agent.members("a") == []
 
 
-def test_a_pause_does_not_keep_a_supervisor_from_its_turn(agent: Agent) -> None:
-    """It begins and ends after a crash, before the supervisor starts the node again."""
+def test_pause_does_not_cancel_a_pending_supervisor_restart(agent: Agent) -> None:
+    """The pause begins and ends between the crash and the supervisor's restart."""
     pid = running(agent, node("a", restarts="always"))["a"]
     os.kill(host_pid(agent, pid), signal.SIGKILL)
     agent.event("exited", node="a")
@@ -209,7 +209,7 @@ def test_a_pause_does_not_keep_a_supervisor_from_its_turn(agent: Agent) -> None:
     assert [m["state"] in "Tt" for m in agent.members("a")] == [False]
 
 
-def test_stop_is_for_good(agent: Agent) -> None:
+def test_stopped_node_is_not_restarted_by_its_policy(agent: Agent) -> None:
     running(agent, node("a", restarts="always"), node("b"))
     assert agent.ask("stop", nodes=["a"], signal="term", within=5) == {}
     agent.listen(0.3)
@@ -217,7 +217,7 @@ def test_stop_is_for_good(agent: Agent) -> None:
     assert len(agent.members("b")) == 1
 
 
-def test_a_program_that_cannot_be_run_is_said_so(agent: Agent) -> None:
+def test_start_reports_a_missing_program_directory_or_log_per_node(agent: Agent) -> None:
     nodes = [
         node("a", "/no/such/program"),
         node("b", cwd="/no/such/folder"),
@@ -250,7 +250,7 @@ def test_a_node_gets_its_environment_folder_and_log(agent: Agent, tmp_path: Path
     assert sorted(log.read_text().splitlines()) == ["e", f"y {tmp_path} True"]
 
 
-def test_a_short_life_is_told_from_its_start_to_its_end(agent: Agent) -> None:
+def test_short_lived_node_emits_both_started_and_exited_in_order(agent: Agent) -> None:
     agent.ask("create", nodes=[node(f"n{i}", "true") for i in range(20)])
     assert len(agent.ask("start", nodes=[f"n{i}" for i in range(20)])["pids"]) == 20
     for i in range(20):
@@ -259,12 +259,12 @@ def test_a_short_life_is_told_from_its_start_to_its_end(agent: Agent) -> None:
         assert agent.event("started", node=f"n{i}")["at"] <= exited["at"]
 
 
-def test_starting_what_runs_already_is_an_error_of_that_node_alone(agent: Agent) -> None:
+def test_starting_a_running_node_returns_a_per_node_error(agent: Agent) -> None:
     running(agent, node("a"))
     assert agent.ask("start", nodes=["a"])["errors"] == {"a": "a is already running"}
 
 
-def test_a_paused_process_let_go_by_others_is_reported_and_left_so(agent: Agent) -> None:
+def test_externally_resumed_process_is_reported_and_not_paused_again(agent: Agent) -> None:
     pid = running(agent, node("a"))["a"]
     agent.change(1, status(a="paused"))
     agent.event("paused", node="a")
@@ -280,7 +280,7 @@ def test_a_paused_process_let_go_by_others_is_reported_and_left_so(agent: Agent)
     assert agent.event("lapsed", what="paused", node="a")["to"] is not None
 
 
-def test_a_process_that_appears_while_down_is_reported_and_left(agent: Agent) -> None:
+def test_process_that_appears_during_a_kill_fault_is_reported_and_left_running(agent: Agent) -> None:
     running(agent, node("a"))
     agent.change(1, status(a="down"))
     agent.event("down", node="a")
@@ -297,7 +297,7 @@ def test_a_process_that_appears_while_down_is_reported_and_left(agent: Agent) ->
     assert agent.event("lapsed", what="down", node="a")["to"] is not None
 
 
-def test_programs_by_hand_are_no_members(agent: Agent, tmp_path: Path) -> None:
+def test_process_started_by_exec_is_not_a_member_of_the_node(agent: Agent, tmp_path: Path) -> None:
     running(agent, node("a"))
     out = tmp_path / "out"
     pid = agent.ask("exec", node="a", argv=["sh", "-c", "echo hi; sleep 1000"], stdout=str(out))["pid"]
@@ -311,7 +311,7 @@ def test_programs_by_hand_are_no_members(agent: Agent, tmp_path: Path) -> None:
     assert agent.event("exec-exit", pid=pid)["code"] == -signal.SIGTERM
 
 
-def test_a_command_gives_its_output_and_code(agent: Agent, tmp_path: Path) -> None:
+def test_command_returns_its_output_and_exit_code(agent: Agent, tmp_path: Path) -> None:
     agent.ask("create", nodes=[node("a")])
     log = tmp_path / "log"
     said = agent.ask("command", argv=["sh", "-c", "echo out; echo err >&2; exit 3"], log=str(log))

@@ -55,7 +55,7 @@ def started(agent: Agent, tmp_path: Path, *nodes: dict[str, Any]) -> dict[str, i
     return pids
 
 
-def test_a_node_goes_over_to_a_version_keeps_its_data_and_comes_back(agent: Agent, tmp_path: Path) -> None:
+def test_upgrade_keeps_node_data_and_heal_restores_the_original_version(agent: Agent, tmp_path: Path) -> None:
     data = tmp_path / "data"
     data.mkdir()
     (data / "kept").write_text("x")
@@ -74,14 +74,14 @@ def test_a_node_goes_over_to_a_version_keeps_its_data_and_comes_back(agent: Agen
     assert [m["pid"] for m in agent.members("b")] == [pids["b"]]
 
 
-def test_a_version_may_differ_in_its_environment_alone(agent: Agent, tmp_path: Path) -> None:
+def test_versions_may_differ_only_in_their_environment(agent: Agent, tmp_path: Path) -> None:
     started(agent, tmp_path, two(tmp_path))
     agent.change(1, versions(a="v3"))
     agent.event("started", node="a", version="v3")
     assert ran(tmp_path, "one red", "one blue")
 
 
-def test_from_one_version_to_the_next(agent: Agent, tmp_path: Path) -> None:
+def test_upgraded_node_can_switch_directly_to_another_version(agent: Agent, tmp_path: Path) -> None:
     started(agent, tmp_path, two(tmp_path))
     agent.change(1, versions(a="v2"))
     agent.event("started", node="a", version="v2")
@@ -91,14 +91,14 @@ def test_from_one_version_to_the_next(agent: Agent, tmp_path: Path) -> None:
     assert ran(tmp_path, "one red", "two red", "one blue")
 
 
-def test_the_version_that_a_node_has_anyway_changes_nothing(agent: Agent, tmp_path: Path) -> None:
+def test_upgrade_to_the_current_version_does_not_restart_the_node(agent: Agent, tmp_path: Path) -> None:
     pid = started(agent, tmp_path, two(tmp_path))["a"]
     agent.change(1, versions(a="v1"))
     agent.listen(0.3)
     assert [m["pid"] for m in agent.members("a")] == [pid]
 
 
-def test_a_version_that_there_is_not_is_refused_and_changes_nothing(agent: Agent, tmp_path: Path) -> None:
+def test_upgrade_with_an_unknown_version_or_node_is_rejected(agent: Agent, tmp_path: Path) -> None:
     started(agent, tmp_path, two(tmp_path))
     with pytest.raises(Refused, match="a has no version 'v9'"):
         agent.change(1, versions(a="v9"))
@@ -106,7 +106,7 @@ def test_a_version_that_there_is_not_is_refused_and_changes_nothing(agent: Agent
         agent.change(2, versions(z="v2"))
 
 
-def test_a_kill_meanwhile_ends_in_the_version_that_is_wanted(agent: Agent, tmp_path: Path) -> None:
+def test_node_upgraded_while_down_restarts_in_the_new_version(agent: Agent, tmp_path: Path) -> None:
     started(agent, tmp_path, two(tmp_path))
     agent.change(1, status(a="down"))
     agent.event("down", node="a")
@@ -120,7 +120,9 @@ def test_a_kill_meanwhile_ends_in_the_version_that_is_wanted(agent: Agent, tmp_p
     assert ran(tmp_path, "one red", "two red")
 
 
-def test_down_and_version_may_end_at_one_moment(agent: Agent, tmp_path: Path) -> None:
+def test_kill_and_upgrade_that_end_together_restart_the_original_version_once(
+    agent: Agent, tmp_path: Path
+) -> None:
     started(agent, tmp_path, two(tmp_path))
     agent.change(1, status(a="down") | versions(a="v2"))
     agent.event("down", node="a")
@@ -166,7 +168,7 @@ def test_a_node_that_was_never_started_is_not_started_by_an_upgrade(agent: Agent
     assert agent.event("started", node="a")["version"] == "v2"
 
 
-def test_a_node_deaf_to_the_gentle_signal_is_ended_all_the_same(agent: Agent, tmp_path: Path) -> None:
+def test_upgrade_kills_a_node_that_ignores_sigterm(agent: Agent, tmp_path: Path) -> None:
     started(
         agent,
         tmp_path,
@@ -181,7 +183,7 @@ def test_a_node_deaf_to_the_gentle_signal_is_ended_all_the_same(agent: Agent, tm
     assert agent.event("exited", node="a")["code"] == -signal.SIGKILL
 
 
-def test_a_program_that_is_not_there_is_told(agent: Agent) -> None:
+def test_upgrade_to_a_missing_program_is_reported_as_a_problem(agent: Agent) -> None:
     agent.ask("create", nodes=[node("a", version="v1", versions={"v2": {"run": ["/no/such"]}})])
     agent.ask("start", nodes=["a"])
     agent.change(1, versions(a="v2"))
@@ -190,7 +192,7 @@ def test_a_program_that_is_not_there_is_told(agent: Agent) -> None:
     assert agent.event("started", node="a", why="upgrade")["version"] == "v1"
 
 
-def test_when_the_lease_runs_out_nodes_are_what_they_were(agent: Agent, tmp_path: Path) -> None:
+def test_lease_expiry_restores_the_original_version(agent: Agent, tmp_path: Path) -> None:
     started(agent, tmp_path, two(tmp_path))
     agent.ask("renew", lease=3)
     agent.change(1, versions(a="v2"))

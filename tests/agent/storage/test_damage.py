@@ -29,7 +29,7 @@ def test_the_seed_determines_the_flipped_bits(tmp_path):
     assert file.read_bytes() == LOG
 
 
-def test_links_are_not_followed(tmp_path):
+def test_file_damage_skips_symlinks_and_hard_links(tmp_path):
     (data := tmp_path / "data").mkdir()
     (outside := tmp_path / "outside").write_text("kept")
     (data / "soft").symlink_to(outside)

@@ -33,7 +33,7 @@ def key(number, stream=0):
 
 
 @pytest.mark.parametrize("coded", [None, "base64", "hex"])
-def test_blocks_are_walked(lab, eye, coded):
+def test_read_back_finds_all_written_keys_in_blocks(lab, eye, coded):
     start(lab, eye, 0)
     path = f"/put/$key_{coded}" if coded else "/put/$key"
     begin(eye, {"node": "n0", "path": path}, walks=[{**WALK, "coded": coded}])
@@ -47,8 +47,8 @@ def test_blocks_are_walked(lab, eye, coded):
     assert told.height == {"n0": 0}
 
 
-def test_what_stands_in_two_blocks_is_there_twice(lab, eye):
-    """Or twice in one; that a transaction names its key twice is none."""
+def test_key_in_two_transactions_is_reported_as_a_duplicate(lab, eye):
+    """The transactions may be in one block or two. A key repeated in one transaction is not a duplicate."""
     start(lab, eye, 0)
     tell(eye, f"/put/{key(1)}", f"/put/{key(2)}={key(2)}", "/seal", "/seal", f"/put/{key(1)}", "/seal")
     tell(eye, f"/put/{key(3, 4)}", f"/put/{key(3, 4)}", "/seal")
@@ -57,8 +57,8 @@ def test_what_stands_in_two_blocks_is_there_twice(lab, eye):
     assert WorkloadEvents(eye.events).twice == {"n0": {"0": [1], "4": [3]}}
 
 
-def test_looking_is_not_over_before_all_blocks_were_read(lab, eye):
-    """What was found in the first may be there again in the last."""
+def test_read_back_reads_all_blocks_even_after_every_key_is_found(lab, eye):
+    """A key found in the first block may be duplicated in the last."""
     start(lab, eye, 0)
     tell(eye, f"/put/{key(1)}", *["/seal"] * 300, f"/put/{key(1)}", "/seal")
     begin(eye, walks=[WALK])
@@ -66,8 +66,8 @@ def test_looking_is_not_over_before_all_blocks_were_read(lab, eye):
     assert WorkloadEvents(eye.events).twice == {"n0": {"0": [1]}}
 
 
-def test_what_was_there_when_the_time_was_over_counts(lab, eye):
-    """Though the node was asked for the next block a moment before."""
+def test_block_that_exists_at_the_read_back_deadline_is_included(lab, eye):
+    """This is true even if the node was polled for that block just before it appeared."""
     start(lab, eye, 0)
     tell(eye, "/seal")
     begin(eye, walks=[WALK])
@@ -78,7 +78,7 @@ def test_what_was_there_when_the_time_was_over_counts(lab, eye):
     assert WorkloadEvents(eye.events).found == {"n0": {"0": [0]}}
 
 
-def test_a_block_is_read_when_others_are_above_it(lab, eye):
+def test_block_is_read_only_once_it_has_enough_confirmations(lab, eye):
     start(lab, eye, 0)
     tell(eye, f"/put/{key(0)}", "/seal", f"/put/{key(1)}", "/seal", "/seal")
     begin(eye, walks=[{**WALK, "behind": 2}])
@@ -89,8 +89,8 @@ def test_a_block_is_read_when_others_are_above_it(lab, eye):
     assert told.height == {"n0": 0}
 
 
-def test_a_block_that_was_replaced_after_it_was_read(lab, eye):
-    """The final chain decides: a key that a reorg has moved is there, and only once."""
+def test_key_moved_by_a_reorg_is_found_and_is_not_a_duplicate(lab, eye):
+    """The final chain decides the result."""
     start(lab, eye, 0)
     tell(eye, f"/put/{key(0)}", "/seal", f"/put/{key(1)}", "/seal", "/seal", "/seal")
     begin(eye, walks=[{**WALK, "behind": 1}])
@@ -104,7 +104,7 @@ def test_a_block_that_was_replaced_after_it_was_read(lab, eye):
     assert not WorkloadEvents([*events, *eye.events]).twice
 
 
-def test_what_is_there_twice_is_told_once_all_was_read_again(lab, eye):
+def test_duplicate_is_reported_after_the_chain_is_read_again(lab, eye):
     start(lab, eye, 0)
     tell(eye, f"/put/{key(0)}", "/seal", f"/put/{key(0)}", f"/put/{key(1)}", "/seal", "/seal")
     begin(eye, walks=[{**WALK, "behind": 1}])
@@ -112,7 +112,7 @@ def test_what_is_there_twice_is_told_once_all_was_read_again(lab, eye):
     assert WorkloadEvents(eye.events).twice == {"n0": {"0": [0]}}
 
 
-def test_blocks_that_are_asked_for_by_their_hash(lab, eye):
+def test_read_back_can_fetch_blocks_by_hash(lab, eye):
     start(lab, eye, 0)
     tell(eye, f"/put/{key(0)}", "/seal", "/seal", f"/put/{key(1)}", "/seal", "/seal")
     rpc = {"node": "n0", "port": PORT, "path": "/rpc", "rpc": True, "from": 0, "coded": "hex"}
@@ -126,14 +126,14 @@ def test_blocks_that_are_asked_for_by_their_hash(lab, eye):
         eye.events.clear()
 
 
-def test_blocks_that_another_load_reads_from_now_on(lab, eye):
+def test_node_handed_over_to_another_workload_is_not_read_back(lab, eye):
     start(lab, eye, 0)
     begin(eye, walks=[{**WALK, "path": "/status/503/$height"}, {**WALK, "node": "n1"}])
     eye.ask("hand_over", load="it", of={"n0": 0})
     assert eye.ask("seek", load="it", of={"0": "0"}, within=0.5) == {"nodes": {"n1": "refused"}}
 
 
-def test_heights_in_hexadecimal(lab, eye):
+def test_read_back_supports_hexadecimal_heights(lab, eye):
     start(lab, eye, 0)
     tell(eye, *["/seal"] * 17, f"/put/{key(0)}", "/seal")
     begin(eye, walks=[{**WALK, "path": "/block/0x$height"}])
@@ -151,8 +151,8 @@ def test_heights_in_hexadecimal(lab, eye):
         ("/reset/$height", "reset"),
     ],
 )
-def test_blocks_that_cannot_be_read(lab, eye, path, why):
-    """Then it is not known what is in them."""
+def test_read_back_reports_why_blocks_are_unreadable(lab, eye, path, why):
+    """The content of those blocks is then unknown."""
     start(lab, eye, 0)
     begin(eye, walks=[{**WALK, "path": path}, {**WALK, "node": "n1"}])
     sought = eye.ask("seek", load="it", of={"0": "0"}, within=0.5)

@@ -5,7 +5,7 @@ import time
 from faults.agent.workload.cpu_pressure import CpuPressure
 
 
-def test_the_share_is_of_the_time_since_it_was_last_asked(tmp_path):
+def test_cpu_pressure_is_a_fraction_of_the_time_since_the_last_reading(tmp_path):
     file = tmp_path / "cpu"
     file.write_text("some avg10=0.00 avg60=0.00 avg300=0.00 total=1000000\nfull total=0\n")
     pressure = CpuPressure(str(file))
@@ -15,5 +15,5 @@ def test_the_share_is_of_the_time_since_it_was_last_asked(tmp_path):
     assert pressure.fraction() == 1.0, "never more than all of it"
 
 
-def test_a_kernel_that_does_not_tell(tmp_path):
+def test_cpu_pressure_is_none_without_kernel_support(tmp_path):
     assert CpuPressure(str(tmp_path / "none")).fraction() is None

@@ -62,7 +62,7 @@ def ok(place, op, value):
         ({**PUT, "port": PORT + 1}, "refused", "refused"),
     ],
 )
-def test_what_an_answer_is_taken_for(lab, eye, asked, kind, why):
+def test_responses_are_classified_as_acked_refused_or_unknown(lab, eye, asked, kind, why):
     start(lab, eye, 0)
     begin(eye, {"node": "n0", **asked}, rate=50, timeout=0.3)
     time.sleep(0.3)
@@ -73,7 +73,7 @@ def test_what_an_answer_is_taken_for(lab, eye, asked, kind, why):
         assert set(getattr(told, kind)["n0"].values()) == {why}
 
 
-def test_what_is_acknowledged_is_there_and_found_by_its_key(lab, eye):
+def test_acknowledged_writes_are_found_by_key(lab, eye):
     for i in (0, 1):
         start(lab, eye, i)
     put = {"path": "/put", "post": {"key": "$key", "n": "$number", "word": "$word"}}
@@ -92,8 +92,8 @@ def test_what_is_acknowledged_is_there_and_found_by_its_key(lab, eye):
     assert found == {"n0": {"0": list(range(told.sent["n0"]))}, "n1": {"1": [0]}}
 
 
-def test_what_comes_late_is_found_all_the_same(lab, eye):
-    """It is asked for again, and what a node cannot say is not taken for missing."""
+def test_read_back_retries_until_late_writes_appear(lab, eye):
+    """A server error is reported as an error, not as a missing key."""
     start(lab, eye, 0)
     begin(eye)
     ask = {"node": "n0", "port": PORT, "path": "/get/$key", "ok": ok(["count"], "==", 1)}
@@ -112,8 +112,8 @@ def test_what_comes_late_is_found_all_the_same(lab, eye):
     assert sought == {"nodes": {"n0": True}}
 
 
-def test_a_node_that_stalls_does_not_slow_the_load(lab, eye):
-    """What it answers late was late from when it was due, also what found no connection until then."""
+def test_stalled_node_does_not_slow_the_request_rate(lab, eye):
+    """Latency counts from the scheduled time, including for requests that waited for a connection."""
     pid = start(lab, eye, 0)
     every = 1 / 800
     first = begin(eye, {"node": "n0", **PUT}, {"node": "n1", **PUT}, rate=1600, timeout=10)
@@ -133,8 +133,8 @@ def test_a_node_that_stalls_does_not_slow_the_load(lab, eye):
     assert all(first + n * every + ms / 1000 >= goes_on - 0.001 for n, ms in late.items())
 
 
-def test_how_late_we_were_ourselves_is_told(lab, eye):
-    """And all that was due meanwhile is sent."""
+def test_load_generator_reports_its_own_lag(lab, eye):
+    """All requests that came due during the lag are still sent."""
     start(lab, eye, 0)
     first = begin(eye, {"node": "n0", **PUT}, rate=500, timeout=10)
     eye.event("load")
@@ -149,7 +149,7 @@ def test_how_late_we_were_ourselves_is_told(lab, eye):
     assert after["nodes"]["n0"]["sent"] >= (resumed - first) * 500
 
 
-def test_what_found_no_connection_in_time_was_never_sent(lab, eye):
+def test_request_that_times_out_waiting_for_a_connection_counts_as_refused(lab, eye):
     pid = start(lab, eye, 0)
     lab.kill(pid, signal.SIGSTOP)
     begin(eye, {"node": "n0", **PUT}, rate=4000, timeout=0.6)
@@ -160,7 +160,7 @@ def test_what_found_no_connection_in_time_was_never_sent(lab, eye):
     assert not told.acked["n0"]
 
 
-def test_a_node_that_is_killed_and_comes_back(lab, eye):
+def test_requests_are_refused_while_a_node_is_down_and_acked_after_its_restart(lab, eye):
     pid = start(lab, eye, 0)
     begin(eye, {"node": "n0", **PUT}, rate=200)
     time.sleep(0.4)
@@ -177,7 +177,7 @@ def test_a_node_that_is_killed_and_comes_back(lab, eye):
     assert all(n < min(refused) for n in under_way)
 
 
-def test_a_server_that_closes_after_each_answer_loses_nothing(lab, eye):
+def test_no_request_is_lost_if_the_server_closes_after_each_response(lab, eye):
     start(lab, eye, 0)
     begin(eye, {"node": "n0", "path": "/close/$key"}, rate=200)
     time.sleep(0.4)
@@ -185,7 +185,7 @@ def test_a_server_that_closes_after_each_answer_loses_nothing(lab, eye):
     assert len(told.acked["n0"]) == told.sent["n0"] > 20
 
 
-def test_answers_in_pieces_and_long_requests(lab, eye):
+def test_large_requests_with_fragmented_responses_are_acknowledged(lab, eye):
     start(lab, eye, 0)
     long = "x" * 300_000
     begin(eye, {"node": "n0", "path": "/pieces", "post": {"k": "$key", "long": long}}, rate=20, timeout=5)
@@ -194,8 +194,8 @@ def test_answers_in_pieces_and_long_requests(lab, eye):
     assert len(told.acked["n0"]) == told.sent["n0"] > 2
 
 
-def test_requests_are_filled_in(lab, eye):
-    """The same words for the same seed; numbers are numbers."""
+def test_placeholders_in_requests_are_substituted(lab, eye):
+    """The same seed gives the same words, and $number stays a JSON number."""
     start(lab, eye, 0)
     post = {
         "n": "$number",
@@ -235,14 +235,14 @@ def test_requests_are_filled_in(lab, eye):
         {"walks": [{"node": "n0", "port": 1, "path": "/$height", "from": -1}]},
     ],
 )
-def test_loads_that_make_no_sense(eye, wrong):
+def test_invalid_or_duplicate_workloads_are_rejected(eye, wrong):
     asked = {"load": "it", "prefix": "st3fa9c1", "every": 1, "streams": [], "walks": [], **wrong}
     assert eye.refused("load", **asked)["kind"] == "refused"
     eye.ask("load", **{**asked, "streams": [], "walks": [], "prefix": "st3", "every": 1, "timeout": 1})
     assert eye.refused("load", **{**asked, "streams": [], "walks": []})["kind"] == "refused"
 
 
-def test_a_load_that_there_is_not(eye):
+def test_requests_for_an_unknown_workload_fail_as_missing(eye):
     for do in ("unload", "seek"):
         assert eye.refused(do, load="it", of={})["kind"] == "missing"
     begin(eye)
@@ -252,8 +252,8 @@ def test_a_load_that_there_is_not(eye):
     assert eye.refused("unload", load="it")["kind"] == "missing"
 
 
-def test_where_a_node_is_may_change(lab, eye):
-    """What it owes is unknown, and the rest is sent where it is now."""
+def test_workload_follows_a_node_to_its_new_namespace(lab, eye):
+    """In-flight requests become unknown; later requests go to the new location."""
     start(lab, eye, 0)
     begin(eye, {"node": "n0", **PUT}, rate=100)
     time.sleep(0.3)
@@ -270,8 +270,8 @@ def test_where_a_node_is_may_change(lab, eye):
     assert came_back
 
 
-def test_another_host_sends_from_a_number_on(lab, eye):
-    """Two loads of one eye stand for those of two hosts."""
+def test_handed_over_stream_continues_at_the_given_request_number(lab, eye):
+    """Two workloads in one monitor process represent two hosts."""
     start(lab, eye, 0)
     at = begin(eye, {"node": "n0", **PUT}, rate=50)
     eye.ask("hand_over", load="it", of={"n0": 20, "n9": 3})

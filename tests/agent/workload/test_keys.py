@@ -23,7 +23,7 @@ def found(answer, coded=None):
     return sorted(key for key, _ in KeyFinder(PREFIX, coded).transactions(answer.encode()))
 
 
-def test_a_key_stands_in_plain_text_and_in_base64():
+def test_keys_are_found_in_plain_text_and_base64():
     one, two = key(2, 17), key(9999, 999_999_999)
     assert one == "st3fa9c1s0002n000000017"
     plain = json.dumps({"txs": [f"{one}=5", {"k": two}]})
@@ -38,8 +38,8 @@ def test_a_key_stands_in_plain_text_and_in_base64():
 
 
 @pytest.mark.parametrize("write", [str, str.upper])
-def test_a_key_stands_in_hexadecimal(write):
-    """Also in the middle of other bytes, and with half a byte before it."""
+def test_keys_are_found_in_hexadecimal(write):
+    """This includes keys surrounded by other bytes, and keys offset by half a byte."""
     one, two = key(2, 17), key(9999, 999_999_999)
     raw = write(f"{one}={two}".encode().hex())
     for text in (f"0x{raw}", f"f6a{raw}00", raw):
@@ -50,12 +50,12 @@ def test_a_key_stands_in_hexadecimal(write):
     assert found(json.dumps([one]), "hex") == [(2, 17)]
 
 
-def test_an_unknown_code_is_refused():
+def test_unknown_encoding_is_rejected():
     with pytest.raises(Refused, match="base64, hex"):
         KeyFinder(PREFIX, "base32")
 
 
-def test_a_transaction_that_names_its_key_twice_is_one():
+def test_key_repeated_within_one_transaction_counts_once():
     one = key(0, 1)
     assert found(json.dumps([f'{{"k": "{one}", "v": "{one}"}}'])) == [(0, 1)]
     assert found(json.dumps([one, one])) == [(0, 1)] * 2
@@ -90,25 +90,25 @@ def test_the_payload_in_a_block_is_compared(stored, intact):
         assert list(finder.transactions(json.dumps([text]).encode())) == [((0, 1), intact)]
 
 
-def test_keys_of_other_runs_are_none():
+def test_keys_of_other_runs_are_ignored():
     assert found(key(0, 1).replace("c1s", "c2s")) == []
 
 
 @given(st.sets(st.integers(0, 60)))
-def test_ranges_are_read_as_they_are_written(numbers):
+def test_number_ranges_round_trip(numbers):
     text = number_ranges.format_ranges(sorted(numbers))
     assert {n for part in number_ranges.read(text) for n in part} == numbers
     assert text.count(",") == max(0, sum(n - 1 not in numbers for n in numbers) - 1)
 
 
 @pytest.mark.parametrize("text", ["a", "1-", "5-4", "1,,2", "-1", "1234567890"])
-def test_texts_that_are_no_ranges(text):
+def test_invalid_number_ranges_are_rejected(text):
     with pytest.raises(Refused):
         number_ranges.read(text)
 
 
 @given(st.sets(st.integers(16_300, 16_500)), st.integers(16_300, 16_500), st.integers(0, 200))
-def test_what_was_seen_is_known(numbers, first, length):
+def test_found_keys_contain_a_range_only_if_all_its_keys_were_recorded(numbers, first, length):
     finds = FoundKeys("n0")
     for number in numbers:
         finds.record_found((1, number))

@@ -46,7 +46,7 @@ def program(*lines):
         (None, "refused", "/no/such cannot be run: No such file or directory"),
     ],
 )
-def test_a_program_for_each_request(lab, eye, script, kind, why):
+def test_per_request_command_is_classified_by_its_exit_status(lab, eye, script, kind, why):
     words = ["/no/such"] if script is None else ["sh", "-c", script]
     begin(eye, {"node": "n0", "command": words}, rate=20, timeout=0.7)
     time.sleep(0.3)
@@ -59,7 +59,7 @@ def test_a_program_for_each_request(lab, eye, script, kind, why):
     assert set(told.causes["n0"].values()) == ({"client_failed"} if script is None else set())
 
 
-def test_programs_are_told_of_the_request_and_run_inside_the_node(lab, eye, tmp_path):
+def test_command_gets_request_placeholders_and_runs_in_the_nodes_namespace(lab, eye, tmp_path):
     told = tmp_path / "told"
     script = f'echo "$0 $1 $(ip -o -4 addr show dev eth0)" >>{told}; exit 0'
     begin(eye, {"node": "n1", "command": ["sh", "-c", script, "$key", "n=$number"]}, rate=10)
@@ -70,8 +70,8 @@ def test_programs_are_told_of_the_request_and_run_inside_the_node(lab, eye, tmp_
     assert all(address(1) in line for line in lines)
 
 
-def test_a_program_of_ones_own_speaks_lines(lab, eye):
-    """Its answers may come in any order, and each counts for its key."""
+def test_line_based_client_responses_are_classified_per_key(lab, eye):
+    """Responses may arrive in any order."""
     said = program(
         "said = ['ok', 'refused no money', 'unknown perhaps', 'hm'][number % 4]",
         "print(key, said) if do == 'send' and int(more[0]) == number and len(more[1]) == 8 else None",
@@ -87,8 +87,8 @@ def test_a_program_of_ones_own_speaks_lines(lab, eye):
     assert {why for n, why in told.unknown["n0"].items() if n % 4 == 3} == {"it said: hm"}
 
 
-def test_a_program_that_answers_in_order_may_leave_out_the_key(lab, eye):
-    """Also after one that it answered too late."""
+def test_client_that_responds_in_order_may_omit_the_key(lab, eye):
+    """Responses stay aligned even after one arrives too late."""
     said = program("time.sleep(0.8 if number == 2 else 0)", "print('refused', number)")
     begin(eye, {"node": "n0", "program": said}, rate=20, timeout=0.4)
     time.sleep(1.8)
@@ -98,8 +98,8 @@ def test_a_program_that_answers_in_order_may_leave_out_the_key(lab, eye):
     assert all(why == str(n) for n, why in told.refused["n0"].items())
 
 
-def test_a_program_that_dies_is_started_again(lab, eye):
-    """What it owed may have happened."""
+def test_client_that_exits_is_restarted(lab, eye):
+    """Its unanswered requests count as unknown, because they may have taken effect."""
     said = program("if number == 30: sys.exit('dead')", "if number < 25 or number > 30: print(key, 'ok')")
     begin(eye, {"node": "n0", "program": said}, rate=20, timeout=5)
     time.sleep(3)
@@ -111,7 +111,7 @@ def test_a_program_that_dies_is_started_again(lab, eye):
 
 
 @pytest.mark.parametrize("words", [["/no/such"], ["sh", "-c", "exec <&-; sleep 60"]])
-def test_a_program_that_takes_nothing_was_sent_nothing(lab, eye, words):
+def test_requests_count_as_refused_if_the_client_is_missing_or_closes_stdin(lab, eye, words):
     begin(eye, {"node": "n0", "program": words}, rate=20, timeout=0.3)
     time.sleep(0.6)
     told = end(eye)
@@ -119,7 +119,7 @@ def test_a_program_that_takes_nothing_was_sent_nothing(lab, eye, words):
     assert told.refused["n0"]
 
 
-def test_a_program_looks_for_keys(lab, eye):
+def test_client_program_can_read_keys_back(lab, eye):
     finds = program("print(key, ['found', 'missing', 'twice'][number % 3] if do == 'find' else 'ok')")
     begin(eye)
     reader = {"node": "n0", "program": finds}
@@ -141,8 +141,8 @@ def of_load(eye):
     return found[1:]
 
 
-def test_nothing_is_left_whoever_is_killed(lab, eye):
-    """Neither the process that sends nor its programs, also those that have detached themselves."""
+def test_killing_the_load_generator_leaves_no_client_processes(lab, eye):
+    """Detached descendants of the clients are killed too."""
     assert of_load(eye) == []
     stays = ["sh", "-c", "setsid sleep 60 & exec sleep 60"]
     begin(eye, {"node": "n0", "program": stays}, {"node": "n1", "command": stays}, rate=10, timeout=60)
@@ -163,7 +163,7 @@ def test_nothing_is_left_whoever_is_killed(lab, eye):
     lab.kill(pid)
 
 
-def test_it_ends_with_the_eye(lab):
+def test_load_generator_exits_with_the_monitor_process(lab):
     from tests.builders.monitor_lab import MonitorClient
 
     for killed in (False, True):

@@ -20,7 +20,7 @@ def lab():
     made.close()
 
 
-def test_each_is_read_at_another_node_as_soon_as_it_was_acknowledged(lab, eye):
+def test_acknowledged_write_is_read_immediately_at_another_node(lab, eye):
     for i in (0, 1):
         start(lab, eye, i)
     ok = {"place": ["count"], "op": "==", "value": 1}

@@ -23,7 +23,7 @@ ThreadingHTTPServer(("127.0.0.1", %d), Handler).serve_forever()
 """
 
 
-def test_a_load_is_sent_to_the_nodes_of_an_agent(anyones):
+def test_http_and_program_workloads_reach_the_nodes_of_an_agent(anyones):
     server = [unprivileged_python(), "-c", SERVER % PORT]
     anyones.ask("create", nodes=[node("a", *server), node("b")])
     anyones.ask("start", nodes=["a", "b"])

@@ -1,4 +1,4 @@
-"""Schedules are drawn from a space, and the smallest that breaks a network is found in few trials."""
+"""Schedules are generated from a search space, and a failing schedule is minimised in few trials."""
 
 import itertools
 import json
@@ -57,7 +57,7 @@ def search(tmp_path, *bugs):
     return Search(scenario, SearchSpace(TEMPLATES), tmp_path, 7)
 
 
-def test_a_space_draws_one_of_each_choice_and_the_same_again():
+def test_search_space_covers_every_choice_and_is_deterministic_per_seed():
     space = SearchSpace([{"for": {"any": ["5s", "10s"]}, "kill": {"pick": {"any": [1, 2, 3]}}}], 4, 10)
     drawn = [space.generate(random.Random(seed)) for seed in range(200)]
     steps = [step for schedule in drawn for step in space.timeline(schedule)]
@@ -69,8 +69,8 @@ def test_a_space_draws_one_of_each_choice_and_the_same_again():
 
 
 @pytest.mark.parametrize("needed", [{0}, {2}, {0, 3}, {1, 2}])
-def test_the_smallest_is_found_in_few_trials(needed):
-    """Broken where steps of all the needed templates are there, whatever else is."""
+def test_shrinking_finds_the_minimal_schedule_in_few_trials(needed):
+    """A schedule fails if it contains a step of every needed template, whatever else it contains."""
     tried = []
 
     def breaks(schedules):
@@ -87,7 +87,7 @@ def test_the_smallest_is_found_in_few_trials(needed):
     assert len(tried) <= 12
 
 
-def test_a_choice_that_matters_is_kept():
+def test_shrinking_keeps_a_choice_that_the_failure_needs():
     def breaks(schedules):
         return next((s for s in schedules if any(step.picks[1] == 1 for step in s)), None)
 
@@ -95,7 +95,7 @@ def test_a_choice_that_matters_is_kept():
     assert step.picks == (0, 1)
 
 
-def test_a_network_that_breaks_only_later_keeps_its_moment():
+def test_shrinking_keeps_a_start_time_that_the_failure_needs():
     def breaks(schedules):
         return next((s for s in schedules if any(step.template == 1 and step.at_s >= 4 for step in s)), None)
 
@@ -104,7 +104,7 @@ def test_a_network_that_breaks_only_later_keeps_its_moment():
     )
 
 
-def test_every_fault_of_the_space_can_be_planned(tmp_path):
+def test_every_fault_in_the_search_space_can_be_planned(tmp_path):
     one = search(tmp_path)
     for number, template in enumerate(TEMPLATES):
         for picks in itertools.product(*(range(len(options)) for options in choices_in(template))):
@@ -112,22 +112,22 @@ def test_every_fault_of_the_space_can_be_planned(tmp_path):
             assert not one._plan(schedule)[1], one.space.timeline(schedule)
 
 
-def test_the_first_step_is_at_once():
+def test_schedule_is_shifted_to_start_at_zero():
     assert [s.at_s for s in from_start([GeneratedStep(0, (), 7), GeneratedStep(1, (), 4)])] == [0, 3]
 
 
 @pytest.mark.parametrize(
     ("bug", "kind"), [("forgets-peers", "partition"), ("crashes-on-clock-jump", "clock")]
 )
-def test_the_simulation_shows_known_bugs_and_none_where_there_is_none(tmp_path, bug, kind):
+def test_simulation_detects_known_bugs_and_passes_a_healthy_network(tmp_path, bug, kind):
     template = next(i for i, step in enumerate(TEMPLATES) if kind in step)
     schedule = (GeneratedStep(template, (0,) * (3 if kind == "clock" else 2), 0),)
     assert search(tmp_path, bug)._breaks_simulation(schedule)
     assert not search(tmp_path)._breaks_simulation(schedule)
 
 
-def test_what_lasts_for_an_instant_is_no_hint(tmp_path):
-    """A node that asks the others for its chain again is back before anybody sees that it was gone."""
+def test_simulation_ignores_violations_too_brief_to_observe(tmp_path):
+    """A node that resyncs its chain from its peers recovers before any sample could show the loss."""
     number = next(i for i, step in enumerate(TEMPLATES) if "kill" in step)
     one, every = ((GeneratedStep(number, (0, who), 0),) for who in (0, 3))
     assert not search(tmp_path, "loses-its-disk")._breaks_simulation(one)
@@ -138,7 +138,7 @@ def kinds(timeline):
     return {kind_of(step) for step in timeline}
 
 
-def test_nodes_are_upgraded_where_there_are_versions(tmp_path):
+def test_search_includes_upgrades_only_if_the_network_has_versions(tmp_path):
     broken, healthy = search(tmp_path, "refuses-newer"), search(tmp_path)
     steps = upgrades(healthy.scenario.network)
     assert upgrades(load(MISSING, file="missing.yaml").scenario.network) == []
@@ -152,7 +152,7 @@ def test_nodes_are_upgraded_where_there_are_versions(tmp_path):
     assert not healthy._breaks_simulation(one_node)
 
 
-def test_paused_nodes_that_are_upgraded_go_on(tmp_path):
+def test_upgrading_paused_nodes_does_not_break_the_simulation(tmp_path):
     one = search(tmp_path)
     steps = [{"for": "10s", "pause": {"pick": "minority"}}, *upgrades(one.scenario.network)]
     one.space = SearchSpace(steps)
@@ -177,7 +177,7 @@ def scripted(tmp_path, breaks, most=60):
     return one.run(most=most, within_s=None)
 
 
-def test_what_broke_the_network_by_chance_does_not_end_the_search(tmp_path):
+def test_unreproducible_failure_does_not_end_the_search(tmp_path):
     found = scripted(tmp_path, lambda steps, before: "pause" in steps or not before)
     assert found.broke == 3
     assert "pause" in kinds(found.timeline)
@@ -190,7 +190,7 @@ def quick(one, monkeypatch, log):
     monkeypatch.setattr(one, "_command", lambda number, schedule: ["sh", "-c", f"echo trial >> {log}"])
 
 
-def test_results_are_taken_while_the_next_schedule_is_still_sought(tmp_path, monkeypatch):
+def test_results_are_collected_while_the_next_schedule_is_being_generated(tmp_path, monkeypatch):
     one, over = search(tmp_path), []
     one.parallel = 2
     quick(one, monkeypatch, tmp_path / "log")
@@ -208,7 +208,7 @@ def test_results_are_taken_while_the_next_schedule_is_still_sought(tmp_path, mon
     assert len(over) == 1
 
 
-def test_a_running_network_is_put_back_between_trials(tmp_path, monkeypatch):
+def test_existing_network_is_reset_between_trials(tmp_path, monkeypatch):
     one, log = search(tmp_path), tmp_path / "log"
     quick(one, monkeypatch, log)
     one.reset = Reset(("sh", "-c", f"echo reset >> {log}"))
@@ -219,7 +219,7 @@ def test_a_running_network_is_put_back_between_trials(tmp_path, monkeypatch):
         one._confirm(one.space.generate(random.Random(1)))
 
 
-def test_what_is_handed_over_is_a_scenario(tmp_path):
+def test_finding_is_written_as_a_valid_scenario(tmp_path):
     one = search(tmp_path)
     schedule = one.space.generate(random.Random(1))
     text = finding_text(

@@ -51,7 +51,7 @@ def groups(folder):
     return [(g["values"], g["trials"], g["held"]) for g in summarize(find([folder]))["groups"]]
 
 
-def test_what_was_released_is_summarized(stored):
+def test_runs_in_released_formats_are_summarized(stored):
     found = summarize(find([stored]))
     assert (len(found["trials"]), found["unread"]) == (36, [])
     first = next(g for g in found["groups"] if g["scenario"] == "first")
@@ -60,7 +60,7 @@ def test_what_was_released_is_summarized(stored):
     assert [(g["violated"], g["recoveries"]["after split"]["each_s"]) for g in never] == [(1, [None])]
 
 
-def test_what_cannot_be_read_is_named_and_ends_nothing(run, tmp_path):
+def test_unreadable_runs_are_listed_without_aborting_the_summary(run, tmp_path):
     run("whole")
     (run("unfinished") / "verdict.json").unlink()
     (run("damaged") / "verdict.json").write_text('{"schema": 0}')
@@ -78,26 +78,26 @@ def test_what_cannot_be_read_is_named_and_ends_nothing(run, tmp_path):
     assert "seatrial judge" in next(u["why"] for u in found["unread"] if "unfinished" in u["path"])
 
 
-def test_runs_are_counted_together_where_all_was_equal(run, tmp_path):
+def test_runs_are_grouped_only_if_their_conditions_are_identical(run, tmp_path):
     run("a")
     run("b")
     run("c", ("count: 9", "count: 20"))
     assert groups(tmp_path) == [({"network.nodes.count": "9"}, 2, 2), ({"network.nodes.count": "20"}, 1, 1)]
 
 
-def test_parameters_tell_runs_apart_and_explain_what_they_change(run, tmp_path):
+def test_groups_are_labelled_by_parameter_instead_of_the_fields_it_changes(run, tmp_path):
     for name, lasting in (("a", "30s"), ("b", "8s"), ("c", "2m")):
         run(name, ("for: 8s", f"for: {lasting}"), ("parameters: {}", f"parameters: {{lasting: {lasting}}}"))
     assert groups(tmp_path) == [({"lasting": value}, 1, 1) for value in ("8s", "30s", "2m")]
 
 
-def test_other_scenarios_of_the_same_name_are_not_mixed(run, tmp_path):
+def test_different_scenarios_with_the_same_name_are_not_grouped(run, tmp_path):
     run("a")
     run("b", ("partition: halves", "isolate: n1"), ("for: 8s", "for: 3s"), ("at: 2s", "at: 3s"), ("9", "5"))
     assert [(list(values), trials) for values, trials, _ in groups(tmp_path)] == [(["conditions"], 1)] * 2
 
 
-def test_a_gate_knows_more_of_its_trials(run, tmp_path):
+def test_summary_uses_the_gates_own_records_of_its_trials(run, tmp_path):
     run("first")
     run("second")
     put(run("cut-off") / "verdict.json", '"verdict": "held"', '"verdict": "inconclusive"')
@@ -120,7 +120,7 @@ def test_a_gate_knows_more_of_its_trials(run, tmp_path):
     assert len(summarize(find([tmp_path]))["trials"]) == 3
 
 
-def test_programs_are_found_though_they_come_later(run):
+def test_programs_event_is_found_even_after_steady_state(run):
     folder = run("a")
     journal = (folder / "journal.jsonl").read_text().splitlines(keepends=True)
     steady = next(i for i, line in enumerate(journal) if '"event":"steady"' in line)

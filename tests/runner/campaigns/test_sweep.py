@@ -25,31 +25,31 @@ def test_every_combination_is_tried():
     assert gate.trials() == 120
 
 
-def test_a_budget_buys_a_sample():
+def test_trial_budget_selects_a_seeded_sample_of_combinations():
     chosen = sweep(trials=60, seed=3).selected_combinations()
     assert len({tuple(c.items()) for c in chosen}) == 12
     assert sweep(trials=60, seed=3).selected_combinations() == chosen
     assert sweep(trials=60, seed=4).selected_combinations() != chosen
 
 
-def test_each_value_comes_equally_often_in_a_sample_of_a_grid_that_nobody_could_list():
+def test_sample_of_a_huge_grid_uses_each_value_equally_often():
     wide = replace(sweep(trials=100), values={f"p{i}": [str(v) for v in range(10)] for i in range(12)})
     chosen = wide.selected_combinations()
     assert len(chosen) == 20
     assert all(set(Counter(c[name] for c in chosen).values()) == {2} for name in wide.values)
 
 
-def test_a_budget_that_does_for_all_takes_all():
+def test_sufficient_trial_budget_selects_all_combinations():
     assert sweep(trials=500).selected_combinations() == sweep().selected_combinations()
 
 
-def test_with_a_budget_of_time_the_first_ones_are_a_sample():
+def test_time_budget_orders_combinations_so_that_the_first_are_representative():
     chosen = sweep(time_s=60).selected_combinations()
     assert len(chosen) == 24
     assert len({c["lasting"] for c in chosen[:8]}) == 3
 
 
-def test_it_goes_on_from_what_it_has_written(tmp_path):
+def test_sweep_state_round_trips_through_its_folder(tmp_path):
     asked = sweep(trials=10, seed=7, brief=True)
     done = results("split lasting=10s", "+-")
     SweepFolder(tmp_path, asked).write(asked.gate(), None, done, is_over=False)
@@ -59,7 +59,7 @@ def test_it_goes_on_from_what_it_has_written(tmp_path):
 @pytest.mark.parametrize(
     "text", [None, "{", "{}", '{"schema": 9}', '{"schema": 0, "sweep": {"x": 1}, "trials": []}']
 )
-def test_what_is_no_sweep_is_said_so(tmp_path, text):
+def test_missing_or_invalid_sweep_file_is_reported(tmp_path, text):
     if text is not None:
         (tmp_path / "sweep.json").write_text(text)
     with pytest.raises(GateFolderError, match=r"sweep\.json"):
@@ -77,6 +77,6 @@ def test_what_is_no_sweep_is_said_so(tmp_path, text):
         (20, 6, 15, 0.959),
     ],
 )
-def test_interval_of_the_median(count, low, high, sure):
-    """As in the tables of order statistics."""
+def test_median_confidence_interval_matches_reference_values(count, low, high, sure):
+    """The values come from tables of order statistics."""
     assert median_interval(range(1, count + 1)) == (low, high, pytest.approx(sure, abs=0.001))

@@ -32,21 +32,21 @@ def all_told(*names, **how):
     return told
 
 
-def test_all_of_it_comes_also_what_is_larger_than_a_pipe():
+def test_all_events_arrive_including_those_larger_than_the_pipe_buffer():
     told = all_told("a")
     assert [e["event"] for e in told] == ["run", "end", "exit"]
     assert len(json.dumps(told[0])) > 1_000_000
     assert "of" not in told[0]
 
 
-def test_beside_others_each_says_which_trial_it_is_of():
+def test_events_of_parallel_trials_are_tagged_with_their_trial():
     told = all_told("a", "killed", side_by_side=True)
     assert [e["event"] for e in told if e["of"] == "a"] == ["run", "end", "exit"]
     assert [e.get("code") for e in told if e["of"] == "killed"] == [None, None, -9]
 
 
 @pytest.mark.timeout(60)
-def test_a_leader_that_does_not_read_costs_a_trial_no_moment(monkeypatch):
+def test_parent_that_does_not_read_never_blocks_the_trial(monkeypatch):
     import os
 
     monkeypatch.setattr("runner.exporters.dispatcher.DRAIN_TIMEOUT_S", 0.1)

@@ -18,7 +18,7 @@ def program_at(path: str) -> dict[str, Any]:
     return {"name": "x", "type": "action", "provider": {"type": "process", "path": path}}
 
 
-def test_an_activity_is_run_and_its_output_told(opened):
+def test_activity_runs_and_returns_its_output(opened):
     done = opened.run(deed("answer", value={"height": 7}))
     assert (done["status"], done["output"], done["why"], done["met"]) == (
         "succeeded",
@@ -29,7 +29,7 @@ def test_an_activity_is_run_and_its_output_told(opened):
     assert done["from"] <= done["to"] <= time.monotonic()
 
 
-def test_several_run_at_the_same_time(opened):
+def test_activities_run_concurrently(opened):
     since = time.monotonic()
     slow = [opened.ask("run", activity=deed("wait", seconds=1), within_s=9) for _ in range(5)]
     quick = opened.ask("run", activity=deed("answer"), within_s=9)
@@ -54,7 +54,7 @@ def test_several_run_at_the_same_time(opened):
         ({"name": "x", "type": "probe", "provider": {"type": "http", "url": "nonsense"}}, "MissingSchema: "),
     ],
 )
-def test_what_fails_says_why_and_the_next_one_runs(opened, activity, why):
+def test_failed_activity_reports_its_reason_and_the_next_one_runs(opened, activity, why):
     done = opened.run(activity)
     assert done["status"] == "failed"
     assert why in done["why"]
@@ -72,7 +72,7 @@ def test_what_fails_says_why_and_the_next_one_runs(opened, activity, why):
         ("probe", ["-c", "/etc/passwd; exit 126"], "failed", "ermission denied"),
     ],
 )
-def test_an_action_whose_program_fails_has_failed(opened, kind, words, status, why):
+def test_action_fails_if_its_process_exits_with_an_error(opened, kind, words, status, why):
     provider = {"type": "process", "path": "sh", "arguments": words}
     done = opened.run({"name": "x", "type": kind, "provider": provider})
     assert done["status"] == status
@@ -80,7 +80,7 @@ def test_an_action_whose_program_fails_has_failed(opened, kind, words, status, w
     assert done["output"]["status"] == int(words[1].split()[-1]), "it is told all the same"
 
 
-def test_nothing_of_one_that_clings_is_left_at_its_deadline(opened, tmp_path):
+def test_activity_that_resists_termination_is_killed_with_its_children_on_timeout(opened, tmp_path):
     note = tmp_path / "pids"
     done = opened.run(deed("cling", note=str(note)), within_s=1.5)
     assert (done["status"], done["why"]) == ("timeout", "it timed out after 1.5 s and was killed")
@@ -91,7 +91,7 @@ def test_nothing_of_one_that_clings_is_left_at_its_deadline(opened, tmp_path):
 
 
 @pytest.mark.parametrize("how", ["end of requests", "killed"])
-def test_nothing_is_left_when_the_program_ends(opened, tmp_path, how):
+def test_no_activity_process_outlives_the_server(opened, tmp_path, how):
     notes = [tmp_path / f"pids{i}" for i in range(2)]
     for note in notes:
         opened.ask("run", activity=deed("cling", note=str(note)), within_s=100)
@@ -110,7 +110,7 @@ def test_nothing_is_left_when_the_program_ends(opened, tmp_path, how):
         assert [p for p in pids if runs(p)] == [], "it did not wait for them"
 
 
-def test_what_an_action_leaves_running_stays_and_what_a_probe_leaves_does_not(opened):
+def test_background_processes_outlive_an_action_but_not_a_probe(opened):
     kept = opened.run(deed("leave_behind"))["output"]
     ended = opened.run(deed("leave_behind", type="probe"))["output"]
     assert gone([ended], 0)
@@ -119,7 +119,7 @@ def test_what_an_action_leaves_running_stays_and_what_a_probe_leaves_does_not(op
     assert not runs(kept)
 
 
-def test_what_is_to_be_kept_is_left_running_for_good_and_nothing_else(opened):
+def test_only_background_processes_marked_keep_outlive_the_server(opened):
     kept = opened.run(deed("leave_behind"), keep=True)["output"]
     ended = opened.run(deed("leave_behind"))["output"]
     opened.run(deed("kill_guard", note=os.devnull))
@@ -129,20 +129,20 @@ def test_what_is_to_be_kept_is_left_running_for_good_and_nothing_else(opened):
     assert not runs(ended)
 
 
-def test_one_that_kills_its_guard_is_ended_all_the_same(opened, tmp_path):
+def test_activity_that_kills_its_supervisor_is_still_terminated(opened, tmp_path):
     done = opened.run(deed("kill_guard", note=str(tmp_path / "pids")))
     assert (done["status"], done["why"]) == ("failed", "its supervisor process was killed")
     assert opened.run(deed("answer", value=1))["output"] == 1
     assert gone([int(p) for p in (tmp_path / "pids").read_text().split()])
 
 
-def test_what_is_printed_goes_to_the_log_alone(opened):
+def test_printed_output_goes_only_to_the_log(opened):
     assert opened.run(deed("show", text="look at me"))["status"] == "succeeded"
     assert opened.end() == 0
     assert opened.log.count("show: look at me\n") == 4
 
 
-def test_what_a_module_prints_when_it_is_imported_is_no_answer(opened):
+def test_output_printed_on_import_does_not_corrupt_responses(opened):
     prints_on_import = {
         "name": "c",
         "type": "action",
@@ -152,7 +152,7 @@ def test_what_a_module_prints_when_it_is_imported_is_no_answer(opened):
     assert opened.run(prints_on_import)["output"] == 1
 
 
-def test_one_that_prints_without_end_fills_no_disk_and_holds_nobody_up(opened):
+def test_output_flood_is_truncated_in_the_log_and_blocks_no_other_activity(opened):
     assert opened.run(deed("flood"))["status"] == "succeeded"
     assert opened.run(deed("answer", value=1))["output"] == 1
     time.sleep(0.5)
@@ -161,7 +161,7 @@ def test_one_that_prints_without_end_fills_no_disk_and_holds_nobody_up(opened):
     assert len(opened.log) < 300_000
 
 
-def test_a_long_output_is_cut_and_one_that_json_cannot_say_is_described(opened):
+def test_long_output_is_truncated_and_non_json_output_is_stringified(opened):
     long = opened.run({**deed("rows", count=100_000), "tolerance": {"type": "regex", "pattern": "x"}})
     assert long["output"].startswith('["xxxxxxxxxx", ')
     assert long["output"].endswith("… (truncated from 1400000 characters)")
@@ -172,7 +172,7 @@ def test_a_long_output_is_cut_and_one_that_json_cannot_say_is_described(opened):
     assert opened.run(deed("circle"))["output"] == "[[...]]"
 
 
-def test_a_tolerance_is_held_against_the_output_each_time_anew(opened):
+def test_tolerance_is_checked_against_the_output_of_each_run(opened):
     probe = {**deed("answer", type="probe", value=5), "tolerance": [1, 5]}
     assert opened.run(probe)["met"] is True
     assert opened.run({**probe, "tolerance": [6, 9]})["met"] is False
@@ -196,7 +196,7 @@ def test_a_tolerance_is_held_against_the_output_each_time_anew(opened):
         ),
     ],
 )
-def test_a_judge_that_fails_has_no_word(opened, provider, why):
+def test_failing_tolerance_probe_leaves_the_result_unknown(opened, provider, why):
     judge = {"type": "probe", "name": "judge", "provider": provider}
     done = opened.run({**deed("answer", type="probe", value=1), "tolerance": judge})
     assert (done["status"], done["met"]) == ("succeeded", None)
@@ -204,7 +204,7 @@ def test_a_judge_that_fails_has_no_word(opened, provider, why):
 
 
 @pytest.mark.parametrize(("path", "met"), [("true", True), ("false", False)])
-def test_the_status_of_a_program_that_judges_is_its_word(opened, path, met):
+def test_exit_status_of_a_tolerance_process_decides_the_result(opened, path, met):
     judge = {"type": "probe", "name": "judge", "provider": {"type": "process", "path": path, "arguments": {}}}
     done = opened.run({**deed("answer", type="probe", value=1), "tolerance": judge})
     assert (done["status"], done["met"], done["why"]) == ("succeeded", met, "")
@@ -232,7 +232,7 @@ def test_configuration_and_secrets_are_loaded_as_the_toolkit_does(program):
     assert asked.run({**deed("answer", value="${key}"), "tolerance": "k1-is-secret"})["met"] is True
 
 
-def test_values_of_secrets_never_leave(program):
+def test_secrets_are_redacted_in_responses_and_the_log(program):
     secret = 'open "sesame" & go/7'
     asked = program()
     probe = {"type": "probe", "name": "p", "provider": deed("show", text="${key}")["provider"]}
@@ -258,8 +258,8 @@ def test_values_of_secrets_never_leave(program):
         assert "90210" not in text
 
 
-def test_half_of_a_secret_does_not_leave_either(program):
-    """What a program says at its end is cut; so are long reasons."""
+def test_truncation_does_not_leak_part_of_a_secret(program):
+    """Both a program's last output and long failure reasons are truncated."""
     asked = program()
     secret = "correct-horse-battery-staple"
     assert asked.open(secrets={"door": {"key": secret}}) == ""
@@ -291,18 +291,18 @@ def test_half_of_a_secret_does_not_leave_either(program):
         ({"folder": "/not/there"}, "/not/there"),
     ],
 )
-def test_settings_that_cannot_be_loaded_are_told(program, settings, problem):
+def test_unloadable_configuration_or_secrets_are_reported(program, settings, problem):
     assert problem in program().open(**settings)
 
 
-def test_without_the_library_one_sentence_says_how_to_get_it(program, tmp_path):
+def test_missing_chaoslib_is_reported_with_the_install_command(program, tmp_path):
     (tmp_path / "chaoslib.py").write_text("raise ModuleNotFoundError('not there', name='chaoslib')")
     assert program(PYTHONPATH=str(tmp_path)).open() == (
         "Chaos Toolkit's library is not installed: pip install chaostoolkit-lib"
     )
 
 
-def test_controls_are_called_around_activities_and_those_of_the_user_are_not(program, tmp_path):
+def test_controls_wrap_activities_and_those_in_user_settings_are_ignored(program, tmp_path):
     def control(label, **more):
         provider = {"type": "python", "module": "recording_control", "arguments": {"label": label}}
         return {"name": label, "provider": provider, **more}
@@ -329,7 +329,7 @@ def test_controls_are_called_around_activities_and_those_of_the_user_are_not(pro
     ]
 
 
-def test_pauses_are_kept(opened):
+def test_pauses_before_and_after_an_activity_are_honoured(opened):
     done = opened.run({**deed("answer"), "pauses": {"before": 0.3, "after": 0.4}})
     assert done["to"] - done["from"] >= 0.7
 
@@ -366,12 +366,12 @@ def test_pauses_are_kept(opened):
         ),
     ],
 )
-def test_an_activity_is_checked_without_being_run(opened, activity, problem):
+def test_activity_is_validated_without_being_run(opened, activity, problem):
     found = opened.check(activity)
     assert problem in found if problem else found == ""
 
 
-def test_all_that_runs_can_be_ended_and_others_run_then(opened):
+def test_end_request_cancels_running_activities_and_later_ones_still_run(opened):
     slow = {opened.ask("run", activity=deed("wait", seconds=100), within_s=200) for _ in range(3)}
     opened.ask("end")
     ended = [opened.hear() for _ in slow]
@@ -380,7 +380,7 @@ def test_all_that_runs_can_be_ended_and_others_run_then(opened):
     assert opened.run(deed("answer", value=1))["output"] == 1
 
 
-def test_what_is_asked_for_too_early_waits_for_the_settings(program):
+def test_early_run_request_waits_for_the_configuration_to_load(program):
     asked = program()
     value = {"type": "probe", "name": "v", "provider": deed("slowly", value=7)["provider"]}
     asked.ask("open", folder=str(BESIDE), configuration={"v": value})
@@ -389,15 +389,15 @@ def test_what_is_asked_for_too_early_waits_for_the_settings(program):
     assert asked.hear()["output"] == 7
 
 
-def test_a_signal_for_the_runner_does_not_end_it(opened):
+def test_server_survives_sigint(opened):
     slow = opened.ask("run", activity=deed("wait", seconds=0.5), within_s=9)
     opened.process.send_signal(signal.SIGINT)
     assert opened.hear()["id"] == slow
 
 
-def test_activities_give_way_to_everybody_else(opened):
-    """Where processors are shared among sessions, a process' own priority counts for nothing outside its
-    own.
+def test_activities_run_at_low_cpu_priority(opened):
+    """With autogroup scheduling, a nice value counts only within its session, so the autogroup is reniced
+    too.
     """
     words = "cut -d' ' -f19 /proc/self/stat; cat /proc/self/autogroup 2>/dev/null || echo nice 10"
     shown = {
@@ -410,7 +410,7 @@ def test_activities_give_way_to_everybody_else(opened):
     assert session.endswith("nice 10")
 
 
-def test_the_folder_is_the_working_directory(opened):
+def test_activities_run_in_the_configured_folder(opened):
     where = {"name": "pwd", "type": "action", "provider": {"type": "process", "path": "pwd"}}
     assert opened.run(where)["output"]["stdout"].strip() == str(BESIDE)
 
@@ -421,7 +421,7 @@ def probe(module: str, func: str, **more: Any) -> dict[str, Any]:
     return {"name": func, "type": "probe", "provider": provider, **more}
 
 
-def test_a_module_finds_what_its_import_made_and_changes_nothing_for_others(opened):
+def test_import_side_effects_are_kept_for_a_module_and_isolated_from_others(opened):
     thread_on_import, chdir_on_import = probe("thread_on_import", "ask"), probe("chdir_on_import", "where")
     for one in (thread_on_import, chdir_on_import, probe("os", "getcwd")):
         assert opened.check(one) == ""
@@ -432,7 +432,7 @@ def test_a_module_finds_what_its_import_made_and_changes_nothing_for_others(open
         time.sleep(0.2)
 
 
-def test_what_a_probe_needs_is_not_imported_each_time(program, tmp_path):
+def test_probe_module_is_not_imported_again_for_each_run(program, tmp_path):
     note = tmp_path / "imports"
     asked = program(IMPORTS=str(note))
     assert asked.open() == ""
@@ -448,7 +448,7 @@ def test_what_a_probe_needs_is_not_imported_each_time(program, tmp_path):
     assert len(guards) == 3, "each is done in a process of its own all the same"
 
 
-def test_a_probe_can_be_asked_when_its_copy_was_killed(opened):
+def test_probes_still_run_after_their_preloaded_process_is_killed(opened):
     kills = probe("misbehaving", "kill_program")
     assert opened.check(kills) == ""
     assert opened.check(probe("misbehaving", "answer")) == ""
@@ -457,13 +457,13 @@ def test_a_probe_can_be_asked_when_its_copy_was_killed(opened):
     assert opened.run(probe("misbehaving", "answer"))["status"] == "succeeded"
 
 
-def test_one_that_prints_too_much_is_ended_and_says_so(opened):
+def test_process_that_exceeds_the_output_limit_is_killed_and_reported(opened):
     zeros = {"type": "process", "path": "head", "arguments": ["-c", "60000000", "/dev/zero"]}
     done = opened.run({"name": "zeros", "type": "action", "provider": zeros})
     assert (done["status"], done["why"]) == ("failed", "the program printed more than 10 MB and was killed")
 
 
-def test_one_that_takes_too_much_memory_is_ended_and_says_so(opened):
+def test_activity_that_exceeds_the_memory_limit_is_killed_and_reported(opened):
     done = opened.run(deed("grow"))
     assert (done["status"], done["why"]) == (
         "failed",
@@ -471,31 +471,31 @@ def test_one_that_takes_too_much_memory_is_ended_and_says_so(opened):
     )
 
 
-def test_a_program_has_the_time_that_its_provider_gives(opened):
+def test_process_provider_timeout_is_enforced(opened):
     sleeps = {"type": "process", "path": "sleep", "arguments": ["300"], "timeout": 0.5}
     done = opened.run({"name": "sleeps", "type": "action", "provider": sleeps})
     assert (done["status"], done["why"]) == ("failed", "process activity took too long to complete")
     assert done["to"] - done["from"] < 5
 
 
-def test_memory_that_runs_out_takes_an_activity_first(opened):
+def test_activities_have_the_maximum_oom_score(opened):
     shell = {"type": "process", "path": "cat", "arguments": ["/proc/self/oom_score_adj"]}
     assert opened.run({"name": "x", "type": "action", "provider": shell})["output"]["stdout"] == "1000\n"
 
 
-def test_a_deadline_in_years_is_one(opened):
+def test_timeout_of_several_years_is_accepted(opened):
     assert opened.run(deed("answer", value=1), within_s=1e8)["output"] == 1
 
 
-def test_one_that_forks_and_comes_back_twice_has_one_answer(opened):
+def test_activity_that_forks_and_returns_twice_gives_one_result(opened):
     assert opened.run(deed("twice"))["output"] == "first"
 
 
-def test_a_guard_that_is_stopped_goes_on(opened):
+def test_activity_succeeds_even_if_its_supervisor_receives_sigstop(opened):
     assert opened.run(deed("stop_guard"), within_s=5)["status"] == "succeeded"
 
 
-def test_a_guard_that_is_stopped_sees_to_its_own_when_the_program_is_killed(opened, tmp_path):
+def test_stopped_supervisor_still_cleans_up_when_the_server_is_killed(opened, tmp_path):
     note = tmp_path / "pids"
     opened.ask("run", activity=deed("cling", note=str(note)), within_s=100)
     until = time.monotonic() + 10

@@ -60,7 +60,7 @@ def back(exported):
 
 
 @pytest.mark.parametrize("file", WHOLE, ids=lambda f: f"{f.parent.name}-{f.stem}")
-def test_comes_back_as_the_same_scenario(file):
+def test_scenario_round_trips_through_export_and_import(file):
     scenario = loaded(file, str(file))
     exported = export(scenario)
     again, made = back(exported)
@@ -85,11 +85,11 @@ def test_comes_back_as_the_same_scenario(file):
 
 
 @pytest.mark.parametrize("file", SCENARIOS, ids=lambda f: f"{f.parent.name}-{f.stem}")
-def test_the_toolkit_takes_it(file):
+def test_chaos_toolkit_accepts_the_exported_experiment(file):
     ensure_experiment_is_valid(export(loaded(file, str(file))).experiment)
 
 
-def test_what_is_the_toolkits_own_becomes_so(snapshot):
+def test_chaos_toolkit_features_export_natively_and_omissions_are_listed(snapshot):
     exported = export(loaded(FOREIGN))
     assert exported.experiment == snapshot
     assert exported.experiment["extensions"][0]["left_out"] == [
@@ -97,14 +97,14 @@ def test_what_is_the_toolkits_own_becomes_so(snapshot):
     ]
 
 
-def test_the_toolkit_puts_nothing_into_arguments_of_ours():
+def test_seatrial_arguments_survive_chaos_toolkit_variable_substitution():
     experiment = export(loaded(FOREIGN)).experiment
     probe = next(p for p in experiment["steady-state-hypothesis"]["probes"] if p["name"] == "during split")
     arguments = substitute(probe["provider"]["arguments"], experiment["configuration"], {})
     assert arguments == {"during": "split", "that": {"not": {"log": "costs $5"}}}
 
 
-def test_activities_of_the_toolkit_come_back():
+def test_chaos_toolkit_activities_round_trip():
     again, made = back(export(loaded(FOREIGN)))
     drain = next(s for s in again.timeline if s.name == "drain")
     assert (str(drain.at), drain.kind) == ("split + 5s", "activity")
@@ -117,7 +117,7 @@ def test_activities_of_the_toolkit_come_back():
     assert made.left_out == ()
 
 
-def test_relative_paths_go_on_working_elsewhere(tmp_path):
+def test_exported_experiment_keeps_the_base_folder_of_relative_paths(tmp_path):
     (tmp_path / "net").mkdir()
     network = "driver: local\nnodes: {count: 3, run: [./node.sh, $name], ports: {p2p: 7000}}\n"
     (tmp_path / "net" / "network.yaml").write_text(network)
@@ -127,7 +127,7 @@ def test_relative_paths_go_on_working_elsewhere(tmp_path):
     assert again.folder == scenario.folder == str(tmp_path / "net")
 
 
-def test_what_the_toolkit_does_not_do_for_activities_is_said(tmp_path):
+def test_export_reports_local_modules_and_unsupported_activity_timeouts(tmp_path):
     (tmp_path / "drains.py").touch()
     text = """seatrial: 1
 network: {driver: local, nodes: {count: 4, use: devnet}}
@@ -147,7 +147,7 @@ timeline:
 
 
 @pytest.mark.parametrize(("module", "is_beside"), [("drains", True), ("json", False)])
-def test_a_probe_that_is_expected_finds_what_lies_beside_the_scenario(tmp_path, module, is_beside):
+def test_export_records_the_scenario_folder_if_a_probe_uses_a_local_module(tmp_path, module, is_beside):
     (tmp_path / "drains.py").touch()
     probe = f"{{name: a, tolerance: 1, provider: {{type: python, module: {module}, func: x}}}}"
     text = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 4, use: devnet}}\n"

@@ -24,8 +24,8 @@ def chaos(folder, *words):
     return done.returncode, done.stdout + done.stderr
 
 
-def test_the_command_discovers_every_fault_with_its_arguments_and_help(tmp_path):
-    """Through the installed metadata, as in any environment."""
+def test_chaos_discover_lists_every_fault_with_its_arguments_and_help(tmp_path):
+    """Discovery uses the installed package metadata, as it does in any environment."""
     code, said = chaos(tmp_path, "discover", "--no-install", "seatrial")
     assert code == 0, said
     found = json.loads((tmp_path / "discovery.json").read_text())
@@ -40,19 +40,19 @@ def test_the_command_discovers_every_fault_with_its_arguments_and_help(tmp_path)
     assert {a["name"]: a["type"] for a in offered["expect"]["arguments"]}["within"] == "string"
 
 
-def test_the_distribution_names_the_extension_s_package_first():
+def test_distribution_lists_the_extension_package_first():
     names = [p for p, of in importlib.metadata.packages_distributions().items() if "seatrial" in of]
     assert names[0] == "runner"
 
 
-def test_no_field_of_a_fault_is_called_as_one_of_its_step():
+def test_fault_field_names_do_not_collide_with_step_or_toolkit_keys():
     for kind, fault in step_arguments.available_faults().items():
         own = set(keys_of(fault))
         assert not own & STEP_KEYS, kind
         assert not own & {"configuration", "secrets"}, f"{kind}: the toolkit's own names"
 
 
-def test_every_field_can_be_given():
+def test_every_fault_field_is_an_argument_of_its_action():
     for kind, fault in step_arguments.available_faults().items():
         given = set(inspect.signature(getattr(actions, kind)).parameters)
         assert {step_arguments.argument_name(key) for key in keys_of(fault)} <= given
@@ -60,7 +60,7 @@ def test_every_field_can_be_given():
         assert ("for_" in given) is not fault.momentary
 
 
-def test_what_is_offered_belongs_where_it_is_listed():
+def test_discovered_activities_come_from_the_actions_and_probes_modules():
     assert {a["mod"] for a in discover()["activities"]} == {actions.__name__, probes.__name__}
 
 
@@ -104,7 +104,7 @@ def experiment(tmp_path):
         ({"scenario": "nowhere.yaml"}, 1, "nowhere.yaml"),
     ],
 )
-def test_the_command_validates_what_it_is_given(experiment, written, code, said):
+def test_chaos_validate_checks_the_extensions_arguments(experiment, written, code, said):
     path = experiment(**{k: v for k, v in written.items() if k != "scenario" or isinstance(v, dict)})
     if isinstance(written.get("scenario"), str):
         document = json.loads(path.read_text())
@@ -115,8 +115,8 @@ def test_the_command_validates_what_it_is_given(experiment, written, code, said)
     assert "Traceback" not in told
 
 
-def test_an_experiment_that_cannot_be_is_refused_whole_before_anything_is_started(experiment):
-    """And no other network is taken for the missing one."""
+def test_invalid_experiment_is_rejected_before_anything_starts(experiment):
+    """The rollback does not heal some other network in place of the missing one."""
     path = experiment(
         arguments={"of": "n9", "at": "1s", "name": "split"}, scenario={"abort": [{"when": "hight > 3"}]}
     )

@@ -43,7 +43,7 @@ def missing(module):
 
 
 @pytest.mark.parametrize("file", [f for f in EXPERIMENTS if f.stem != MISTAKEN], ids=lambda f: f.stem)
-def test_the_toolkit_takes_the_experiment(file, monkeypatch):
+def test_sample_experiment_is_valid_for_chaos_toolkit(file, monkeypatch):
     experiment = read(file)
     lacking = [m for m in modules(experiment) if missing(m)]
     if lacking:
@@ -54,7 +54,7 @@ def test_the_toolkit_takes_the_experiment(file, monkeypatch):
 
 
 @each
-def test_becomes_a_scenario(file, snapshot, tmp_path):
+def test_experiment_imports_as_a_valid_scenario(file, snapshot, tmp_path):
     made = import_(read(file))
     assert made.text == snapshot(name="scenario")
     assert [str(item) for item in made.left_out] == snapshot(name="left out")
@@ -65,20 +65,20 @@ def test_becomes_a_scenario(file, snapshot, tmp_path):
 
 
 @each
-def test_everything_left_out_stands_in_the_file(file):
+def test_every_omission_is_noted_in_a_scenario_comment(file):
     made = import_(read(file))
     comments = " ".join(line.lstrip("# ") for line in made.text.splitlines() if line.startswith("#"))
     for item in made.left_out:
         assert str(item) in comments
 
 
-def test_without_a_network_the_scenario_says_so_when_it_is_checked():
+def test_scenario_imported_without_a_network_reports_it_as_missing():
     made = import_(read(EXPERIMENTS[0]))
     assert "write 'network: FILE' here" in made.text
     assert [p.message[:24] for p in load(made.text, file="x.yaml").problems] == ["'network' is missing: wr"]
 
 
-def test_with_a_network_no_step_is_called_as_a_node(tmp_path):
+def test_imported_step_is_renamed_if_it_collides_with_a_node_name(tmp_path):
     (tmp_path / "net.yaml").write_text(NETWORK)
     poke = {"type": "action", "name": "N1", "provider": {"type": "process", "path": "true"}}
     made = import_({"title": "x", "method": [poke]}, network="net.yaml", file=str(tmp_path / "x.yaml"))
@@ -86,19 +86,19 @@ def test_with_a_network_no_step_is_called_as_a_node(tmp_path):
     assert load(made.text, file=str(tmp_path / "x.yaml")).problems == []
 
 
-def test_a_network_of_the_experiment_is_enough():
+def test_import_is_complete_if_the_experiment_defines_its_network():
     assert not import_(read(EXPERIMENTS[0])).complete
     [own] = [f for f in EXPERIMENTS if f.stem == "own-faults"]
     assert import_(read(own)).complete
 
 
-def test_a_strategy_that_there_is_not_is_said():
+def test_unknown_hypothesis_strategy_is_reported():
     given = {"title": "x", "method": [], "runtime": {"hypothesis": {"strategy": "weird"}}}
     [left] = import_(given).left_out
     assert str(left).startswith("the strategy 'weird' of the hypothesis: treated as 'default'")
 
 
-def test_the_network_of_a_file_that_the_control_names(tmp_path):
+def test_network_is_imported_from_the_file_that_the_control_names(tmp_path):
     network = "driver: local\n  nodes: {count: 3, run: [./node.sh], ports: {p2p: 7000}}\n"
     (tmp_path / "testnet.yaml").write_text(f"seatrial: 1\nnetwork:\n  {network}")
     provider = {"type": "python", "module": "runner.chaostoolkit.controls"}
@@ -143,7 +143,7 @@ def bomb(first, more):
     ],
     ids=lambda v: v[:30] if isinstance(v, str) else None,
 )
-def test_what_is_no_experiment_gets_one_clear_error(file, text, said):
+def test_malformed_experiment_gives_a_one_line_error(file, text, said):
     with pytest.raises(ExperimentError) as error:
         parse(text if isinstance(text, bytes) else text.encode(), file)
     assert said in str(error.value)
@@ -176,7 +176,7 @@ ODD = [
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_whatever_stands_in_an_experiment_it_loads_or_is_refused_in_a_line(seed):
+def test_mutated_experiment_imports_or_fails_with_a_one_line_error(seed):
     draw = Random(seed)
     refused = []
     for _ in range(50):
@@ -192,7 +192,7 @@ def test_whatever_stands_in_an_experiment_it_loads_or_is_refused_in_a_line(seed)
     assert [said for said in refused if len(said.splitlines()) != 1] == []
 
 
-def test_arguments_of_our_own_that_make_no_scenario_are_said():
+def test_invalid_arguments_of_a_seatrial_action_are_reported():
     provider = {"type": "python", "module": "runner.chaostoolkit.actions", "func": "kill"}
     action = {"type": "action", "name": "x", "provider": {**provider, "arguments": {"for_": "long"}}}
     with pytest.raises(ExperimentError, match=r"'long'.*kill"):

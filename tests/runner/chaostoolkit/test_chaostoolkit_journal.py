@@ -114,7 +114,7 @@ def by_status(rows):
     return {row["status"]: types(row) for row in rows}
 
 
-def test_keys_and_types_are_those_of_the_stock_command(scenario, theirs):
+def test_journal_keys_and_types_match_those_of_chaos_run(scenario, theirs):
     ours = json.loads(json.dumps(journal(scenario, events(), verdict("inconclusive", 3, "unknown"))))
     assert types(ours) == types(theirs)
     assert types(ours["steady_states"]) == types(theirs["steady_states"])
@@ -141,12 +141,12 @@ def test_keys_and_types_are_those_of_the_stock_command(scenario, theirs):
         ("held", 5, "plan", "failed", False),
     ],
 )
-def test_how_it_ended(scenario, word, code, why, status, deviated):
+def test_status_and_deviated_follow_from_the_verdict(scenario, word, code, why, status, deviated):
     made = journal(scenario, events(why), verdict(word, code))
     assert (made["status"], made["deviated"]) == (status, deviated)
 
 
-def test_one_entry_a_trial(scenario):
+def test_journal_has_one_entry_per_occurrence(scenario):
     made = journal(scenario, events(), verdict())
     assert [(r["activity"]["name"], r["status"]) for r in made["run"]] == [
         ("split", "succeeded"),
@@ -161,7 +161,7 @@ def test_one_entry_a_trial(scenario):
     assert poke["activity"]["provider"]["type"] == "process"
 
 
-def test_what_was_never_proved_is_no_steady_state(scenario):
+def test_unverified_fault_makes_the_final_steady_state_unmet(scenario):
     after = journal(scenario, events(), verdict())["steady_states"]["after"]
     assert after["steady_state_met"] is False
     assert (
@@ -169,7 +169,7 @@ def test_what_was_never_proved_is_no_steady_state(scenario):
     )
 
 
-def test_what_is_left_behind_shows_in_the_rollbacks(scenario):
+def test_leftover_faults_appear_as_a_failed_rollback(scenario):
     made = journal(scenario, events(left=["n1 is still paused"]), verdict("held", 5))
     assert [(r["activity"]["name"], r["status"]) for r in made["rollbacks"]] == [
         ("heal", "failed"),
@@ -178,7 +178,7 @@ def test_what_is_left_behind_shows_in_the_rollbacks(scenario):
     assert made["rollbacks"][0]["exception"] == ["n1 is still paused"]
 
 
-def test_a_run_without_a_steady_state_has_no_second_half(scenario):
+def test_run_that_never_reached_steady_state_has_no_activities_or_final_check(scenario):
     cut = [e for e in events("abort") if e["event"] not in ("steady", "activity")]
     made = journal(scenario, cut, {**verdict("inconclusive", 3), "faults": []})
     assert (made["steady_states"]["after"], made["run"], made["status"]) == (None, [], "failed")

@@ -20,18 +20,18 @@ OVER["faults"] = ["the fault proved and gone"]
         ({"always": {"verdict": "unknown", "reason": "why"}}, "inconclusive", ["always: why"]),
     ],
 )
-def test_the_end_of_a_run_tells_what_probes_expected(said, verdict, reasons):
+def test_probe_results_are_merged_into_the_runs_outcome(said, verdict, reasons):
     over = experiment_results.merge_outcome(OVER, said)
     assert (over["verdict"], over["reasons"]) == (verdict, reasons)
     assert bool(over["exit_code"]) is (verdict != "held")
 
 
-def test_what_a_run_itself_found_wrong_stays():
+def test_held_probes_do_not_override_an_inconclusive_run():
     over = {"exit_code": 3, "verdict": "inconclusive", "reasons": ["the run was aborted"]}
     assert experiment_results.merge_outcome(over, {"after split": HELD}) == over
 
 
-def test_who_finds_no_network_is_told_where_it_was_looked_for(tmp_path, monkeypatch):
+def test_missing_live_network_error_names_the_searched_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with pytest.raises(ActivityFailed, match=f"no live network in {tmp_path}/runs: .*'seatrial_run'"):
         network_client.running({})

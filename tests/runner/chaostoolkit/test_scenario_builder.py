@@ -33,8 +33,8 @@ def expect(name="expected", **arguments):
 
 
 @pytest.mark.parametrize("file", sorted(SCENARIOS.glob("*.yaml")), ids=lambda f: f.stem)
-def test_an_exported_scenario_is_planned_as_it_was(file):
-    """The same steps hit the same nodes at the same moments."""
+def test_exported_scenario_gives_the_same_plan(file):
+    """The same steps target the same nodes at the same times."""
     scenario = load(file).scenario
     made = export(scenario).experiment
     carried = made["controls"][0]["provider"]["arguments"]["scenario"]
@@ -49,7 +49,7 @@ def test_an_exported_scenario_is_planned_as_it_was(file):
     ]
 
 
-def test_what_begins_when_it_is_called_is_not_planned_nor_what_hangs_on_it():
+def test_actions_without_a_start_time_and_their_dependents_are_not_planned():
     method = [
         action("partition", name="split", shape="halves", for_="2s"),
         action("kill", name="crash", of="n1", for_="1s", at="1s"),
@@ -69,8 +69,8 @@ def test_what_begins_when_it_is_called_is_not_planned_nor_what_hangs_on_it():
     assert [e["after"] for e in document["expect"]] == ["crash"]
 
 
-def test_what_is_called_like_a_step_does_not_hang_on_it():
-    """Neither a shape of that name, nor a text with it; a definition that names the step does."""
+def test_name_that_only_matches_a_step_name_is_not_a_dependency():
+    """A shape or a string with that name is not a dependency; a definition that refers to the step is."""
     called = [action("partition", shape="halves", for_="2s"), action("kill", of="n1", for_="1s", at="1s")]
     called += [action("partition", shape="halves", for_="2s", at="end of crash + 1s")]
     for activity, name in zip(called, ("halves", "crash", "again"), strict=True):
@@ -97,7 +97,7 @@ def test_every_problem_names_its_activity():
     assert "splt" in problems[3]
 
 
-def test_a_dollar_is_a_dollar():
+def test_dollar_sign_in_an_argument_is_kept_literally():
     that = {"log": {"match": "^panic: .*$"}}
     document, problems = scenario_of(NETWORK, [], [expect(always={"not": that})])
     assert problems == []

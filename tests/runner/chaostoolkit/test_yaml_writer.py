@@ -23,7 +23,7 @@ values = st.recursive(
 
 @given(keys, values)
 @example("0:?", "")
-def test_reads_as_what_it_was(key, value):
+def test_generated_yaml_round_trips(key, value):
     for text in (
         "\n".join(yaml_writer.lines(key, value)),
         "\n".join(yaml_writer.items("top", [value, {key: value}])),
@@ -33,7 +33,7 @@ def test_reads_as_what_it_was(key, value):
         assert document.data in ({key: value}, {"top": [value, {key: value}]})
 
 
-def test_lines_are_as_a_person_writes_them():
+def test_short_items_use_flow_style_and_long_items_use_block_style():
     step = {"at": "end of split + 5s", "clock": {"of": "split.a", "offset": "+30s"}, "name": "skew"}
     assert yaml_writer.items("timeline", [step]) == [
         "timeline:",

@@ -16,7 +16,7 @@ def nobody():
         yield f"http://127.0.0.1:{held.getsockname()[1]}"
 
 
-def test_nobody_answers_and_the_verdict_is_the_same(call, engine, nobody, monkeypatch):
+def test_unreachable_alert_targets_do_not_change_the_verdict(call, engine, nobody, monkeypatch):
     monkeypatch.setattr("runner.exporters.dispatcher.DRAIN_TIMEOUT_S", 0.5)
     monkeypatch.setattr("runner.exporters.pagerduty.MIN_DRAIN_S", 0.5)
     monkeypatch.setenv("SEATRIAL_PAGERDUTY_KEY", "k" * 32)
@@ -32,7 +32,7 @@ def test_nobody_answers_and_the_verdict_is_the_same(call, engine, nobody, monkey
     assert "a-secret" not in done.stdout + done.stderr
 
 
-def test_a_silence_over_everything_is_refused_before_anything_starts(call, engine):
+def test_alertmanager_silence_without_matchers_is_rejected_before_the_run(call, engine):
     done = call("run", "good.yaml", "--export", "alertmanager:http://127.0.0.1:9093")
     assert done.exit_code == 2
     assert "such as testnet=alpha" in done.stderr

@@ -5,7 +5,7 @@ import json
 from tests.runner.cli.valid_scenario import GOOD
 
 
-def test_activities_are_no_faults(call, folder):
+def test_check_counts_activities_separately_from_faults(call, folder):
     step = "  - {at: 1s, activity: {provider: {type: process, path: echo}}}\n"
     text = (folder / "good.yaml").read_text()
     for steps, said in ((1, "1 fault, 1 activity, "), (2, "1 fault, 2 activities, ")):
@@ -13,12 +13,12 @@ def test_activities_are_no_faults(call, folder):
         assert said in call("check", "both.yaml").stdout
 
 
-def test_check_says_what_is_there(call):
+def test_check_prints_node_fault_and_expectation_counts(call):
     done = call("check", "good.yaml")
     assert (done.exit_code, done.output) == (0, "good.yaml: ok (4 nodes, 1 fault, 1 expectation)\n")
 
 
-def test_check_tells_good_files_beside_bad_ones(call, folder):
+def test_check_reports_both_valid_and_invalid_files(call, folder):
     (folder / "bad.yaml").write_text(GOOD.replace("halves", "halfs"))
     done = call("check", "bad.yaml", "good.yaml")
     assert done.exit_code == 2
@@ -26,14 +26,14 @@ def test_check_tells_good_files_beside_bad_ones(call, folder):
     assert done.stderr.startswith("bad.yaml:6:")
 
 
-def test_check_plans_too(call, folder):
+def test_check_reports_planning_errors(call, folder):
     (folder / "nobody.yaml").write_text(GOOD.replace("partition: halves", "kill: {of: n1, but: n1}"))
     done = call("check", "nobody.yaml")
     assert done.exit_code == 2
     assert done.stderr.startswith("nobody.yaml:6:")
 
 
-def test_check_as_json(call, folder):
+def test_check_json_lists_problems_and_warnings(call, folder):
     (folder / "bad.yaml").write_text(GOOD.replace("halves", "halfs"))
     done = call("check", "bad.yaml", "--json")
     problem = json.loads(done.stdout)["problems"][0]
@@ -41,7 +41,7 @@ def test_check_as_json(call, folder):
     assert json.loads(call("check", "good.yaml", "--json").stdout) == {"problems": [], "warnings": []}
 
 
-def test_check_warns_of_what_is_doubtful(call, folder):
+def test_check_warns_about_ineffective_faults_and_missing_expectations(call, folder):
     text = (folder / "good.yaml").read_text()
     (folder / "idle.yaml").write_text(text.replace("partition: halves", "clock: {of: n1, offset: +0s}"))
     (folder / "mute.yaml").write_text(text[: text.index("expect:")])
@@ -57,7 +57,7 @@ def test_check_warns_of_what_is_doubtful(call, folder):
     assert "  ! the scenario has no expectations" in call("plan", "mute.yaml").stdout
 
 
-def test_of_two_values_of_one_parameter_it_is_told_which_counts(call, folder):
+def test_repeated_param_option_warns_which_value_is_used(call, folder):
     text = "params: {lasting: 2s}\n" + (folder / "good.yaml").read_text()
     (folder / "asks.yaml").write_text(text)
     done = call("check", "asks.yaml", "--param", "lasting=3s", "--param", "lasting=4s")
@@ -65,7 +65,7 @@ def test_of_two_values_of_one_parameter_it_is_told_which_counts(call, folder):
     assert "more than once" not in call("check", "asks.yaml", "--param", "lasting=3s").stderr
 
 
-def test_problems_do_not_forge_lines(call, folder):
+def test_control_characters_in_error_messages_are_escaped(call, folder):
     (folder / "bad.yaml").write_text(GOOD.replace("halves", '"a\\nb\\e[2J"'))
     done = call("check", "bad.yaml")
     assert "\x1b" not in done.stderr

@@ -27,7 +27,7 @@ def _no_servers(monkeypatch):
 
 
 @pytest.mark.lab
-def test_on_this_machine(program):
+def test_doctor_finds_the_required_capabilities_on_this_machine(program):
     done = program("doctor", "--json")
     said = json.loads(done.stdout)
     found = {f["title"]: f for f in said["findings"]}
@@ -47,7 +47,7 @@ def test_on_this_machine(program):
 
 
 @pytest.mark.lab
-def test_leaves_nothing():
+def test_probes_leave_no_interfaces_or_processes_behind():
     link = subprocess.run(["ls", "/sys/class/net"], capture_output=True, text=True, check=True).stdout
     results, refused = machine.run_probes()
     assert not refused
@@ -62,8 +62,8 @@ def test_leaves_nothing():
 
 
 @pytest.mark.root
-def test_as_nobody_with_home_unset():
-    """Nobody may be unable to read this interpreter: then the system's runs, with our modules."""
+def test_doctor_works_unprivileged_with_home_unset():
+    """If user nobody cannot run this interpreter, the system interpreter runs with Seatrial's modules."""
     nobody = pwd.getpwnam("nobody")
 
     def become():
@@ -102,7 +102,7 @@ def test_as_nobody_with_home_unset():
     pytest.skip("no interpreter that nobody may run")
 
 
-def test_refused_namespaces_come_with_their_remedy(call, monkeypatch):
+def test_forbidden_user_namespaces_are_reported_with_the_fix(call, monkeypatch):
     refusal = "AppArmor forbids ordinary users to make user namespaces; run as root, or: sudo sysctl x=0"
     monkeypatch.setattr(machine, "run_probes", lambda: ({}, refusal))
     monkeypatch.setattr(
@@ -114,7 +114,7 @@ def test_refused_namespaces_come_with_their_remedy(call, monkeypatch):
     assert "Trials cannot run on this machine" in done.stdout
 
 
-def test_optional_things_do_not_count(call, monkeypatch):
+def test_missing_optional_capabilities_do_not_fail_doctor(call, monkeypatch):
     needed = ("namespaces", "links", "nftables", "ptrace", "vdso")
     results = {name: {"ok": name in needed, "detail": "x"} for name in (*needed, "netem", "nfqueue")}
     monkeypatch.setattr(machine, "run_probes", lambda: (results, ""))
@@ -128,7 +128,7 @@ def test_optional_things_do_not_count(call, monkeypatch):
     assert call("doctor").exit_code == 4
 
 
-def test_probes_that_fail_are_said_not_raised(monkeypatch):
+def test_probe_failure_is_reported_instead_of_raised(monkeypatch):
     monkeypatch.setattr(machine.sys, "executable", "/does/not/exist")
     results, refused = machine.run_probes()
     assert results == {}
@@ -136,14 +136,14 @@ def test_probes_that_fail_are_said_not_raised(monkeypatch):
 
 
 @pytest.mark.root
-def test_attaching_is_tried_with_a_process():
+def test_attach_driver_self_check_passes_as_root():
     from runner.networks.attach import AttachDriver
 
     found = AttachDriver.installed()
     assert found.ok, found.detail
 
 
-def test_a_driver_brings_its_own_checks(call, monkeypatch):
+def test_doctor_runs_the_selected_drivers_own_checks(call, monkeypatch):
     monkeypatch.setitem(DRIVERS, "ships", DriverEntry(f"{__name__}:Ships", f"{__name__}:Port"))
     done = call("doctor", "--driver", "ships")
     assert done.exit_code == 4
@@ -160,7 +160,7 @@ def test_a_driver_brings_its_own_checks(call, monkeypatch):
     assert "pods and hosts: not checked" in call("doctor", "--driver", "ships").stdout
 
 
-def test_a_driver_that_is_none_is_told(call):
+def test_unknown_driver_is_rejected_with_the_valid_names(call):
     done = call("doctor", "--driver", "shps")
     assert done.exit_code == 2
     assert "unknown driver 'shps': expected one of local, attach, " in done.stderr

@@ -8,7 +8,7 @@ import yaml
 from runner.scenario.explain import explain
 
 
-def test_explain(call):
+def test_explain_lists_topics_and_wraps_at_80_columns(call):
     everything = call("explain").stdout
     for word in ("partition", "connected", "duration", "devnet"):
         assert word in everything
@@ -20,7 +20,7 @@ def test_explain(call):
 
 
 @pytest.mark.parametrize("topic", ["activity", "probe", "partition", "upgrade"])
-def test_examples_can_be_copied_however_narrow_the_terminal(call, topic):
+def test_wrapped_examples_remain_valid_yaml(call, topic):
     shown = call("explain", topic).stdout
     assert max(map(len, shown.splitlines())) <= 80
     (copied,) = yaml.safe_load("timeline:\n" + shown.partition("Example:\n")[2])["timeline"]
@@ -28,14 +28,14 @@ def test_examples_can_be_copied_however_narrow_the_terminal(call, topic):
     assert shown.count("\n  - ") == 1
 
 
-def test_explain_for_machines(call):
+def test_explain_json_gives_structured_output(call):
     bugs = json.loads(call("explain", "devnet", "--json").stdout)["bugs"]
     assert len(bugs) >= 10
     assert set(bugs[0]) == {"name", "about", "caught_by", "expectation", "reason_has"}
     assert json.loads(call("explain", "kill", "--json").stdout)["short"] == "of"
 
 
-def test_explain_what_is_not_there(call):
+def test_unknown_topic_is_rejected_with_a_suggestion(call):
     done = call("explain", "partitoin")
     assert done.exit_code == 2
     assert "did you mean 'partition'" in done.stderr

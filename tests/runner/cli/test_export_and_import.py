@@ -12,7 +12,7 @@ EXPERIMENT = {
 }
 
 
-def test_a_scenario_goes_out_and_comes_back(call, folder):
+def test_scenario_round_trips_through_export_and_import(call, folder):
     done = call("export", "good.yaml", "--output", "out.json", "--seed", 5, "--set", "network.nodes.count=6")
     assert (done.exit_code, done.stderr) == (0, "")
     assert done.stdout == "out.json written: 'chaos run out.json' runs it\n"
@@ -24,14 +24,14 @@ def test_a_scenario_goes_out_and_comes_back(call, folder):
     assert "{at: 2s, for: 4s, partition: halves, name: split}" in back.stdout
 
 
-def test_the_ending_says_whether_it_is_yaml(call, folder):
+def test_output_file_extension_selects_yaml(call, folder):
     assert call("export", "good.yaml", "-o", "out.yml").exit_code == 0
     written = (folder / "out.yml").read_text()
     assert not written.startswith("{")
     assert yaml.safe_load(written) == json.loads(call("export", "good.yaml").stdout)
 
 
-def test_what_is_left_out_is_said_on_standard_error(call, folder):
+def test_omissions_are_reported_on_stderr(call, folder):
     (folder / "poke.json").write_text(json.dumps(EXPERIMENT))
     done = call("import", "poke.json")
     assert done.exit_code == 0
@@ -41,7 +41,7 @@ def test_what_is_left_out_is_said_on_standard_error(call, folder):
     assert made["scenario"] == done.stdout
 
 
-def test_what_ends_otherwise_than_in_the_toolkit_is_noted(call, folder):
+def test_import_notes_behaviour_that_differs_from_chaos_toolkit(call, folder):
     asks = {"type": "probe", "name": "api", "provider": {"type": "http", "url": "http://x"}}
     hypothesis = {"title": "x", "probes": [{**asks, "tolerance": 200}]}
     both = {"title": "x", "steady-state-hypothesis": hypothesis, "method": [asks]}
@@ -68,7 +68,7 @@ def test_a_scenario_that_exists_is_not_overwritten(call, folder):
     assert (folder / "good.yaml").read_text() == before
 
 
-def test_the_network_is_named_as_seen_from_the_scenario(call, folder):
+def test_network_path_is_written_relative_to_the_scenario(call, folder):
     (folder / "poke.json").write_text(json.dumps(EXPERIMENT))
     (folder / "net.yaml").write_text("driver: local\nnodes: {count: 3, use: devnet}\n")
     (folder / "deep").mkdir()

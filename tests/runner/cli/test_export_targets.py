@@ -5,7 +5,7 @@ import json
 import pytest
 
 
-def test_the_verdict_stands_in_the_textfile(call, engine, folder):
+def test_textfile_export_contains_the_verdict(call, engine, folder):
     engine.runs = [("violated", 1)]
     done = call("run", "good.yaml", "--export", "textfile:seatrial.prom")
     assert done.exit_code == 1
@@ -15,15 +15,15 @@ def test_the_verdict_stands_in_the_textfile(call, engine, folder):
 
 
 @pytest.mark.parametrize("target", ["textfile:~/seatrial.prom", "ecs:~/events.json"])
-def test_a_file_in_the_home_folder(call, engine, folder, monkeypatch, target):
-    """The shell leaves such a word as it is."""
+def test_tilde_is_expanded_in_export_paths(call, engine, folder, monkeypatch, target):
+    """The shell does not expand a tilde in this position."""
     monkeypatch.setenv("HOME", str(folder / "home"))
     (folder / "home").mkdir()
     assert call("run", "good.yaml", "--export", target).exit_code == 0
     assert (folder / "home" / target.partition("/")[2]).exists()
 
 
-def test_a_target_that_is_down_is_told_and_changes_nothing(call, engine):
+def test_failing_export_target_is_reported_and_does_not_change_the_verdict(call, engine):
     done = call("run", "good.yaml", "--json", "--export", "textfile:not/there.prom")
     assert done.exit_code == 0
     assert json.loads(done.stdout)["verdict"] == "held"
@@ -40,7 +40,9 @@ def test_a_target_that_is_down_is_told_and_changes_nothing(call, engine):
     ],
 )
 @pytest.mark.parametrize("command", ["run", "gate", "sweep", "watch", "explore"])
-def test_what_is_no_target_is_refused_before_anything_starts(call, engine, folder, command, target, told):
+def test_invalid_export_target_is_rejected_before_anything_starts(
+    call, engine, folder, command, target, told
+):
     done = call(command, "good.yaml", "--export", target)
     assert done.exit_code == 2
     assert told in done.stderr
@@ -48,14 +50,14 @@ def test_what_is_no_target_is_refused_before_anything_starts(call, engine, folde
     assert not (folder / "runs").exists()
 
 
-def test_two_things_do_not_share_standard_output(call, engine):
+def test_json_output_and_export_to_stdout_are_mutually_exclusive(call, engine):
     done = call("run", "good.yaml", "--json", "--export", "ecs:-")
     assert done.exit_code == 2
     assert "standard output" in done.stderr
     assert engine.asked == []
 
 
-def test_the_dashboard_is_printed_as_grafana_imports_it(call):
+def test_dashboard_command_prints_grafana_json(call):
     done = call("dashboard")
     assert done.exit_code == 0
     assert json.loads(done.stdout)["title"] == "Seatrial"

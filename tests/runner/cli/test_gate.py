@@ -40,7 +40,7 @@ def said(tmp_path, monkeypatch, capsys):
     return call
 
 
-def test_without_an_answer_the_json_has_its_shape_and_says_why(said, tmp_path):
+def test_gate_that_cannot_start_prints_the_usual_json_keys_with_a_reason(said, tmp_path):
     (tmp_path / "taken").touch()
     (tmp_path / "gate.json").write_text("{}")
     cases = [

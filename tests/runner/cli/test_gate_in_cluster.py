@@ -149,7 +149,7 @@ def test_monitoring_gets_each_verdict(run):
     assert len(set(expected)) == 4
 
 
-def test_trials_run_in_pods_and_their_folders_come_here(run):
+def test_trials_run_in_pods_and_their_folders_are_downloaded(run):
     decision, course = run(("good", 4), words=["--allow-exec"])
     assert decision.answer == "launch", decision
     assert (Job.made["pods"], Job.made["privileged"], Job.deleted) == (2, True, ["run-x"])
@@ -159,7 +159,7 @@ def test_trials_run_in_pods_and_their_folders_come_here(run):
     assert course.results[0].reasons == ("--quiet --allow-exec --fail-early",)
 
 
-def test_what_still_runs_is_ended_and_heals_once_the_answer_is_certain(run):
+def test_running_trials_are_stopped_gracefully_once_the_decision_is_certain(run):
     decision, course = run(("bad", 1), ("long", 1))
     assert (decision.answer, course.ended_by) == ("do not launch", "")
     assert [r.outcome for r in course.results] == ["violated"]
@@ -181,26 +181,26 @@ def test_ctrl_c_ends_the_trials_and_the_job(run):
     assert (course.results, Job.deleted) == ([], ["run-x"])
 
 
-def test_a_pod_that_cannot_be_had_is_done_without(run):
+def test_gate_continues_without_an_unschedulable_pod(run):
     Job.lost.add(1)
     assert run(("good", 3))[0].answer == "launch"
 
 
-def test_without_any_pod_the_gate_says_why(run):
+def test_gate_reports_the_reason_if_no_pod_can_be_scheduled(run):
     Job.lost.update((0, 1))
     decision, _ = run(("good", 3))
     assert decision.answer == "cannot tell"
     assert "there is no room for it" in decision.reasons[0]
 
 
-def test_a_pod_that_falls_silent_is_not_waited_for(run, monkeypatch):
+def test_unresponsive_pod_times_out(run, monkeypatch):
     monkeypatch.setattr(pod_pool, "SILENT_S", 1.0)
     decision, course = run(("long", 1), count=1)
     assert decision.answer == "cannot tell"
     assert "stopped responding" in course.results[0].reasons[0]
 
 
-def test_a_trial_whose_way_broke_heals_before_the_next_one_begins_in_its_pod(tmp_path, monkeypatch):
+def test_disconnected_trial_heals_before_the_next_one_starts_in_its_pod(tmp_path, monkeypatch):
     monkeypatch.setattr(Job, "folder", tmp_path)
     pod = Job(None, "", "", 0)
     first = pod.speak(["trial"])
@@ -221,7 +221,7 @@ def test_a_trial_whose_way_broke_heals_before_the_next_one_begins_in_its_pod(tmp
     assert results == [4, 0]
 
 
-def test_where_the_pods_are_must_be_known(call, tmp_path):
+def test_in_cluster_gate_requires_a_context_and_an_image(call, tmp_path):
     (tmp_path / "one.yaml").write_text(yaml.safe_dump({**SCENARIO, "name": "one"}))
     asked = {"seatrial": 1, "gate": "launch", "scenarios": [{"file": "one.yaml"}]}
     (tmp_path / "gate.yaml").write_text(yaml.safe_dump(asked))

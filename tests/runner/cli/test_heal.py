@@ -46,7 +46,7 @@ def agent(folder, monkeypatch):
             continue
 
 
-def test_heal_finds_nothing(call, agent):
+def test_heal_reports_when_there_is_nothing_to_heal(call, agent):
     done = call("heal")
     assert done.exit_code == 0
     assert "nothing to heal" in done.stdout
@@ -83,7 +83,7 @@ def test_heal_ends_an_agent_whose_runner_is_gone(call, agent):
     assert orphans._stat(pid) is None
 
 
-def test_heal_leaves_an_agent_that_keeps_a_folder_to_its_folder(call, agent, folder):
+def test_heal_does_not_treat_an_agent_with_a_state_folder_as_an_orphan(call, agent, folder):
     child = subprocess.Popen(
         [sys.executable, str(folder / "faults/agent/__main__.py"), "attach", "--state", "x", "--run", "y"],
         stdout=subprocess.PIPE,
@@ -134,7 +134,7 @@ def stat_of(pid):
     return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
 
 
-def test_heal_undoes_what_a_folder_records(call, agent, folder, monkeypatch):
+def test_heal_applies_the_undo_records_of_a_state_folder(call, agent, folder, monkeypatch):
     state = folder / "state" / "0123456789abcdef"
     state.mkdir(parents=True)
     state.chmod(0o700)
@@ -160,7 +160,7 @@ def test_heal_undoes_what_a_folder_records(call, agent, folder, monkeypatch):
         stopped.wait()
 
 
-def test_heal_says_who_still_holds_a_network(call, agent, monkeypatch):
+def test_heal_names_the_run_that_still_locks_a_network(call, agent, monkeypatch):
     holder = {"run": "one.abc", "owner": "me (pid 7 on east)", "since": "2026-01-01T00:00:00Z", "pid": 9}
     held = [(Path("/run/seatrial/x"), state_directories.HealResult(holder=holder))]
     monkeypatch.setattr(state_directories, "heal_all", lambda: iter(held))

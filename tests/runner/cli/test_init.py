@@ -3,11 +3,11 @@
 import json
 
 
-def test_schema(call):
+def test_schema_command_prints_a_json_schema(call):
     assert json.loads(call("schema").stdout)["type"] == "object"
 
 
-def test_init_writes_a_scenario_that_checks_and_overwrites_nothing(call, folder):
+def test_init_writes_a_valid_scenario_and_never_overwrites(call, folder):
     assert call("init", "my.yaml").exit_code == 0
     assert call("check", "my.yaml").exit_code == 0
     before = (folder / "my.yaml").read_text()

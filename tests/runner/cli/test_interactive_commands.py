@@ -53,7 +53,7 @@ def live(folder):
     server.close()
 
 
-def test_exec_passes_everything_on(program, live):
+def test_exec_forwards_stdin_stdout_stderr_and_the_exit_code(program, live):
     code = "import sys; sys.stdout.write(sys.stdin.read().upper()); sys.stderr.write('oh'); sys.exit(7)"
     done = program("exec", "n1", "--", sys.executable, "-c", code, input="hello")
     assert (done.returncode, done.stdout, done.stderr) == (7, "HELLO", "oh")
@@ -61,13 +61,13 @@ def test_exec_passes_everything_on(program, live):
     assert not list(Path("runs").glob("*/exec-*")), "the pipes are gone"
 
 
-def test_exec_with_much_output_and_no_input(program, live):
+def test_exec_delivers_large_output_with_empty_stdin(program, live):
     code = "print('x' * 300000)"
     done = program("exec", "n1", "--", sys.executable, "-c", code, stdin=subprocess.DEVNULL)
     assert len(done.stdout) == 300001
 
 
-def test_exec_of_a_command_that_is_killed(program, live):
+def test_exec_exits_with_137_if_the_command_is_killed(program, live):
     done = program("exec", "n1", "--", "sh", "-c", "kill -9 $$", stdin=subprocess.DEVNULL)
     assert done.returncode == 137
 
@@ -77,13 +77,13 @@ def test_exec_passes_options_to_the_command(program, live):
     assert done.stdout == "--json -q\n"
 
 
-def test_exec_in_a_node_that_is_not_there(program, live):
+def test_exec_in_an_unknown_node_fails(program, live):
     done = program("exec", "n9", "--", "true", stdin=subprocess.DEVNULL)
     assert (done.returncode, done.stderr) == (4, "seatrial: there is no node 'n9'\n")
     assert not list(Path("runs").glob("*/exec-*"))
 
 
-def test_inject(call, live):
+def test_inject_sends_the_step_and_prints_its_targets(call, live):
     done = call("inject", "partition=halves", "for=10s")
     assert done.stdout == "injected injected-1: n1–n3\n"
     assert live[0] == {"do": "inject", "step": "partition: halves\nfor: 10s", "seed": None}
@@ -99,7 +99,7 @@ def test_inject(call, live):
         ["--run=runs/20261124-100000-pair", "when=height >= 5", "kill=n1"],
     ],
 )
-def test_what_is_asked_at_once_is_what_the_command_line_asks(call, live, capsys, words):
+def test_inject_fast_path_sends_the_same_request_as_the_full_cli(call, live, capsys, words):
     assert control_client.try_fast_inject(["inject", *words]) == 0
     assert call("inject", *words).stdout == capsys.readouterr().out
     assert live[0] == live[1]
@@ -112,12 +112,12 @@ def test_what_is_asked_at_once_is_what_the_command_line_asks(call, live, capsys,
         *(["kill=n1", "--seed", "x"], ["kill=n1", "kill=n2"], ["kill"], ["=n1"], ["kill=n1", "--run", ""]),
     ],
 )
-def test_what_is_not_plain_is_left_to_the_command_line(live, words):
+def test_inject_fast_path_defers_unusual_arguments_to_the_full_cli(live, words):
     assert control_client.try_fast_inject(["inject", *words]) is None
     assert live == []
 
 
-def test_nothing_heavy_is_loaded_to_inject(folder, live):
+def test_inject_imports_no_heavy_modules(folder, live):
     code = (
         "import atexit, sys\n"
         "heavy = {'typer', 'click', 'yaml', 'pydantic', 'pathlib'}\n"
@@ -131,23 +131,23 @@ def test_nothing_heavy_is_loaded_to_inject(folder, live):
 
 
 @pytest.mark.parametrize("words", [["partition"], ["a: [", "b"], ["=x"]])
-def test_what_is_no_step_is_bad_input(call, live, words):
+def test_inject_with_a_malformed_step_exits_with_2(call, live, words):
     done = call("inject", *words)
     assert done.exit_code == 2
     assert live == []
 
 
-def test_what_the_network_refuses_is_bad_input(program, live):
+def test_inject_rejected_by_the_runner_exits_with_2(program, live):
     done = program("inject", "kill=n9")
     assert (done.returncode, done.stderr) == (2, "seatrial: there is no node 'n9'\n")
 
 
-def test_down(call, live):
+def test_down_sends_a_down_request(call, live):
     assert call("down").exit_code == 0
     assert live == [{"do": "down"}]
 
 
-def test_a_socket_that_a_killed_runner_left_is_passed_over(call, live, folder):
+def test_stale_control_socket_of_a_killed_runner_is_ignored(call, live, folder):
     left = folder / "runs" / "20261124-110000-killed"
     left.mkdir()
     with socket.socket(socket.AF_UNIX) as link:
@@ -160,14 +160,14 @@ def test_a_socket_that_a_killed_runner_left_is_passed_over(call, live, folder):
     assert listed.count("(its network is up)") == 1
 
 
-def test_nothing_is_live(call):
+def test_commands_exit_with_4_without_a_live_network(call):
     for command in (["down"], ["inject", "kill=n1"], ["exec", "n1", "true"], ["down", "--run", "nowhere"]):
         done = call(*command)
         assert done.exit_code == 4
         assert "no live network" in done.stderr
 
 
-def test_up_has_no_timeline_and_stays(call, engine):
+def test_up_drops_the_timeline_and_keeps_the_network_running(call, engine):
     done = call("up", "good.yaml", "--seed", 5)
     assert done.exit_code == 0
     scenario, options = engine.asked[0]

@@ -36,7 +36,7 @@ def recorded(folder):
     return directory.path
 
 
-def test_judge_from_the_journal_alone(call, recorded):
+def test_judge_derives_the_verdict_without_adding_files_to_the_run(call, recorded):
     before = sorted(p.name for p in recorded.iterdir())
     done = call("judge", recorded)
     assert done.exit_code == 4
@@ -45,7 +45,7 @@ def test_judge_from_the_journal_alone(call, recorded):
     assert sorted(p.name for p in recorded.iterdir()) == before, "the run directory is left as it is"
 
 
-def test_judge_by_other_expectations(call, recorded, folder):
+def test_judge_can_use_the_expectations_of_another_scenario(call, recorded, folder):
     (folder / "other.yaml").write_text(
         GOOD.replace("{after: split, within: 5s, that: connected}", "{always: up}")
     )
@@ -58,7 +58,7 @@ def test_judge_by_other_expectations(call, recorded, folder):
     assert names == ["always"]
 
 
-def test_judge_what_is_no_run(call, recorded, folder):
+def test_judge_rejects_a_missing_run_or_invalid_journal(call, recorded, folder):
     assert call("judge", "nowhere").exit_code == 2
     (recorded / "journal.jsonl").write_text("no journal\nat all\n")
     done = call("judge", recorded)
@@ -66,7 +66,7 @@ def test_judge_what_is_no_run(call, recorded, folder):
     assert len(done.stderr.splitlines()) == 1
 
 
-def test_replay_hits_the_same(call, recorded, engine):
+def test_replay_uses_the_recorded_seed_and_targets(call, recorded, engine):
     done = call("replay", recorded, "--out", "again", "--quiet")
     assert done.exit_code == 0
     scenario, options = engine.asked[0]

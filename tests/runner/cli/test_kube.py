@@ -12,7 +12,7 @@ from runner.networks.kubernetes.job import JobEnded
 from tests.runner.cli.valid_scenario import GOOD
 
 
-def test_rights_are_objects_for_the_namespaces_that_were_named(call):
+def test_plan_rights_prints_wildcard_free_roles_for_the_given_namespaces(call):
     done = call("kube", "plan-rights", "--namespace", "one", "--namespace", "two", "--agents", "chaos")
     made = list(yaml.safe_load_all(done.stdout))
     places = [(o["kind"], o["metadata"].get("namespace", o["metadata"]["name"])) for o in made]
@@ -23,12 +23,12 @@ def test_rights_are_objects_for_the_namespaces_that_were_named(call):
     assert not any("*" in rule[key] for rule in rules for key in ("apiGroups", "resources", "verbs"))
 
 
-def test_a_namespace_that_has_the_network_and_the_agents_gets_one_role_with_all():
+def test_namespace_shared_by_network_and_agents_gets_one_combined_role():
     (role,) = (o for o in rbac.manifests(["net"], "net") if o["kind"] == "Role")
     assert {"jobs", "leases"} <= {name for rule in role["rules"] for name in rule["resources"]}
 
 
-def test_rights_for_chaos_mesh_are_given_where_it_is_asked_for():
+def test_chaos_mesh_permissions_are_granted_only_for_that_mechanism():
     def resources(mechanism):
         made = rbac.manifests(["net"], mechanism=mechanism)
         return {name for o in made for rule in o.get("rules", ()) for name in rule["resources"]}
@@ -60,7 +60,7 @@ def test_a_failed_deployment_cannot_be_kept_from_inside_the_cluster(call, folder
         assert (done.exit_code, "--keep-failed" in done.stderr) == (2, True)
 
 
-def test_a_dry_run_says_who_would_be_hit_and_does_nothing(call, folder):
+def test_dry_run_prints_the_targets_and_creates_no_files(call, folder):
     before = sorted(folder.iterdir())
     done = call("run", "good.yaml", "--dry-run", "--seed", 3)
     assert done.exit_code == 0
@@ -69,11 +69,11 @@ def test_a_dry_run_says_who_would_be_hit_and_does_nothing(call, folder):
     assert sorted(folder.iterdir()) == before
 
 
-def test_doctor_wants_a_driver_for_a_network(call):
+def test_doctor_network_option_requires_a_driver(call):
     assert call("doctor", "--network", "x.yaml").exit_code == 2
 
 
-def test_a_trial_that_never_starts_in_the_cluster_is_taken_away(monkeypatch, call):
+def test_in_cluster_job_that_never_starts_is_deleted(monkeypatch, call):
     deleted = []
 
     class Stuck:
@@ -90,7 +90,7 @@ def test_a_trial_that_never_starts_in_the_cluster_is_taken_away(monkeypatch, cal
     assert (done.exit_code, deleted) == (4, ["run-1"])
 
 
-def test_a_trial_from_the_cluster_leaves_evidence_too(monkeypatch, call, folder):
+def test_kube_follow_writes_a_manifest_only_with_the_evidence_option(monkeypatch, call, folder):
     class Ended:
         """Its run is a folder with one file."""
 

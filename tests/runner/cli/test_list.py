@@ -5,7 +5,7 @@ import json
 from tests.runner.cli.valid_scenario import GOOD, ROOT
 
 
-def test_list_shipped(call):
+def test_list_shows_every_shipped_scenario_with_a_description(call):
     done = call("list")
     assert "halves.yaml" in done.stdout
     assert "(no description)" not in done.stdout
@@ -14,7 +14,7 @@ def test_list_shipped(call):
     assert len(rows) == len(files) > 20
 
 
-def test_list_region_sets_with_their_source(call):
+def test_list_shows_region_sets_with_their_source(call):
     said = call("list").stdout
     for row in json.loads(call("list", "--json").stdout)["regions"]:
         assert f"regions '{row['name']}': {row['about']}\n    {row['source']}\n" in said
@@ -22,7 +22,7 @@ def test_list_region_sets_with_their_source(call):
     assert "regions" not in call("list", ".").stdout
 
 
-def test_list_runs_and_broken_files(call, engine, folder):
+def test_list_shows_runs_with_their_verdicts_and_invalid_files(call, engine, folder):
     engine.runs = [("violated", 1)]
     call("run", "good.yaml")
     (folder / "runs/run-1/scenario.yaml").write_text(GOOD)

@@ -71,7 +71,7 @@ def test_help_imports_nothing_heavy(program):
     assert not HEAVY & {m.split(".")[0] for m in modules}
 
 
-def test_check_leaves_the_rest_unloaded():
+def test_check_imports_no_heavy_modules():
     code = (
         "import atexit, sys\n"
         "heavy = {'networkx', 'rich', 'numpy', 'rustworkx'}\n"
@@ -103,26 +103,26 @@ def test_every_command_has_help_with_an_example(call):
     assert {c.name or c.callback.__name__ for c in app.registered_commands} == set(COMMANDS)
 
 
-def test_summaries_of_commands_are_whole(call):
+def test_command_summaries_in_help_are_not_truncated(call):
     assert not [line for line in call("--help").output.splitlines()[1:] if line.endswith("...")]
 
 
-def test_version(program):
+def test_version_option_prints_the_version(program):
     assert program("--version").stdout == f"seatrial {__version__}\n"
 
 
 @pytest.mark.parametrize(
     "arguments", [["nothing"], ["run"], ["run", "good.yaml", "--jobs", "0"], ["check", "--what", "x"]]
 )
-def test_a_mistake_on_the_command_line_is_bad_input(program, arguments):
+def test_usage_error_exits_with_2_without_a_traceback(program, arguments):
     done = program(*arguments)
     assert done.returncode == 2
     assert "Error:" in done.stderr
     assert "Traceback" not in done.stderr
 
 
-def test_a_file_in_the_home_folder_may_follow_an_equals_sign(program, folder, monkeypatch):
-    """Of which the shell takes no notice."""
+def test_tilde_after_an_equals_sign_is_expanded(program, folder, monkeypatch):
+    """The shell does not expand a tilde in this position."""
     monkeypatch.setenv("HOME", str(folder / "home"))
     (folder / "home").mkdir()
     assert program("plan", "good.yaml", "--svg=~/plan.svg").returncode == 0
@@ -130,7 +130,7 @@ def test_a_file_in_the_home_folder_may_follow_an_equals_sign(program, folder, mo
     assert not (folder / "~").exists()
 
 
-def test_what_is_for_a_command_in_a_node_stays_as_it_is(monkeypatch):
+def test_tilde_is_not_expanded_in_the_arguments_of_an_exec_command(monkeypatch):
     monkeypatch.setenv("HOME", "/home/me")
     words = ["exec", "--run=~/runs/1", "n1", "tar", "--file=~/x", "--", "ls", "--run=~/y"]
     assert _expand_home(words) == ["exec", "--run=/home/me/runs/1", *words[2:]]
@@ -159,7 +159,7 @@ def test_unexpected_exceptions_are_one_line(program):
 
 
 @pytest.mark.parametrize("arguments", [("explain",), ("schema",), ("--help",)])
-def test_a_reader_that_goes_away_is_no_error(program, folder, arguments):
+def test_broken_stdout_pipe_prints_no_error(program, folder, arguments):
     reading, writing = os.pipe()
     os.close(reading)
     child = subprocess.run(
@@ -178,7 +178,7 @@ def command_line(*arguments):
     return [sys.executable, "-m", "runner.cli.main", *arguments]
 
 
-def test_closed_standard_streams_are_no_error(program, folder):
+def test_closed_standard_streams_do_not_change_the_exit_code(program, folder):
     env = {**os.environ, "PYTHONPATH": str(ROOT)}
     closing = ["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh"]
     assert subprocess.run([*closing, *command_line("explain")], env=env, check=False).returncode == 0
@@ -188,7 +188,7 @@ def test_closed_standard_streams_are_no_error(program, folder):
 
 
 @pytest.mark.skipif(not os.path.exists("/dev/full"), reason="there is no /dev/full")
-def test_an_output_that_cannot_be_written_is_said_in_one_line(program, folder):
+def test_unwritable_stdout_gives_a_one_line_error(program, folder):
     with open("/dev/full", "w") as full:
         child = subprocess.run(
             command_line("explain"),
@@ -202,7 +202,7 @@ def test_an_output_that_cannot_be_written_is_said_in_one_line(program, folder):
     assert child.returncode == 4
 
 
-def test_order_of_exit_codes():
+def test_worst_exit_code_follows_the_severity_order():
     assert exit_codes.worst([0, 3, 1, 4, 5]) == 5
     assert exit_codes.worst([0, 3, 1, 4]) == 4
     assert exit_codes.worst([0, 3, 1]) == 1
@@ -217,7 +217,9 @@ def test_order_of_exit_codes():
     ("environment", "wanted", "coloured"),
     [({}, True, True), ({"NO_COLOR": "1"}, True, False), ({"TERM": "dumb"}, True, False), ({}, False, False)],
 )
-def test_colours(monkeypatch, environment, wanted, coloured):
+def test_colour_output_respects_no_color_dumb_terminals_and_the_option(
+    monkeypatch, environment, wanted, coloured
+):
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.delenv("NO_COLOR", raising=False)
     for name, value in environment.items():
@@ -230,12 +232,12 @@ def test_colours(monkeypatch, environment, wanted, coloured):
     assert console.paint(Terminal(), wanted=wanted).on is coloured
 
 
-def test_no_colours_off_a_terminal(call):
+def test_output_has_no_colours_when_not_on_a_terminal(call):
     assert "\x1b" not in call("explain").output
 
 
-def test_a_users_own_runner_is_not_in_the_way(tmp_path):
-    """Nor in that of the programs that the command starts."""
+def test_user_modules_named_runner_or_faults_do_not_shadow_seatrial(tmp_path):
+    """The same is true in the subprocesses that the command starts."""
     (tmp_path / "runner.py").write_text("raise SystemExit(1)\n")
     (tmp_path / "faults").mkdir()
     (tmp_path / "faults" / "__init__.py").write_text("raise SystemExit(1)\n")

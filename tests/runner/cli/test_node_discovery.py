@@ -28,19 +28,19 @@ def asked(folder, monkeypatch):
     return times
 
 
-def test_check_asks_nobody(call, asked):
+def test_check_does_not_run_discovery(call, asked):
     done = call("check", "good.yaml", "--network", "pods.yaml")
     assert done.output == "good.yaml: ok (nodes discovered at run time, 1 fault, 1 expectation)\n"
     assert not asked
 
 
-def test_plan_asks_first(call, asked):
+def test_plan_discovers_the_nodes_first(call, asked):
     done = call("plan", "good.yaml", "--network", "pods.yaml", "--seed", 3, "--json")
     assert asked == ["kubernetes"]
     assert json.loads(done.stdout)["nodes"] == [f"miner-{i}" for i in range(6)]
 
 
-def test_a_cluster_that_does_not_answer(call, asked, monkeypatch):
+def test_unreachable_cluster_exits_with_4(call, asked, monkeypatch):
     def silent(network, *, folder):
         raise NetworkError("no cluster answers")
 
@@ -50,7 +50,7 @@ def test_a_cluster_that_does_not_answer(call, asked, monkeypatch):
     assert "no cluster answers" in done.stderr
 
 
-def test_a_name_that_is_not_there(call, asked, folder):
+def test_unknown_node_name_passes_check_but_fails_run_after_discovery(call, asked, folder):
     (folder / "wrong.yaml").write_text(GOOD.replace("partition: halves", "isolate: miner-9"))
     assert call("check", "wrong.yaml", "--network", "pods.yaml").exit_code == 0
     done = call("run", "wrong.yaml", "--network", "pods.yaml")
@@ -59,7 +59,7 @@ def test_a_name_that_is_not_there(call, asked, folder):
     assert "no node, group or step 'miner-9'" in done.stderr
 
 
-def test_a_run_is_judged_by_who_was_there(call, asked, folder):
+def test_judge_uses_the_recorded_nodes_without_discovery(call, asked, folder):
     loaded = load(folder / "good.yaml", network=folder / "pods.yaml", survey=drivers.survey)
     run = RunDirectory.create(folder / "runs", "pair")
     run.write_scenario(loaded.scenario)

@@ -5,7 +5,7 @@ import json
 import pytest
 
 
-def test_a_plan_with_a_drawn_seed_says_how_to_run_it(call, folder):
+def test_plan_with_a_random_seed_prints_how_to_reproduce_it(call, folder):
     for command in (["plan"], ["run", "--dry-run"]):
         said = call(*command, "good.yaml").stdout
         seed = said.partition("seed ")[2].split()[0]
@@ -15,7 +15,7 @@ def test_a_plan_with_a_drawn_seed_says_how_to_run_it(call, folder):
     assert "reproduces this plan" not in call("plan", "good.yaml").stdout
 
 
-def test_a_plan_says_what_control_groups_here_cannot_do(call, folder, monkeypatch):
+def test_plan_warns_about_a_missing_cgroup_controller(call, folder, monkeypatch):
     text = (folder / "good.yaml").read_text().replace("partition: halves", "starve: {of: n1, cpu: 20%}")
     (folder / "tight.yaml").write_text(text)
     monkeypatch.setattr("faults.agent.conditions.limits.cgroups.find", list)
@@ -45,7 +45,7 @@ def test_a_plan_warns_of_storage_faults_that_cannot_run_here(call, folder, monke
     assert f"disk: this machine cannot {warning}" in text if warning else "machine cannot" not in text
 
 
-def test_plan(call, folder):
+def test_plan_is_reproducible_and_supports_text_svg_and_json(call, folder):
     done = call("plan", "good.yaml", "--seed", 3, "--svg", "plan.svg")
     assert done.exit_code == 0
     assert "seed 3" in done.stdout

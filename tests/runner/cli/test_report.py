@@ -22,7 +22,7 @@ GATE = {
 }
 
 
-def test_a_trial_that_was_killed_at_once_costs_no_gate_its_page(tmp_path, capsys):
+def test_gate_report_is_written_even_if_a_trial_has_an_empty_journal(tmp_path, capsys):
     (tmp_path / "trials/killed").mkdir(parents=True)
     (tmp_path / "trials/killed/journal.jsonl").touch()
     html_reports.write_gate(tmp_path, GATE)
@@ -30,7 +30,7 @@ def test_a_trial_that_was_killed_at_once_costs_no_gate_its_page(tmp_path, capsys
     assert "killed" in capsys.readouterr().err
 
 
-def test_older_runs_and_gates_get_theirs(call, tmp_path):
+def test_report_is_generated_for_runs_and_gates_of_older_releases(call, tmp_path):
     release, name = RUNS[0]
     with tarfile.open(HERE / release / "runs.tar.xz") as archive:
         members = [m for m in archive.getmembers() if m.name.startswith(f"runs/{name}/")]

@@ -23,7 +23,7 @@ GATE = "seatrial: 1\ngate: launch\nscenarios: [{file: good.yaml}]\n"
         ),
     ],
 )
-def test_it_is_refused_with_the_remedy(words, said, tmp_path, monkeypatch):
+def test_invalid_watch_input_is_rejected_with_the_fix(words, said, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "good.yaml").write_text(GOOD)
     (tmp_path / "gate.yaml").write_text(GATE)

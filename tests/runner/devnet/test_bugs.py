@@ -213,25 +213,25 @@ def trial(bugs: list[str], fault) -> Simulation:
     return s
 
 
-def test_every_shipped_bug_is_shown():
+def test_every_shipped_bug_has_a_test_case():
     assert set(catalogue()) == set(SHOWN)
 
 
 @pytest.mark.parametrize("name", SHOWN)
-def test_it_misbehaves(name):
+def test_bug_shows_its_symptom_in_simulation(name):
     fault, shows = SHOWN[name]
     assert shows(trial([name], fault))
 
 
 @pytest.mark.parametrize("fault", dict.fromkeys(fault for fault, _ in SHOWN.values()))
-def test_a_right_network_does_not(fault):
+def test_correct_network_shows_no_bug_symptom(fault):
     s = trial([], fault)
     for other, shows in SHOWN.values():
         if other is fault:
             assert not shows(s)
 
 
-def test_the_list_for_machines():
+def test_json_bug_list_is_complete_and_sorted():
     listed = as_json()["bugs"]
     assert len(listed) >= 10
     for one in listed:
@@ -245,19 +245,19 @@ def config(bugs, path=None) -> Config:
     return Config("v1", "", {}, {"v1": 1.0}, 0.0, 1.0, "", bugs=tuple(bugs), bugs_path=path)
 
 
-def test_bugs_are_laid_over_the_core():
+def test_bugs_override_methods_of_the_core_class():
     assert build(config([])) is Core
     both = build(config(["never-syncs", "forgets-peers"]))
     assert both.catch_up is catalogue()["never-syncs"].core.catch_up
     assert both.missing is catalogue()["forgets-peers"].core.missing
 
 
-def test_an_unknown_bug_is_refused_with_the_known_ones():
+def test_unknown_bug_is_rejected_with_the_valid_names():
     with pytest.raises(BadConfig, match="unknown bug 'no-such'; expected one of accepts-before-storing, "):
         build(config(["no-such"]))
 
 
-def test_a_folder_adds_bugs_and_may_be_read_again(tmp_path):
+def test_custom_bug_folder_can_be_loaded_repeatedly(tmp_path):
     (tmp_path / "mine.py").write_text(MINE)
     for _ in range(2):
         assert "mine" in catalogue(str(tmp_path))
@@ -276,7 +276,7 @@ def test_a_folder_adds_bugs_and_may_be_read_again(tmp_path):
         (MINE.replace("about=", "abot="), "TypeError"),
     ],
 )
-def test_a_broken_file_is_one_line(tmp_path, text, says):
+def test_broken_bug_file_gives_a_one_line_error(tmp_path, text, says):
     (tmp_path / "mine.py").write_text(text)
     with pytest.raises(BadConfig) as raised:
         catalogue(str(tmp_path))
@@ -285,7 +285,7 @@ def test_a_broken_file_is_one_line(tmp_path, text, says):
     assert "\n" not in str(raised.value)
 
 
-def test_a_missing_folder(tmp_path):
+def test_missing_bug_folder_is_rejected(tmp_path):
     with pytest.raises(BadConfig, match="does not exist"):
         catalogue(str(tmp_path / "none"))
 

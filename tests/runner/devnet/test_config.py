@@ -15,7 +15,7 @@ GOOD = {
 }
 
 
-def test_read():
+def test_valid_config_is_parsed():
     config = read(GOOD)
     assert config.names == ("v1", "v2", "v10"), "an order of its own, the same for all"
     assert config.number == 1
@@ -37,12 +37,12 @@ def test_read():
         ({"peers": 5}, "cannot be read"),
     ],
 )
-def test_nonsense(change, says):
+def test_invalid_config_values_are_rejected(change, says):
     with pytest.raises(BadConfig, match=says):
         read(GOOD | change)
 
 
 @pytest.mark.parametrize("key", ["name", "address", "genesis", "data"])
-def test_missing(key):
+def test_missing_required_key_is_rejected(key):
     with pytest.raises(BadConfig, match=f"lacks the key '{key}'"):
         read({name: value for name, value in GOOD.items() if name != key})

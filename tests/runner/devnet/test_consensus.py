@@ -103,7 +103,7 @@ def test_a_vote_follows_a_quorum_of_acks_and_is_stored_before_it_is_sent():
     assert order == ["stored", "sent"]
 
 
-def test_two_thirds_are_not_enough():
+def test_exactly_two_thirds_of_the_stake_is_not_a_quorum():
     three = Config(
         name="v1", address="", peers={}, stakes=dict.fromkeys(NAMES[:3], 1.0), genesis=0, layer_s=1, data=""
     )
@@ -115,7 +115,7 @@ def test_two_thirds_are_not_enough():
     assert not heavy.has_quorum(0b110)
 
 
-def test_it_never_votes_twice_in_a_layer():
+def test_node_never_votes_twice_in_a_layer():
     bench = Bench()
     layer = other_layer(1)
     bench.tick(layer + 0.3)
@@ -126,7 +126,7 @@ def test_it_never_votes_twice_in_a_layer():
     assert len(bench.voted) == 1
 
 
-def test_it_never_votes_twice_in_a_layer_across_a_crash():
+def test_node_never_votes_twice_in_a_layer_across_a_crash():
     bench = Bench()
     layer = other_layer(1)
     bench.tick(layer + 0.3)
@@ -141,7 +141,7 @@ def test_it_never_votes_twice_in_a_layer_across_a_crash():
     assert again.voted == [first.hash]
 
 
-def test_it_does_not_vote_when_its_clock_has_gone_back():
+def test_node_does_not_vote_after_its_clock_goes_back():
     bench = Bench()
     later = other_layer(20)
     bench.tick(later + 0.1)
@@ -153,7 +153,7 @@ def test_it_does_not_vote_when_its_clock_has_gone_back():
     assert len(bench.voted) == 1
 
 
-def test_it_does_not_vote_from_a_source_older_than_its_last():
+def test_node_does_not_vote_from_a_source_older_than_its_previous_one():
     bench = Bench()
     a = other_layer(1)
     bench.core.voted_source = a + 1
@@ -164,7 +164,7 @@ def test_it_does_not_vote_from_a_source_older_than_its_last():
     assert bench.voted == []
 
 
-def test_it_does_not_vote_for_what_leaves_the_justified_chain():
+def test_node_does_not_vote_for_a_block_off_the_justified_chain():
     bench = Bench()
     a, b = other_layer(1), other_layer(4)
     bench.tick(a + 0.1)
@@ -193,7 +193,7 @@ def test_consecutive_justified_blocks_finalize_the_first():
     assert any(line.startswith("finalized 1 ") for line in bench.log)
 
 
-def test_a_gap_of_a_layer_justifies_and_does_not_finalize():
+def test_votes_that_skip_a_layer_justify_but_do_not_finalize():
     bench = Bench()
     layer = other_layer(1)
     bench.tick(layer + 0.1)
@@ -207,7 +207,7 @@ def test_a_gap_of_a_layer_justifies_and_does_not_finalize():
     assert bench.core.ledger.finalized == root
 
 
-def test_votes_that_come_before_their_block_count_when_it_comes():
+def test_early_votes_count_once_their_block_arrives():
     bench = Bench()
     layer = other_layer(1)
     bench.tick(layer + 0.1)
@@ -239,18 +239,18 @@ class TestMemory:
         bench.acks(block, THREE, blank)
         return block
 
-    def test_it_votes_at_once_where_everybody_is_new(self):
+    def test_node_without_history_votes_immediately_if_all_nodes_are_new(self):
         bench = Bench(memory=False)
         block = self.show(bench, other_layer(3), blank=THREE)
         assert bench.voted == [block.hash]
 
-    def test_it_does_not_vote_where_others_remember(self):
+    def test_node_without_history_does_not_vote_if_its_peers_have_history(self):
         bench = Bench(memory=False)
         self.show(bench, other_layer(3), blank=0)
         assert bench.voted == []
         assert bench.core.tally(other_layer(3)).acks, "it acks all the same"
 
-    def test_fresh_votes_of_a_third_give_it_back(self):
+    def test_wiped_node_resumes_voting_after_fresh_votes_from_a_third_of_the_stake(self):
         bench = Bench(memory=False)
         a, b = other_layer(3), other_layer(8)
         root = bench.core.ledger.final[0]
@@ -259,7 +259,7 @@ class TestMemory:
         assert bench.voted == [block.hash]
         assert self.show(bench, b, blank=0).hash in bench.voted
 
-    def test_votes_of_layers_before_its_return_do_not(self):
+    def test_votes_from_before_its_restart_do_not_let_a_wiped_node_vote(self):
         bench = Bench(memory=False)
         layer = other_layer(3)
         bench.core.recall_after = layer
@@ -269,7 +269,7 @@ class TestMemory:
         assert bench.voted == []
         assert bench.core.blank
 
-    def test_it_waits_until_its_source_is_as_new_as_theirs(self):
+    def test_wiped_node_does_not_vote_until_its_source_is_as_recent_as_its_peers(self):
         bench = Bench(memory=False)
         layer = other_layer(8)
         bench.tick(layer + 0.1)
@@ -280,7 +280,7 @@ class TestMemory:
         assert bench.voted == []
         assert bench.core.voted_source == layer - 2
 
-    def test_it_is_on_disk(self):
+    def test_regained_voting_eligibility_is_persisted(self):
         bench = Bench(memory=False)
         self.show(bench, other_layer(3), blank=THREE)
         assert not Core(CONFIG, bench.disk).blank
@@ -288,7 +288,7 @@ class TestMemory:
 
 
 @pytest.mark.parametrize("offset", [-30.0, -0.8, 0.8, 30.0])
-def test_a_peer_with_another_clock_is_refused_and_let_in_when_it_is_right(offset):
+def test_peer_with_a_skewed_clock_is_refused(offset):
     bench = Bench()
     assert len(bench.core.ups()) == 1
     bench.get(Frame(pong=(bench.now.mono, bench.now.wall + offset)))
@@ -296,7 +296,7 @@ def test_a_peer_with_another_clock_is_refused_and_let_in_when_it_is_right(offset
     assert any(line.startswith("refused peer v2: its clock is") for line in bench.log)
 
 
-def test_a_slow_round_trip_is_not_held_against_a_clock():
+def test_slow_round_trip_is_not_mistaken_for_clock_skew():
     bench = Bench()
     bench.get(Frame(pong=(bench.now.mono - 2.0, bench.now.wall - 2.0)))
     assert len(bench.core.ups()) == 1

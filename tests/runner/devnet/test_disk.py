@@ -7,14 +7,14 @@ import pytest
 from runner.devnet.disk import Disk
 
 
-def test_what_was_appended_is_read(tmp_path):
+def test_appended_records_are_read_back_after_reopening(tmp_path):
     Disk(str(tmp_path)).append([["b", 1], ["v", 2]])
     again = Disk(str(tmp_path))
     again.append([["c", 3]])
     assert again.read() == [["b", 1], ["v", 2], ["c", 3]]
 
 
-def test_a_torn_end_is_cut_off_and_written_over(tmp_path):
+def test_torn_last_record_is_truncated_and_overwritten(tmp_path):
     disk = Disk(str(tmp_path))
     disk.append([["b", 1]])
     with (tmp_path / "chain.log").open("ab") as file:
@@ -25,7 +25,7 @@ def test_a_torn_end_is_cut_off_and_written_over(tmp_path):
     assert Disk(str(tmp_path)).read() == [["b", 1], ["v", 3]]
 
 
-def test_what_a_full_disk_took_in_part_is_taken_back(tmp_path):
+def test_partial_write_on_a_full_disk_is_rolled_back(tmp_path):
     disk = Disk(str(tmp_path))
     disk.append([["b", 1]])
     limit = resource.getrlimit(resource.RLIMIT_FSIZE)
@@ -39,6 +39,6 @@ def test_what_a_full_disk_took_in_part_is_taken_back(tmp_path):
     assert disk.read() == [["b", 1], ["t", "y"]]
 
 
-def test_lines_that_make_no_sense_are_passed_over(tmp_path):
+def test_corrupt_lines_are_skipped(tmp_path):
     (tmp_path / "chain.log").write_bytes(b'{}\nnonsense\n\xff\n[]\n["b",1]\n')
     assert Disk(str(tmp_path)).read() == [["b", 1]]

@@ -66,7 +66,7 @@ FIELDS = [
 
 @CALM
 @given(st.lists(frames, max_size=4), st.randoms(use_true_random=False))
-def test_round_trip_whatever_the_pieces(sent, rng):
+def test_frames_round_trip_however_the_stream_is_fragmented(sent, rng):
     stream = b"".join(encode(frame) for frame in sent)
     splitter, got = Splitter(), []
     while stream:
@@ -87,7 +87,7 @@ def test_round_trip_whatever_the_pieces(sent, rng):
 @example({"transactions": ['"']})
 @example({"head": [True, "x"]})
 @example({"peers": {"": ""}})
-def test_strange_fields_are_refused_or_read(given_fields):
+def test_arbitrary_field_values_are_rejected_or_round_trip(given_fields):
     try:
         frame = decode(json.dumps(given_fields).encode())
     except Malformed:
@@ -97,7 +97,7 @@ def test_strange_fields_are_refused_or_read(given_fields):
 
 @CALM
 @given(st.binary(max_size=200))
-def test_noise_is_refused_or_waited_out(noise):
+def test_random_bytes_are_rejected_or_buffered_without_crashing(noise):
     with contextlib.suppress(Malformed):
         Splitter().feed(noise)
 
@@ -105,24 +105,24 @@ def test_noise_is_refused_or_waited_out(noise):
 @pytest.mark.parametrize(
     "body", [b"", b"[]", b"\xff", b"[" * 100_000, b"9" * 5000, b'{"want": 1e400}', b'{"want": -1}', b"null"]
 )
-def test_refused(body):
+def test_malformed_frame_body_is_rejected(body):
     with pytest.raises(Malformed):
         decode(body)
 
 
-def test_a_length_beyond_all_bounds_is_refused_before_it_is_waited_for():
+def test_oversized_frame_is_rejected_from_its_length_prefix():
     with pytest.raises(Malformed):
         Splitter().feed((MAX_FRAME + 1).to_bytes(4, "big"))
 
 
-def test_without_transactions_blocks_are_as_older_nodes_know_them():
+def test_empty_block_keeps_the_hash_and_encoding_of_older_versions():
     block = Block(3, 1, "net", 2)
     assert block.hash == "eac797799846e94edf1b"
     assert encode(Frame(blocks=[block]))[4:] == b'{"blocks":[[3,1,"net",2]]}'
 
 
 @pytest.mark.parametrize("key", ["x", "x" * 128])
-def test_full_frames_are_within_bounds(key):
+def test_frames_of_full_blocks_stay_within_the_size_limit(key):
     full = [Block(n, n, "a" * 20, n, (key,) * MAX_TRANSACTIONS) for n in range(200)]
     blocks, at = [], 0
     while at < len(full):
@@ -134,5 +134,5 @@ def test_full_frames_are_within_bounds(key):
     assert blocks == full
 
 
-def test_an_unknown_field_is_passed_over():
+def test_unknown_field_is_ignored():
     assert decode(b'{"later": 1, "want": 3}') == Frame(want=3)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from runner.devnet import hosted
 
 
-def test_a_range_in_a_host_name_stands_for_several():
+def test_range_in_a_host_name_is_expanded():
     assert hosted.expand_ranges(["boot", "n-{9..11}.chain"]) == [
         "boot",
         "n-9.chain",
@@ -14,7 +14,7 @@ def test_a_range_in_a_host_name_stands_for_several():
     ]
 
 
-def test_a_node_is_the_one_whose_address_is_its_own(monkeypatch):
+def test_node_identifies_itself_by_the_name_that_resolves_to_a_local_address(monkeypatch):
     known = {"a.chain": "192.0.2.1", "b.chain": "127.0.0.7"}
     monkeypatch.setattr(hosted, "address_of", known.get)
     monkeypatch.setattr(hosted, "PEER_DNS_WAIT_S", 0.0)
@@ -23,14 +23,14 @@ def test_a_node_is_the_one_whose_address_is_its_own(monkeypatch):
     assert found == known
 
 
-def test_a_name_that_still_stands_for_a_predecessor_is_asked_for_again(monkeypatch):
+def test_stale_dns_record_is_resolved_again(monkeypatch):
     answers = iter(["192.0.2.1", "192.0.2.1", "127.0.0.7"])
     monkeypatch.setattr(hosted, "address_of", lambda _: next(answers))
     monkeypatch.setattr(hosted, "PAUSE_S", 0.0)
     assert hosted.resolve_hosts(["a.chain"]) == ("a.chain", {"a.chain": "127.0.0.7"})
 
 
-def test_a_stranger_is_no_node(monkeypatch, capsys):
+def test_startup_fails_if_no_name_resolves_to_this_host(monkeypatch, capsys):
     monkeypatch.setattr(hosted, "OWN_DNS_TIMEOUT_S", 0.0)
     monkeypatch.setattr(hosted, "address_of", lambda _: "192.0.2.1")
     monkeypatch.setattr(hosted, "exit_on_signal", lambda: None)

@@ -32,13 +32,13 @@ def ledger() -> Ledger:
 
 @CALM
 @given(st.integers(1, 10_000), st.integers(1, 120))
-def test_a_layer_has_distinct_proposers_of_the_network(layer, nodes):
+def test_proposers_of_a_layer_are_distinct_valid_nodes(layer, nodes):
     chosen = proposers(layer, nodes)
     assert len(set(chosen)) == len(chosen) == min(PROPOSERS, nodes)
     assert all(0 <= place < nodes for place in chosen)
 
 
-def test_everybody_gets_a_turn():
+def test_every_node_is_first_proposer_in_some_layer():
     assert {proposers(layer, NODES)[0] for layer in range(1, 200)} == set(range(NODES))
 
 
@@ -52,7 +52,7 @@ def test_the_longest_chain_is_followed_whatever_the_order_of_arrival(ledger):
     assert other.head == ledger.head
 
 
-def test_of_two_blocks_at_one_height_the_better_placed_proposers_is_followed(ledger):
+def test_best_ranked_proposer_wins_among_blocks_of_equal_height(ledger):
     root = ledger.head
     extend(ledger, root, 1, rank=2)
     best = extend(ledger, root, 1, rank=0)
@@ -60,7 +60,7 @@ def test_of_two_blocks_at_one_height_the_better_placed_proposers_is_followed(led
     assert ledger.head == best
 
 
-def test_a_justified_block_beats_any_length(ledger):
+def test_justified_block_beats_a_longer_chain(ledger):
     chosen = extend(ledger, ledger.head, 10)
     long = chain(ledger, ledger.finalized, range(1, 6))
     assert ledger.head == long[-1]
@@ -69,7 +69,7 @@ def test_a_justified_block_beats_any_length(ledger):
     assert not ledger.justify(long[0]), "an older layer is justified no more"
 
 
-def test_finality_cuts_off_what_does_not_descend(ledger):
+def test_finalization_prunes_competing_forks(ledger):
     fork = chain(ledger, ledger.finalized, range(1, 4), rank=1)
     main = chain(ledger, ledger.finalized, range(1, 4))
     ledger.justify(main[2])
@@ -95,7 +95,7 @@ def test_the_state_depends_on_the_finalized_chain_alone(ledger):
     assert ledger.state == other.state != before
 
 
-def test_of_a_transaction_that_comes_again_nothing_is_applied(ledger):
+def test_duplicate_transaction_is_applied_only_once(ledger):
     parent, line = ledger.head, []
     for layer, keys in enumerate([("a", "b"), ("b", "c", "c"), ()], 1):
         parent = Block(layer, layer, parent.hash, proposers(layer, NODES)[0], keys)
@@ -106,7 +106,7 @@ def test_of_a_transaction_that_comes_again_nothing_is_applied(ledger):
     assert ledger.contents == [(), ("a", "b"), ("c",), ()]
 
 
-def test_without_transactions_the_state_is_as_older_nodes_compute_it():
+def test_state_hash_without_transactions_matches_older_versions():
     ledger = Ledger("net", 4)
     block = Block(3, 1, ledger.head.hash, proposers(3, 4)[0])
     ledger.add(block)
@@ -123,13 +123,13 @@ def test_without_transactions_the_state_is_as_older_nodes_compute_it():
     ],
     ids=["height", "layer", "proposer"],
 )
-def test_refused(ledger, block):
+def test_invalid_block_is_rejected(ledger, block):
     parent = extend(ledger, ledger.head, 1)
     with pytest.raises(BlockRefused):
         ledger.add(Block(block.layer, block.height, parent.hash, block.proposer))
 
 
-def test_blocks_of_a_wrong_clock_are_forgotten_but_for_justified_ones(ledger):
+def test_blocks_from_future_layers_are_discarded_unless_justified(ledger):
     main = chain(ledger, ledger.head, range(1, 9))
     ledger.justify(main[4])
     assert ledger.forget_after(3) == 3
@@ -147,7 +147,7 @@ def test_a_range_spans_finalized_and_live_blocks(ledger):
 
 @CALM
 @given(st.randoms(use_true_random=False))
-def test_the_head_found_step_by_step_is_the_head_found_anew(rng):
+def test_incremental_fork_choice_matches_a_full_recomputation(rng):
     ledger = Ledger("test", NODES)
     blocks = [ledger.head]
     for _ in range(30):

@@ -33,7 +33,7 @@ def assert_each_once(simulation: Simulation, seconds: float = 8.0) -> None:
     assert not any(machine.core.pool for machine in simulation.machines.values())
 
 
-def test_all_apply_what_one_accepted():
+def test_accepted_transaction_is_applied_once_by_every_node():
     simulation = start()
     assert simulation.submit("v3", "hello")
     assert simulation.submit("v4", "hello")
@@ -45,7 +45,7 @@ def test_all_apply_what_one_accepted():
     assert_each_once(simulation, 3.0)
 
 
-def test_a_split_loses_and_doubles_nothing():
+def test_partition_neither_loses_nor_duplicates_transactions():
     simulation = start()
     run(simulation, 2.0)
     simulation.partition(simulation.names[:2], simulation.names[2:])
@@ -55,7 +55,7 @@ def test_a_split_loses_and_doubles_nothing():
     assert_each_once(simulation)
 
 
-def test_a_node_that_is_killed_brings_in_what_it_accepted():
+def test_transactions_accepted_by_a_killed_node_are_applied_after_its_restart():
     simulation = start()
     simulation.partition(["v1"], simulation.names[1:])
     simulation.run(simulation.t + 5.0)
@@ -69,7 +69,7 @@ def test_a_node_that_is_killed_brings_in_what_it_accepted():
     assert_each_once(simulation)
 
 
-def test_full_pools_refuse_clients_and_run_empty_again(monkeypatch):
+def test_full_mempool_rejects_transactions_until_it_drains(monkeypatch):
     monkeypatch.setattr("runner.devnet.mempool.POOL_LIMIT", 1200)
     simulation = start(4)
     keys = [f"{number:0128}" for number in range(2000)]
@@ -131,7 +131,7 @@ def mend(simulation: Simulation) -> None:
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_whatever_happens_each_is_applied_once(seed):
+def test_each_transaction_is_applied_once_under_random_faults(seed):
     rng = random.Random(seed)
     simulation = start(seed=seed)
     for _ in range(8):

@@ -24,7 +24,7 @@ def four(tmp_path):
         yield nodes
 
 
-def test_what_the_status_says(four):
+def test_status_health_and_peers_endpoints_return_the_expected_fields(four):
     status = four.ask("v1")
     assert set(status) == {
         "height",
@@ -49,7 +49,7 @@ def test_what_the_status_says(four):
     assert " finalized " in four.log("v1")
 
 
-def test_killed_nodes_go_on_from_their_disks(four):
+def test_killed_nodes_resume_from_disk(four):
     final = max(four.finals())
     prefix = four.ask("v1")["recent"]
     four.kill(*four.names)
@@ -61,7 +61,7 @@ def test_killed_nodes_go_on_from_their_disks(four):
     assert line & {tuple(point) for point in prefix} or four.finals("v1")[0] > final + 16
 
 
-def test_a_transaction_is_in_the_chain_of_all(four):
+def test_submitted_transactions_appear_in_every_nodes_chain(four):
     assert four.post("v1", '{"key": "a1"}') == 200
     assert four.post("v2", "b2\n") == 200
 
@@ -77,12 +77,12 @@ def test_a_transaction_is_in_the_chain_of_all(four):
 @pytest.mark.parametrize(
     "body", ["", "{", "{}", '{"key": 1}', '{"key": ""}', '"quoted"', "two\nlines", "ü", "x" * 129, "[" * 4000]
 )
-def test_no_transaction(four, body):
+def test_invalid_transaction_is_rejected_with_400(four, body):
     assert four.post("v1", body) == 400
     assert four.post("v1", "x", "/status") == 405
 
 
-def test_what_was_accepted_before_a_kill_is_on_disk(four):
+def test_accepted_transactions_survive_killing_all_nodes(four):
     four.signal(signal.SIGSTOP, "v2", "v3", "v4")
     keys = {f"k{number}" for number in range(20)}
     assert {four.post("v1", key) for key in keys} == {200}
@@ -98,7 +98,7 @@ def test_what_was_accepted_before_a_kill_is_on_disk(four):
     assert sorted(found()) == sorted(keys)
 
 
-def test_a_stopped_node_comes_back(four):
+def test_paused_node_catches_up_after_it_resumes(four):
     four.signal(signal.SIGSTOP, "v4")
     wait_for(lambda: four.ask("v1").get("peers") == 2)
     final = four.finals("v1")[0]
@@ -107,7 +107,7 @@ def test_a_stopped_node_comes_back(four):
     wait_for(lambda: four.together(above=final + 2))
 
 
-def test_noise_from_strangers_ends_their_connection_and_nothing_else(four):
+def test_garbage_from_unknown_clients_does_not_disturb_a_node(four):
     rng = random.Random(7)
     target = (four.addresses["v1"], PORT)
     frames = [
@@ -128,7 +128,7 @@ def test_noise_from_strangers_ends_their_connection_and_nothing_else(four):
     assert "Traceback" not in four.log("v1")
 
 
-def test_a_peer_that_sends_nonsense_after_its_greeting_is_dropped(four):
+def test_peer_that_sends_garbage_after_the_handshake_is_disconnected(four):
     four.kill("v4")
     core_network = json.loads(four.config("v1").read_text())
     from runner.devnet.config import read
@@ -160,7 +160,7 @@ def test_a_peer_that_sends_nonsense_after_its_greeting_is_dropped(four):
     wait_for(lambda: four.finals("v1")[0] > final + 1)
 
 
-def test_a_node_that_cannot_run_says_why_in_a_line(tmp_path):
+def test_node_with_an_unknown_bug_exits_with_a_one_line_error(tmp_path):
     with Nodes(tmp_path, 2, bugs=["no-such"]) as nodes:
         nodes.start("v1")
         assert nodes.running["v1"].wait(20) == 1
@@ -169,7 +169,7 @@ def test_a_node_that_cannot_run_says_why_in_a_line(tmp_path):
 
 
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"name": "v1"}'])
-def test_a_configuration_that_cannot_be_used(tmp_path, text):
+def test_invalid_config_file_exits_with_2_and_a_one_line_error(tmp_path, text):
     path = tmp_path / "node.json"
     path.write_text(text)
     command = [sys.executable, "-m", "runner.devnet.node", "--config", str(path)]
@@ -179,7 +179,7 @@ def test_a_configuration_that_cannot_be_used(tmp_path, text):
     assert done.stderr.count("\n") == 1
 
 
-def test_a_folder_that_cannot_be_written(tmp_path):
+def test_node_exits_with_an_error_if_its_data_folder_is_unusable(tmp_path):
     (tmp_path / "v1").write_text("in the way")
     with Nodes(tmp_path, 1) as nodes:
         nodes.start()
@@ -187,7 +187,7 @@ def test_a_folder_that_cannot_be_written(tmp_path):
         assert nodes.log("v1").startswith("v1 cannot run: ")
 
 
-def test_a_bug_is_run(tmp_path):
+def test_configured_bug_takes_effect_in_real_processes(tmp_path):
     with Nodes(tmp_path, 4, bugs=["forgets-peers"]) as nodes:
         nodes.start()
         wait_for(nodes.together)

@@ -1,6 +1,5 @@
-"""The whole network on virtual time: nothing conflicting is ever final, and all recover after a heal.
-
-Random faults come from hypothesis; the shapes that the scenarios use are tried one by one.
+"""The devnet in virtual time: no conflicting blocks are finalized, and all nodes recover after a heal.
+Hypothesis generates random faults; each partition shape of the scenarios has its own test.
 """
 
 from __future__ import annotations
@@ -52,13 +51,13 @@ def assert_recovered(simulation: Simulation, edges: int | None = None) -> None:
     assert len(simulation.edges()) == (edges if edges is not None else count * (count - 1) // 2)
 
 
-def test_it_is_steady_soon():
+def test_network_reaches_steady_state_soon_after_start():
     simulation = start(9)
     assert min(finals(simulation)) >= 3
     assert_recovered(simulation)
 
 
-def test_halves_grow_apart_finalize_nothing_and_merge():
+def test_partitioned_halves_fork_without_finalizing_and_merge_after_heal():
     simulation = start(9)
     final = max(finals(simulation))
     simulation.partition(simulation.names[:4], simulation.names[4:])
@@ -71,7 +70,7 @@ def test_halves_grow_apart_finalize_nothing_and_merge():
     assert_recovered(simulation)
 
 
-def test_seven_of_nine_go_on_and_the_others_adopt_their_chain():
+def test_majority_of_seven_keeps_finalizing_and_the_minority_adopts_its_chain():
     simulation = start(9)
     small, big = simulation.names[:2], simulation.names[2:]
     simulation.partition(small, big)
@@ -86,7 +85,7 @@ def test_seven_of_nine_go_on_and_the_others_adopt_their_chain():
     assert_recovered(simulation)
 
 
-def test_thirty_to_seventy_by_stake():
+def test_side_with_over_two_thirds_of_the_stake_keeps_finalizing():
     simulation = start(5, stakes=[71, 10, 10, 5, 4])
     small, big = simulation.names[1:], simulation.names[:1]
     simulation.partition(small, big)
@@ -97,7 +96,7 @@ def test_thirty_to_seventy_by_stake():
     assert_recovered(simulation)
 
 
-def test_two_thirds_exactly_finalize_nothing():
+def test_side_with_exactly_two_thirds_does_not_finalize():
     simulation = start(9)
     final = max(finals(simulation))
     simulation.partition(simulation.names[:3], simulation.names[3:])
@@ -106,7 +105,7 @@ def test_two_thirds_exactly_finalize_nothing():
 
 
 @pytest.mark.parametrize("shape", ["thirds", "bridge", "ring"])
-def test_shapes(shape):
+def test_network_stays_safe_and_recovers_for_each_partition_shape(shape):
     simulation = start(9)
     names = simulation.names
     if shape == "thirds":
@@ -125,7 +124,7 @@ def test_shapes(shape):
     assert_recovered(simulation)
 
 
-def test_a_lone_node_makes_its_own_blocks_and_gives_them_up():
+def test_isolated_node_falls_behind_and_recovers_after_heal():
     simulation = start(9)
     simulation.partition(["v1"], simulation.names[1:])
     run(simulation, 20.0)
@@ -136,7 +135,7 @@ def test_a_lone_node_makes_its_own_blocks_and_gives_them_up():
     assert_recovered(simulation)
 
 
-def test_a_node_far_behind_takes_the_chain_in_pieces():
+def test_node_far_behind_syncs_the_chain_in_batches():
     simulation = start(4, layer_s=0.1)
     simulation.kill("v1")
     run(simulation, 55.0)
@@ -157,7 +156,7 @@ def test_long_forks_of_both_halves_merge():
     assert_recovered(simulation)
 
 
-def test_all_are_killed_and_go_on_from_their_disks():
+def test_network_resumes_from_disk_after_all_nodes_are_killed():
     simulation = start(7)
     prefix = simulation.facts("v1")["recent"]
     simulation.kill(*simulation.names)
@@ -168,7 +167,7 @@ def test_all_are_killed_and_go_on_from_their_disks():
     assert_recovered(simulation)
 
 
-def test_with_f_down_finality_goes_on_and_with_one_more_it_waits():
+def test_finality_continues_with_f_nodes_down_and_halts_with_f_plus_one():
     simulation = start(7)
     simulation.kill("v1", "v2")
     run(simulation, 8.0)
@@ -184,7 +183,7 @@ def test_with_f_down_finality_goes_on_and_with_one_more_it_waits():
 
 
 @pytest.mark.parametrize("count", [2, 4, 6])
-def test_wiped_nodes_regain_their_memory_from_the_others(count):
+def test_wiped_nodes_recover_their_voting_state_from_peers(count):
     simulation = start(9)
     simulation.kill(*simulation.names[:count], wipe=True)
     run(simulation, 4.0)
@@ -194,7 +193,7 @@ def test_wiped_nodes_regain_their_memory_from_the_others(count):
     assert_recovered(simulation)
 
 
-def test_wrong_clocks_are_shut_out_and_let_in_again():
+def test_nodes_with_large_clock_skew_are_disconnected_until_it_is_healed():
     simulation = start(9)
     simulation.clock("v1", 30.0)
     simulation.clock("v2", -30.0)
@@ -207,7 +206,7 @@ def test_wrong_clocks_are_shut_out_and_let_in_again():
     assert_recovered(simulation)
 
 
-def test_slightly_wrong_clocks_are_no_matter():
+def test_small_clock_skew_is_tolerated():
     simulation = start(9)
     for name, offset in (("v1", 0.2), ("v2", -0.2), ("v3", 0.1)):
         simulation.clock(name, offset)
@@ -218,7 +217,7 @@ def test_slightly_wrong_clocks_are_no_matter():
     assert_safe(simulation)
 
 
-def test_clocks_that_jump_to_and_fro_crash_nobody():
+def test_network_recovers_from_strobing_and_frozen_clocks():
     simulation = start(9)
     simulation.clock("v2", lambda t: 0.4 if int(t / 0.2) % 2 else 0.0)
     simulation.clock("v3", lambda t: 3600.0 if int(t) % 2 else -3600.0)
@@ -231,7 +230,7 @@ def test_clocks_that_jump_to_and_fro_crash_nobody():
     assert_recovered(simulation)
 
 
-def test_paused_nodes_come_back():
+def test_paused_nodes_recover_after_they_resume():
     simulation = start(9)
     simulation.pause("v1", "v2", "v3")
     run(simulation, 12.0)
@@ -240,7 +239,7 @@ def test_paused_nodes_come_back():
     assert_recovered(simulation)
 
 
-def test_who_knows_the_boot_node_alone_learns_of_all():
+def test_nodes_discover_all_peers_through_the_boot_node():
     simulation = start(6, peers=lambda name: [] if name == "v1" else ["v1"])
     assert len(simulation.edges()) == 15
     simulation.kill("v1")
@@ -252,7 +251,7 @@ def test_who_knows_the_boot_node_alone_learns_of_all():
     assert len(simulation.edges()) == 10, "addresses are kept on disk"
 
 
-def test_many_nodes_hold_eight_peers_each_and_get_them_back():
+def test_large_network_keeps_eight_peers_per_node_and_restores_them_after_heal():
     simulation = start(24, layer_s=1.0)
     run(simulation, 3.0)
     edges = simulation.edges()
@@ -276,7 +275,7 @@ OFFSETS = st.sampled_from([0.1, -0.3, 0.6, -2.0, 30.0, -30.0])
 @pytest.mark.long
 @FEW
 @given(st.data())
-def test_whatever_happens_nothing_conflicting_is_final_and_all_recover(data):
+def test_random_faults_never_finalize_conflicts_and_all_nodes_recover(data):
     rng = data.draw(st.randoms(use_true_random=False))
     simulation = start(data.draw(st.sampled_from([4, 7, 9])), seed=rng.randrange(1 << 30))
     names = simulation.names
@@ -329,7 +328,7 @@ def test_whatever_happens_nothing_conflicting_is_final_and_all_recover(data):
     assert_recovered(simulation)
 
 
-def test_of_a_node_that_moved_nobody_tells_the_old_address_round_for_ever():
+def test_old_address_of_a_moved_node_is_not_gossiped_forever():
     simulation = start(9)
     near, far = simulation.names[:4], simulation.names[4:]
     simulation.partition(near, far)
@@ -350,7 +349,7 @@ def test_of_a_node_that_moved_nobody_tells_the_old_address_round_for_ever():
     assert {core.addresses["v2"] for core in others} == {"10.0.1.2"}
 
 
-def test_whose_turn_it_is_proposes():
+def test_turn_fact_predicts_the_block_proposer():
     simulation = start(9)
     soon = {name: simulation.facts(name)["turn"] for name in simulation.names}
     layer = simulation.facts("v1")["layer"]

@@ -104,7 +104,7 @@ def client(tmp_path) -> Iterator[Client]:
     one.close()
 
 
-def test_a_node_waits_at_its_gate_leads_a_session_and_its_end_is_reported(client):
+def test_forked_node_waits_for_release_in_its_own_session_and_its_exit_is_sent(client):
     client.ask_for(1)
     started = client.reply()
     assert started["name"] == "v1"
@@ -118,14 +118,14 @@ def test_a_node_waits_at_its_gate_leads_a_session_and_its_end_is_reported(client
     assert client.reply() == {"name": "v1", "pid": pid, "exit": -signal.SIGKILL}
 
 
-def test_a_gate_that_is_closed_ends_the_node(client):
+def test_node_exits_if_its_start_pipe_is_closed(client):
     client.ask_for(1)
     pid = client.reply()["pid"]
     os.close(client.gates.pop("v1"))
     assert client.reply() == {"name": "v1", "pid": pid, "exit": 1}
 
 
-def test_several_at_once_find_each_other(client):
+def test_nodes_spawned_together_connect_to_each_other(client):
     for number in range(1, 5):
         client.ask_for(number)
     pids = {reply["name"]: reply["pid"] for reply in (client.reply() for _ in range(4))}
@@ -157,7 +157,7 @@ def test_the_node_holds_no_descriptors_of_the_spawner(client):
         (b'{"name": "v1", "data": "x", "address": "y", "log": "z"}', "lacks the key 'genesis'"),
     ],
 )
-def test_a_request_that_cannot_be_used_is_refused(client, request_line, says):
+def test_malformed_request_is_rejected(client, request_line, says):
     client.send(request_line)
     assert says in client.reply()["error"]
 
@@ -177,7 +177,7 @@ def test_a_node_that_cannot_start_says_why_in_its_log(client):
     assert "v1 cannot run: " in client.log("v1")
 
 
-def test_without_its_socket_it_says_so():
+def test_spawner_exits_with_an_error_if_its_socket_variable_is_unset():
     done = subprocess.run(
         [sys.executable, "-m", "runner.devnet.spawner"],
         env={k: v for k, v in os.environ.items() if k != "SEATRIAL_SPAWNER_FD"},

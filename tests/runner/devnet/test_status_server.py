@@ -78,7 +78,7 @@ def read_one(sock: socket.socket) -> tuple[int, object]:
     return int(head.split()[1]), json.loads(body)
 
 
-def test_a_connection_is_kept_and_requests_may_come_in_pieces_or_at_once(served):
+def test_keep_alive_connection_handles_fragmented_and_pipelined_requests(served):
     with served.connect() as sock:
         for piece in (b"GET /sta", b"tus?x=1 HTTP/1.1\r\nHost: a", b"\r\n\r\n"):
             sock.sendall(piece)
@@ -88,7 +88,7 @@ def test_a_connection_is_kept_and_requests_may_come_in_pieces_or_at_once(served)
         assert read_one(sock) == (404, {"error": "no"})
 
 
-def test_what_is_posted_may_come_in_pieces_and_the_next_request_follows_it(served):
+def test_fragmented_post_body_may_be_followed_by_a_pipelined_request(served):
     with served.connect() as sock:
         for piece in (
             b"POST /x HTTP/1.1\r\nContent-Le",
@@ -120,15 +120,15 @@ def test_what_is_posted_may_come_in_pieces_and_the_next_request_follows_it(serve
         (b"GET /" + b"a" * (MAX_REQUEST + 1), 431),
     ],
 )
-def test_refusals_are_proper_answers(served, request_bytes, status):
+def test_closing_and_invalid_requests_get_a_well_formed_http_status(served, request_bytes, status):
     assert served.talk(request_bytes).startswith(f"HTTP/1.1 {status} ".encode())
 
 
-def test_head_has_no_body(served):
+def test_head_response_has_no_body(served):
     assert served.talk(b"HEAD /status HTTP/1.0\r\n\r\n").endswith(b"\r\n\r\n")
 
 
-def test_an_unanswered_question_leaves_the_others_alone(served):
+def test_unanswered_request_does_not_block_other_clients(served):
     with served.connect() as waiting, served.connect() as other:
         waiting.sendall(b"GET /silent HTTP/1.1\r\n\r\n")
         other.sendall(b"GET /status HTTP/1.1\r\n\r\n")
@@ -150,7 +150,7 @@ def test_idle_connections_make_room_for_new_ones(served):
 
 @settings(max_examples=40, deadline=None, suppress_health_check=list(HealthCheck))
 @given(st.binary(max_size=300))
-def test_noise_harms_nobody(served, noise):
+def test_server_keeps_serving_after_random_bytes(served, noise):
     with served.connect() as sock:
         sock.sendall(noise)
     assert served.talk(b"GET /status HTTP/1.0\r\n\r\n").startswith(b"HTTP/1.1 200")

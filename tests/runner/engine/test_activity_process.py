@@ -62,7 +62,7 @@ def pid_of(asked: Asked, hangs: list[Any]) -> int:
     return int(found[0]["output"]["stdout"])
 
 
-def test_one_that_was_killed_is_started_again(asked):
+def test_killed_worker_is_restarted(asked):
     hangs = asked.run("sleep", "300", within_s=400)
     os.kill(pid_of(asked, hangs), signal.SIGKILL)
     asked.until(hangs)
@@ -73,7 +73,7 @@ def test_one_that_was_killed_is_started_again(asked):
     assert again[0]["output"]["stdout"] == "here\n"
 
 
-def test_one_that_owes_an_answer_for_too_long_is_killed(asked, monkeypatch):
+def test_unresponsive_worker_is_killed(asked, monkeypatch):
     monkeypatch.setattr(activity_process, "GRACE_S", 0.5)
     asked.until(asked.run("true"))
     hangs = asked.run("sleep", "300", within_s=1.5)
@@ -82,7 +82,7 @@ def test_one_that_owes_an_answer_for_too_long_is_killed(asked, monkeypatch):
     assert "was killed by SIGKILL" in hangs[0]["why"]
 
 
-def test_one_that_ends_each_time_is_not_started_for_ever(asked, monkeypatch):
+def test_crashing_worker_is_restarted_a_limited_number_of_times(asked, monkeypatch):
     monkeypatch.setattr(activity_process, "ARGV", [sys.executable, "-c", "raise SystemExit(7)"])
     said = []
     for _ in range(activity_process.MAX_STARTS + 1):
@@ -93,7 +93,7 @@ def test_one_that_ends_each_time_is_not_started_for_ever(asked, monkeypatch):
     assert said[-1] == f"the activity worker process exited {activity_process.MAX_STARTS} times"
 
 
-def test_who_still_waits_when_it_is_closed_is_told_so(asked):
+def test_pending_requests_return_unfinished_when_the_worker_is_closed(asked):
     hangs = asked.run("sleep", "300", within_s=400)
     pid = pid_of(asked, hangs)
     asked.program.close()
@@ -101,7 +101,7 @@ def test_who_still_waits_when_it_is_closed_is_told_so(asked):
     assert not Path(f"/proc/{pid}").exists()
 
 
-def test_nothing_waits_for_it(asked):
+def test_sending_requests_never_blocks_on_the_worker(asked):
     """This also applies to a worker that does not read its requests."""
     asked.until(asked.run("true"))
     pid = pid_of(asked, [])

@@ -46,25 +46,25 @@ def test_each_kind_of_credential_becomes_its_header(tmp_path, monkeypatch):
     assert {redact(text) for text in ("from-outside", "user:pass word", "pass word", basic)} == {"***"}
 
 
-def test_a_variable_that_is_not_set_is_said_before_anything_starts(monkeypatch):
+def test_unset_environment_variable_is_reported_before_the_run(monkeypatch):
     monkeypatch.delenv("NOBODYS", raising=False)
     (problem,) = missing_variables(ask("token: {env: NOBODYS}").network.observe)
     assert "NOBODYS" in problem
 
 
-def test_a_file_that_is_not_there_yet_is_no_end(tmp_path):
+def test_missing_credential_file_raises_credential_unavailable(tmp_path):
     with pytest.raises(CredentialUnavailable, match="cookie cannot be read"):
         headers_of(ask("login: {file: cookie}").network.observe[0], tmp_path, put)
 
 
-def test_the_scenario_that_a_run_keeps_has_no_secret(monkeypatch):
+def test_stored_scenario_contains_no_secret(monkeypatch):
     monkeypatch.setenv("MINE", "from-outside")
     made = ask("token: {env: MINE}")
     assert "from-outside" not in json.dumps(made.resolved)
     assert load(made.resolved).scenario.network.observe == made.network.observe
 
 
-def test_a_secret_that_is_written_out_is_refused():
+def test_inline_secret_is_rejected():
     text = TEXT.format(way="http: /", more="headers: {Authorization: Bearer abc}")
     (problem,) = load(text).problems
     assert "write {env: NAME} or {file: PATH}" in problem.message
@@ -78,7 +78,7 @@ def test_a_secret_that_is_written_out_is_refused():
         ("exit code 1: bad password from-outside", None),
     ],
 )
-def test_what_a_node_gives_back_of_a_secret_is_taken_out(outcome, body):
+def test_secret_echoed_by_a_node_is_redacted(outcome, body):
     scenario = ask("every: 1s")
     sampler = Sampler(("n1",), build_queries(scenario, ("n1",)))
     register("from-outside")

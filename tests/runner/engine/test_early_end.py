@@ -47,7 +47,7 @@ def final_log_read(remaining):
 
 @pytest.mark.parametrize("every", [1, 3])
 @pytest.mark.parametrize("release", sorted({r for r, _ in RUNS}))
-def test_it_is_held_afterwards(release, every, tmp_path):
+def test_stored_run_cut_at_its_early_end_is_still_judged_as_held(release, every, tmp_path):
     ended = 0
     with tarfile.open(HERE / release / "runs.tar.xz") as archive:
         for _, name in [run for run in RUNS if run[0] == release]:

@@ -23,7 +23,7 @@ def run(monkeypatch, tmp_path):
         yield run
 
 
-def test_a_whole_trial_is_made_in_its_time_and_held(run):
+def test_complete_trial_runs_on_schedule_and_holds(run):
     assert run.end() == ("plan", "")
     (zero,) = run.when("steady")
     assert run.when("model")[:2] == [zero + 5, zero + 25]
@@ -34,7 +34,7 @@ def test_a_whole_trial_is_made_in_its_time_and_held(run):
     assert "the fault verified and healed" in verdict.reasons[0]
 
 
-def test_the_lease_is_renewed_four_times_before_it_would_end_however_the_run_goes(run):
+def test_lease_is_renewed_four_times_per_period_throughout_the_run(run):
     run.end()
     at = [t for t, do, fields in run.hosts.asked if do == "renew" and fields == {"lease": 8.0}]
     assert max(b - a for a, b in pairwise(at)) < 2.2
@@ -42,14 +42,14 @@ def test_the_lease_is_renewed_four_times_before_it_would_end_however_the_run_goe
     assert at[-1] > 32
 
 
-def test_when_a_plan_closes_is_found_once(run, monkeypatch):
+def test_end_time_of_a_plan_is_computed_only_once(run, monkeypatch):
     found = []
     monkeypatch.setattr(live_run, "closes_at", lambda *asked: found.append(closes_at(*asked)) or found[-1])
     assert run.end() == ("plan", "")
     assert found == [34.0]
 
 
-def test_the_lease_is_kept_while_much_has_to_be_caught_up_with(run):
+def test_lease_is_renewed_while_an_event_backlog_is_processed(run):
     def slow(_):
         run.clock.t += 1.0
 
@@ -73,7 +73,7 @@ def test_the_lease_is_kept_while_much_has_to_be_caught_up_with(run):
         ),
     ],
 )
-def test_what_ends_a_run_in_the_middle_of_a_fault(monkeypatch, tmp_path, does, why, detail):
+def test_run_stopped_during_a_fault_reports_the_cause_and_heals(monkeypatch, tmp_path, does, why, detail):
     limits = {"lose_quorum": True, "blind": "2s"}
     with simulated_run(monkeypatch, tmp_path, lease_s=8.0, timeline=[SPLIT], limits=limits) as run:
         run.clock.at(10.0, lambda: does(run))
@@ -84,13 +84,13 @@ def test_what_ends_a_run_in_the_middle_of_a_fault(monkeypatch, tmp_path, does, w
         assert run.hosts.state == {} or why == "error", "who is gone heals by himself"
 
 
-def test_a_run_takes_no_longer_than_its_limit(monkeypatch, tmp_path):
+def test_run_times_out_at_its_time_limit(monkeypatch, tmp_path):
     limits = {"lose_quorum": True, "time": "12s"}
     with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], limits=limits) as run:
         assert run.end() == ("timeout", "the run took longer than 12 s")
 
 
-def test_a_steady_state_that_does_not_come_ends_the_run_before_any_fault(monkeypatch, tmp_path):
+def test_run_aborts_before_any_fault_if_steady_state_is_not_reached(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], expect=[NEVER]) as run:
         why, detail = run.end()
         assert why == "abort"
@@ -98,14 +98,14 @@ def test_a_steady_state_that_does_not_come_ends_the_run_before_any_fault(monkeyp
         assert run.events("steady") == run.events("step") == []
 
 
-def test_a_node_that_ends_before_the_steady_state_ends_the_run(monkeypatch, tmp_path):
+def test_node_exit_before_steady_state_ends_the_run(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], expect=[NEVER]) as run:
         monkeypatch.setattr(run.hosts, "_members", lambda nodes: {n: [] for n in nodes})
         run.clock.at(1.0, lambda: run.hosts.tell("exited", node="n2", code=1))
         assert run.end() == ("error", "n2 ended by itself before the steady state")
 
 
-def test_hosts_that_are_away_are_waited_for_and_any_other_refusal_ends_the_run(run):
+def test_disconnected_hosts_are_retried_but_other_agent_errors_end_the_run(run):
     run.hosts.refuses = {"reconcile": LinkError("cut", "away")}
     run.clock.at(4.0, lambda: setattr(run.hosts, "refuses", {}))
     run.clock.at(10.0, lambda: setattr(run.hosts, "refuses", {"renew": LinkError("no", "refused")}))
@@ -114,7 +114,7 @@ def test_hosts_that_are_away_are_waited_for_and_any_other_refusal_ends_the_run(r
     assert run.when("model") == [run.when("steady")[0] + 5]
 
 
-def test_an_abort_condition_ends_the_run_once_it_has_held(monkeypatch, tmp_path):
+def test_abort_condition_ends_the_run_after_its_hold_period(monkeypatch, tmp_path):
     abort = [{"when": "components == 2", "hold": "3s"}]
     with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], abort=abort) as run:
         why, detail = run.end()

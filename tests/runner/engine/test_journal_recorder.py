@@ -4,7 +4,7 @@ from runner.engine.journal_recorder import JournalRecorder
 from runner.records.run_directory import RunDirectory
 
 
-def test_it_can_be_read_again_and_again_while_it_grows(tmp_path):
+def test_journal_can_be_read_repeatedly_while_it_is_written(tmp_path):
     record = JournalRecorder(RunDirectory.create(tmp_path, "halves"))
     record.write({"t": 0.0, "event": "run", "schema": 0})
     assert [e["event"] for e in record] == ["run"]

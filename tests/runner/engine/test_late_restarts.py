@@ -24,20 +24,20 @@ def awaited(run, at: float) -> None:
     run.clock.at(at, lambda: run.hosts.tell("awaited", node="n1", why="heal"))
 
 
-def test_a_run_goes_on_for_as_long_as_a_node_came_late(run):
+def test_run_is_extended_by_the_delay_of_a_late_restart(run):
     awaited(run, 25.0)
     run.clock.at(65.0, lambda: run.hosts.tell("started", node="n1", pid=9, why="supervisor"))
     assert run.end()[0] == "plan"
     assert run.when("heal") == [pytest.approx(run.when("steady")[0] + CLOSES_S + 40, abs=0.1)]
 
 
-def test_a_node_that_never_comes_is_not_waited_for_without_end(run):
+def test_wait_for_a_node_that_never_restarts_is_bounded(run):
     awaited(run, 25.0)
     assert run.end()[0] == "plan"
     assert run.when("heal") == [pytest.approx(run.when("steady")[0] + CLOSES_S + 360, abs=0.1)]
 
 
-def test_a_node_that_another_fault_keeps_away_is_not_waited_for(run):
+def test_run_does_not_wait_for_a_node_that_another_fault_keeps_down(run):
     awaited(run, 25.0)
     run.clock.at(26.0, lambda: run.hosts.tell("down", node="n1", gone=[], leaked_s=0.0))
     assert run.end()[0] == "plan"

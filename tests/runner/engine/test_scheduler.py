@@ -71,14 +71,14 @@ def began(scheduler, clock, key):
     scheduler.on_applied({"key": key, "at": at, "done": at, "asked": at, "hosts": {"here": one}})
 
 
-def test_changes_go_ahead_at_most_half_a_lease_on_our_monotonic_clock(scheduler, agents, clock):
+def test_changes_are_sent_at_most_half_a_lease_ahead_in_monotonic_time(scheduler, agents, clock):
     scheduler.send_ahead()
     assert agents.sent == [(1, ["t1"], [pytest.approx(clock.to_monotonic(11.0))])]
     scheduler.send_ahead()
     assert len(agents.sent) == 1, "nothing new"
 
 
-def test_what_was_lost_on_its_way_is_sent_again_also_when_its_time_has_come(scheduler, agents, clock):
+def test_lost_change_is_resent_even_if_it_is_overdue(scheduler, agents, clock):
     agents.lost = 1
     with pytest.raises(LinkError):
         scheduler.send_ahead()
@@ -88,7 +88,7 @@ def test_what_was_lost_on_its_way_is_sent_again_also_when_its_time_has_come(sche
     assert [keys for _, keys, _ in agents.sent] == [["t1"]]
 
 
-def test_what_arrived_though_nobody_said_so_is_not_sent_again(scheduler, agents, clock):
+def test_delivered_but_unacknowledged_change_is_not_resent(scheduler, agents, clock):
     agents.unanswered = 1
     with pytest.raises(LinkError):
         scheduler.send_ahead()
@@ -102,7 +102,7 @@ def test_what_arrived_though_nobody_said_so_is_not_sent_again(scheduler, agents,
     assert len(agents.sent) == 1
 
 
-def test_nothing_is_sent_while_something_is_about_to_begin(scheduler, agents, clock):
+def test_new_plan_is_not_sent_while_a_change_is_imminent(scheduler, agents, clock):
     scheduler.send_ahead()
     clock.t = 10.97
     scheduler.set_plan(plan(step("split", "partition", "halves", "1s", "1s")))
@@ -114,7 +114,7 @@ def test_nothing_is_sent_while_something_is_about_to_begin(scheduler, agents, cl
     assert agents.sent[-1][1] == ["t2"]
 
 
-def test_what_begins_is_journalled_with_every_hosts_moments(scheduler, agents, clock, written):
+def test_started_change_is_journalled_once_with_each_hosts_timestamps(scheduler, agents, clock, written):
     scheduler.send_ahead()
     clock.t = 11.0
     began(scheduler, clock, "t1")
@@ -126,7 +126,7 @@ def test_what_begins_is_journalled_with_every_hosts_moments(scheduler, agents, c
     assert fields["state"]["cuts"]["cut"]
 
 
-def test_a_heal_wins_before_the_steady_state_too(scheduler, agents, clock):
+def test_heal_takes_effect_even_before_steady_state(scheduler, agents, clock):
     clock.zero = None
     key = scheduler.heal()
     assert agents.sent[-1][1:] == ([key], [pytest.approx(clock.to_monotonic(10.0))])
@@ -135,7 +135,7 @@ def test_a_heal_wins_before_the_steady_state_too(scheduler, agents, clock):
     assert scheduler.model == NetworkModel(scheduler.model.nodes)
 
 
-def test_a_rehearsal_asks_for_everything_and_takes_it_back(scheduler, agents, clock):
+def test_dry_run_sends_all_changes_far_in_the_future_and_then_cancels_them(scheduler, agents, clock):
     assert scheduler.dry_run() == ""
     first, last = agents.sent
     assert first[1] == ["t1", "t21"]
@@ -145,7 +145,7 @@ def test_a_rehearsal_asks_for_everything_and_takes_it_back(scheduler, agents, cl
     assert scheduler.dry_run() == agents.refuses
 
 
-def test_what_begins_though_it_was_just_taken_from_the_plan_is_taken_back(scheduler, agents, clock, written):
+def test_change_that_starts_just_after_its_cancellation_is_reverted(scheduler, agents, clock, written):
     """The agents applied the change before they received the new plan."""
     scheduler.send_ahead()
     scheduler.set_plan(plan())
@@ -162,7 +162,7 @@ def test_what_begins_though_it_was_just_taken_from_the_plan_is_taken_back(schedu
     assert agents.sent[-1][1] in ([key], []), "and that is all"
 
 
-def test_no_change_is_folded_before_its_time_comes_near_and_none_twice(agents, clock, monkeypatch):
+def test_changes_are_computed_lazily_and_only_once(agents, clock, monkeypatch):
     folded = []
     monkeypatch.setattr(
         "runner.engine.scheduler.change_at", lambda plan, at: folded.append(at) or change_at(plan, at)
@@ -175,7 +175,7 @@ def test_no_change_is_folded_before_its_time_comes_near_and_none_twice(agents, c
     assert folded == [1.0, 2.0]
 
 
-def test_what_a_healing_replaced_is_waited_for_no_more(scheduler, agents, clock):
+def test_change_superseded_by_a_heal_is_no_longer_awaited(scheduler, agents, clock):
     """Waiting for a change that never starts would block all later changes."""
     scheduler.send_ahead()
     scheduler.heal()
@@ -186,7 +186,7 @@ def test_what_a_healing_replaced_is_waited_for_no_more(scheduler, agents, clock)
     assert agents.sent[-1][1] == ["t11", "t12"]
 
 
-def test_a_change_bears_the_moment_it_was_planned_for(scheduler, clock, written):
+def test_journalled_change_keeps_its_planned_time(scheduler, clock, written):
     """This holds even if the host's clock offset estimate has changed meanwhile."""
     scheduler.send_ahead()
     clock.t = 11.012

@@ -33,7 +33,7 @@ def test_a_condition_that_is_not_met_in_time_ends_the_run(monkeypatch, tmp_path)
         assert run.when("heal")[0] == pytest.approx(zero + 6, abs=SEEN_WITHIN_S)
 
 
-def test_a_fault_ends_as_soon_as_its_until_is_seen(monkeypatch, tmp_path):
+def test_fault_ends_as_soon_as_its_until_condition_is_observed(monkeypatch, tmp_path):
     split = {**SPLIT, "at": "1s", "for": "60s", "until": "components == 2"}
     with simulated_run(monkeypatch, tmp_path, timeline=[split]) as run:
         assert run.end() == ("plan", "")
@@ -45,7 +45,7 @@ def test_a_fault_ends_as_soon_as_its_until_is_seen(monkeypatch, tmp_path):
 ROLL = {"name": "rolling", "at": "1s", "for": "1s", "isolate": {"of": "nodes"}}
 
 
-def test_a_roll_goes_on_when_the_last_node_is_seen_to_be_back(monkeypatch, tmp_path):
+def test_rolling_fault_advances_when_its_next_condition_is_met(monkeypatch, tmp_path):
     roll = {**ROLL, "roll": {"next": "connected", "within": "10s"}}
     with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:
         assert run.end() == ("plan", "")
@@ -54,14 +54,14 @@ def test_a_roll_goes_on_when_the_last_node_is_seen_to_be_back(monkeypatch, tmp_p
         assert all(b - a > 2 for a, b in pairwise(cut)), "a second, and one to settle"
 
 
-def test_a_roll_asks_those_alone_whom_it_hit_last(monkeypatch, tmp_path):
+def test_rolling_fault_checks_next_only_on_its_most_recent_targets(monkeypatch, tmp_path):
     roll = {**ROLL, "roll": {"next": "height >= 1", "within": "5s"}}
     with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:
         run.clock.at(0.5, lambda: setattr(run.hosts, "silent", frozenset({"n4"})))
         assert run.end() == ("plan", "")
 
 
-def test_a_roll_whose_next_does_not_come_ends_the_run_and_says_where(monkeypatch, tmp_path):
+def test_rolling_fault_timeout_aborts_the_run_and_names_the_node(monkeypatch, tmp_path):
     roll = {**ROLL, "roll": {"next": "height >= 900", "within": "4s"}}
     with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:
         why, detail = run.end()
@@ -71,7 +71,7 @@ def test_a_roll_whose_next_does_not_come_ends_the_run_and_says_where(monkeypatch
         )
 
 
-def test_an_abort_condition_must_hold_for_its_time_without_a_break(monkeypatch, tmp_path):
+def test_abort_condition_must_stay_true_for_its_whole_hold_period(monkeypatch, tmp_path):
     flap = {**SPLIT, "at": "1s", "for": "12s", "flap": {"every": "4s", "for": "2s"}}
     abort = [{"when": "components == 2", "hold": "3s"}]
     with simulated_run(monkeypatch, tmp_path, timeline=[flap], abort=abort) as run:

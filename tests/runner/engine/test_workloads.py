@@ -42,7 +42,7 @@ def live():
     return made
 
 
-def test_blocks_are_read_from_where_the_slowest_node_is(live):
+def test_block_read_back_starts_at_the_lowest_node_height(live):
     live.loads.on_sample(
         {"n1": {"facts": {"finalized": [7, "x"], "height": 9}}, "n2": {"facts": {"height": 6}}}
     )
@@ -57,7 +57,7 @@ def test_blocks_are_read_from_where_the_slowest_node_is(live):
     assert order["streams"][0]["post"] == {"key": "$key"}
 
 
-def test_a_dollar_that_stands_for_itself(live):
+def test_double_dollar_escapes_a_literal_dollar_sign(live):
     """GraphQL variables look like Seatrial's placeholders."""
     post = {"query": "mutation($$key: ID!) {put(key: $$key)}", "variables": {"key": "$key"}}
     send = {"http": "/$$x/$key", "post": post, "ports": {"api": 1}}
@@ -70,7 +70,7 @@ def test_a_dollar_that_stands_for_itself(live):
     assert stream["post"]["variables"] == {"key": "$key"}
 
 
-def test_a_node_on_another_host_is_sent_to_from_there(live):
+def test_request_stream_follows_a_node_that_moves_to_another_host(live):
     """The new host reads all blocks, or duplicates that span the move would be missed."""
     live.loads.on_sample({"n1": {"facts": {"height": 3}}})
     live.loads.begin(0.0)
@@ -89,7 +89,7 @@ def test_a_node_on_another_host_is_sent_to_from_there(live):
     assert live.written[-1]["load"] == "transactions"
 
 
-def test_a_node_with_new_credentials_is_sent_to_with_them(live, tmp_path):
+def test_requests_use_the_new_credentials_after_a_node_rotates_them(live, tmp_path):
     """Bitcoin rotates its cookie at every start; a node that gets no writes rejects none."""
     cookie = tmp_path / "cookie"
     cookie.write_text("user:old")
@@ -122,7 +122,7 @@ def test_a_node_with_new_credentials_is_sent_to_with_them(live, tmp_path):
     assert len(asked) == count, "nothing is sent any more"
 
 
-def test_what_was_acknowledged_is_looked_for_when_the_run_is_over(live):
+def test_acknowledged_writes_are_read_back_at_the_end_of_the_run(live):
     live.loads.begin(0.0)
     for numbers in ("0-4", "5"):
         event = {"event": "load", "at": 1.0, "load": "transactions", "nodes": {"n2": {"acked": numbers}}}
@@ -133,7 +133,7 @@ def test_what_was_acknowledged_is_looked_for_when_the_run_is_over(live):
     assert live.written[-1]["nodes"] == {"n1": True, "n2": "refused"}
 
 
-def test_whoever_is_interrupted_does_not_wait_for_it(live):
+def test_interrupted_run_skips_the_read_back(live):
     live.loads.begin(0.0)
     live.ended_by = "interrupt"
     live.loads.finish()

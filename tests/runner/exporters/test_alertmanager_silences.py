@@ -29,7 +29,7 @@ def silencing(alerts, matchers, recover="5m"):
     return exporter_of(f"alertmanager:{alerts.url}?recover={recover},{matchers}")()
 
 
-def test_an_alert_is_silent_during_the_fault_and_wakes_somebody_after_it(alerts):
+def test_matching_alert_is_silenced_during_the_fault_and_notifies_after_it(alerts):
     target = silencing(alerts, "testnet=first", recover="0s")
     target.send(BEGINS)
     alerts.fire("Stalled", testnet="first")
@@ -43,7 +43,7 @@ def test_an_alert_is_silent_during_the_fault_and_wakes_somebody_after_it(alerts)
     target.close()
 
 
-def test_there_is_one_silence_that_names_what_is_on_and_is_renewed(alerts, monkeypatch):
+def test_single_silence_lists_the_active_faults_and_is_renewed(alerts, monkeypatch):
     monkeypatch.setattr("runner.exporters.alertmanager_silences.RENEW_S", 0.1)
     delivery = Delivery("it", lambda: silencing(alerts, "testnet=renewed"))
     for one in [*BEGINS, step("crash", 2.0, 9.0, targets=["v3"]), model(2.1)]:
@@ -64,7 +64,7 @@ def test_there_is_one_silence_that_names_what_is_on_and_is_renewed(alerts, monke
     assert alerts.silences() == []
 
 
-def test_after_the_fault_there_is_time_to_recover_though_the_command_is_over(alerts):
+def test_silence_covers_the_recovery_period_after_the_exporter_closes(alerts):
     target = silencing(alerts, "testnet=recovers", recover="1h")
     target.send(BEGINS)
     (held,) = alerts.silences()
@@ -82,7 +82,7 @@ def seconds(silence):
     return (datetime.fromisoformat(silence["endsAt"]) - datetime.fromisoformat(silence["updatedAt"])).seconds
 
 
-def test_a_trial_whose_process_was_killed_has_time_to_heal(alerts):
+def test_silence_of_a_killed_trial_stays_in_place_without_renewal(alerts):
     target = silencing(alerts, "testnet=lost", recover="0s")
     target.send([{**one, "of": "a"} for one in BEGINS])
     again_s = target.send([{"event": "exit", "of": "a", "code": -9, "wall": BEGINS[0]["wall"]}])
@@ -92,7 +92,7 @@ def test_a_trial_whose_process_was_killed_has_time_to_heal(alerts):
     alerts.ask("DELETE", f"/silence/{found['id']}")
 
 
-def test_faults_that_are_over_at_once_have_time_to_recover_too(alerts):
+def test_instantaneous_fault_also_creates_a_silence(alerts):
     target = silencing(alerts, "testnet=restarts")
     target.send([run(), step("again", 2.0, 2.0, targets=["v2"]), model(2.0)])
     (found,) = alerts.silences()
@@ -101,7 +101,7 @@ def test_faults_that_are_over_at_once_have_time_to_recover_too(alerts):
     target.close()
 
 
-def test_who_takes_the_silence_away_is_not_overruled_until_the_next_run(alerts):
+def test_manually_deleted_silence_is_not_recreated_until_the_next_run(alerts):
     target = silencing(alerts, "testnet=alpha")
     target.send(BEGINS)
     alerts.ask("DELETE", f"/silence/{alerts.silences()[0]['id']}")
@@ -126,7 +126,7 @@ def test_who_takes_the_silence_away_is_not_overruled_until_the_next_run(alerts):
         ('testnet=~"\\d+", testnet!~"1.*"', "23", "13"),
     ],
 )
-def test_matchers_choose_what_they_say(alerts, matchers, meant, not_meant):
+def test_matchers_silence_only_matching_alerts(alerts, matchers, meant, not_meant):
     target = silencing(alerts, matchers, recover="0s")
     target.send(BEGINS)
     alerts.fire("Meant", testnet=meant, of=matchers)
@@ -157,20 +157,20 @@ def test_matchers_choose_what_they_say(alerts, matchers, meant, not_meant):
         ("http://h:9093?for=2m,testnet=alpha", "?recover=10m"),
     ],
 )
-def test_what_is_no_target_has_a_remedy(where, remedy):
+def test_invalid_export_target_is_rejected_with_a_suggested_fix(where, remedy):
     with pytest.raises(BadTarget) as told:
         exporter_of(f"alertmanager:{where}")
     assert remedy in str(told.value)
 
 
-def test_what_alertmanager_declines_is_told_in_its_words(alerts):
+def test_rejected_silence_is_reported_with_the_alertmanager_error(alerts):
     target = silencing(alerts, 'testnet=~"(?=a)b"')
     with pytest.raises(PermanentError) as told:
         target.send(BEGINS)
     assert "invalid regular expression" in str(told.value)
 
 
-def test_one_that_was_away_and_forgot_gets_the_silence_again(tmp_path):
+def test_silence_is_recreated_after_alertmanager_restarts_without_state(tmp_path):
     port = free_port()
     (tmp_path / "one").mkdir()
     (tmp_path / "two").mkdir()
@@ -185,7 +185,7 @@ def test_one_that_was_away_and_forgot_gets_the_silence_again(tmp_path):
         target.close()
 
 
-def test_a_login_comes_from_the_environment(tmp_path, monkeypatch):
+def test_basic_auth_credentials_are_read_from_the_environment(tmp_path, monkeypatch):
     web = f"basic_auth_users: {{me: {HASH_OF_WORD}}}"
     with alertmanager(tmp_path, web=web, headers={"Authorization": "Basic bWU6d29yZA=="}) as alerts:
         target = silencing(alerts, "testnet=alpha")
@@ -198,7 +198,7 @@ def test_a_login_comes_from_the_environment(tmp_path, monkeypatch):
         target.close()
 
 
-def test_moments_are_by_the_clock_of_alertmanager():
+def test_silence_expiry_uses_the_alertmanager_clock():
     ahead = timedelta(hours=1)
     silences = []
 

@@ -1,4 +1,4 @@
-"""The Grafana dashboard is valid by Grafana's own types and shows every metric."""
+"""The Grafana dashboard validates against the Grafana SDK's types and shows every metric."""
 
 import json
 import re
@@ -39,12 +39,12 @@ def everything():
     return {family.name for family in metrics.families()}
 
 
-def test_it_shows_every_metric_and_no_other():
+def test_dashboard_queries_exactly_the_exported_metrics():
     asked = {name for query in queries(DASHBOARD) for name in re.findall(r"seatrial_\w+", query)}
     assert asked == everything()
 
 
-def test_each_fault_is_marked_on_the_graph_of_the_users_own_metric():
+def test_faults_are_annotated_on_the_panel_of_a_user_selected_metric():
     names = {variable["name"] for variable in DASHBOARD["templating"]["list"]}
     assert {"datasource", "metric"} <= names
     assert PANELS[0]["targets"][0]["expr"] == "${metric:raw}"
@@ -52,7 +52,7 @@ def test_each_fault_is_marked_on_the_graph_of_the_users_own_metric():
     assert any("seatrial_fault_in_force" in mark["expr"] and mark["enable"] for mark in marked)
 
 
-def test_panels_do_not_lie_on_each_other():
+def test_panels_fit_the_grid_without_overlapping():
     places = [
         (x, y)
         for panel in DASHBOARD["panels"]
@@ -90,7 +90,7 @@ def checked(value):
             checked(own)
 
 
-def test_grafanas_makers_know_all_that_is_in_it():
+def test_dashboard_is_valid_according_to_the_grafana_sdk():
     pytest.importorskip("grafana_foundation_sdk", reason="grafana-foundation-sdk is not installed")
     from grafana_foundation_sdk.cog.encoder import JSONEncoder
     from grafana_foundation_sdk.cog.plugins import register_default_plugins
@@ -105,7 +105,7 @@ def test_grafanas_makers_know_all_that_is_in_it():
 
 
 @pytest.mark.long
-def test_faults_between_two_scrapes_and_what_happens_between_trials_are_seen(tmp_path):
+def test_annotations_show_faults_between_scrapes_and_events_between_trials(tmp_path):
     page, pause = MetricsEndpoint("127.0.0.1", 0), threading.Event()
     page.send([run(), step()])
     with prometheus(tmp_path, page.port) as ask:

@@ -24,7 +24,7 @@ def numbered(count):
     return [{"event": "progress", "n": n} for n in range(count)]
 
 
-def test_who_puts_events_in_never_waits_for_a_target_that_hangs():
+def test_hanging_target_blocks_neither_the_producer_nor_other_targets():
     hangs = threading.Event()
     stuck, well = Target(lambda events: hangs.wait()), Target()
     slow, quick = Delivery("stuck", lambda: stuck, room=10), Delivery("well", lambda: well)
@@ -38,7 +38,7 @@ def test_who_puts_events_in_never_waits_for_a_target_that_hangs():
     assert well.closed
 
 
-def test_what_finds_no_room_is_counted():
+def test_events_dropped_by_a_full_queue_are_counted():
     entered, go_on = threading.Event(), threading.Event()
 
     def hold(events):
@@ -54,7 +54,7 @@ def test_what_finds_no_room_is_counted():
     assert finish_all([delivery], 30) == ["20 of 31 events did not reach slow: the export queue was full"]
 
 
-def test_a_target_that_was_away_gets_everything_once_in_order():
+def test_target_receives_all_events_once_and_in_order_after_an_outage():
     answers = [RetryableError("busy", after_s=0), ConnectionRefusedError(111, "Connection refused"), None]
 
     def answer(events):
@@ -69,7 +69,7 @@ def test_a_target_that_was_away_gets_everything_once_in_order():
     assert target.got == numbered(5)
 
 
-def test_a_target_that_cannot_be_opened_is_named_with_its_cause():
+def test_failure_to_open_a_target_is_reported_with_its_name_and_cause():
     def opened():
         raise PermissionError(13, "Permission denied")
 
@@ -78,7 +78,7 @@ def test_a_target_that_cannot_be_opened_is_named_with_its_cause():
     assert finish_all([delivery], 5) == ["1 of 1 events did not reach textfile:/x.prom: Permission denied"]
 
 
-def test_what_is_refused_or_breaks_an_exporter_is_not_tried_again():
+def test_permanent_errors_and_exporter_exceptions_are_not_retried():
     errors, pause = [PermanentError("no such field", count=1), KeyError("t")], threading.Event()
 
     def answer(events):
@@ -98,7 +98,7 @@ def test_what_is_refused_or_breaks_an_exporter_is_not_tried_again():
     assert target.got == [{"event": "progress", "n": 3}]
 
 
-def test_an_exporter_is_called_again_when_it_asks_though_nothing_came():
+def test_exporter_is_called_after_its_requested_delay_without_new_events():
     class Asks(Target):
         calls = 0
 
@@ -116,7 +116,7 @@ def test_an_exporter_is_called_again_when_it_asks_though_nothing_came():
     assert target.got == [{"event": "progress"}]
 
 
-def test_what_an_exporter_kept_to_itself_is_tried_again_at_the_end_and_told():
+def test_final_flush_is_retried_and_its_failure_is_reported():
     class Keeps(Target):
         def __init__(self, *answers):
             super().__init__()

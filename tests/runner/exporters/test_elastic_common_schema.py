@@ -19,7 +19,7 @@ EVENTS = [run(), step(), model(2.0), model(4.0), VERDICT]
 ACTIONS = ["run", "step", "model", "fault-began", "model", "fault-ended", "verdict"]
 
 
-def test_documents_tell_when_faults_began_and_ended():
+def test_documents_record_the_start_and_end_of_faults():
     found = Documents()
     documents = [d for one in EVENTS for d in found.of(one)]
     assert [d["event"]["action"] for d in documents] == ACTIONS
@@ -35,7 +35,7 @@ def test_documents_tell_when_faults_began_and_ended():
     assert len({d["event"]["id"] for d in documents}) == len(documents)
 
 
-def test_trials_side_by_side_and_what_the_command_says_are_told_apart():
+def test_documents_distinguish_parallel_trials_and_gate_events():
     found = Documents()
     both = [{**one, "of": of} for one in [run(), *EVENTS] for of in ("one", "two")]
     both = [{**e, "run": e["of"]} if e["event"] == "run" else e for e in both]
@@ -49,7 +49,7 @@ def test_trials_side_by_side_and_what_the_command_says_are_told_apart():
     assert len({d["event"]["id"] for d in documents}) == len(documents)
 
 
-def test_lines_are_appended(tmp_path):
+def test_json_lines_are_appended_to_an_existing_file(tmp_path):
     file = tmp_path / "events.json"
     file.write_text('{"of": "before"}\n')
     target = JsonLines(file)
@@ -159,7 +159,7 @@ def actions(server):
     return [d["event"]["action"] for d in sorted(server.there.values(), key=lambda d: d["event"]["sequence"])]
 
 
-def test_every_document_is_there_once_though_the_server_was_busy(server):
+def test_every_document_is_indexed_once_despite_a_busy_server(server):
     server.answers = [(503, {}), (429, {"Retry_After": 0})]
     server.busy_once = {"run", "fault-began"}
     assert sent(server.target) == []
@@ -171,27 +171,27 @@ def test_every_document_is_there_once_though_the_server_was_busy(server):
     )
 
 
-def test_what_is_sent_again_is_there_once(server):
+def test_resent_documents_are_not_duplicated(server):
     server.forgetful = True
     assert sent(server.target) == []
     assert len(server.asked) == 2
     assert actions(server) == ACTIONS
 
 
-def test_runs_of_one_name_on_two_machines_are_both_there(server):
+def test_runs_with_the_same_name_from_two_exporters_are_both_indexed(server):
     assert sent(server.target) == []
     assert sent(server.target) == []
     assert len(server.there) == 2 * len(ACTIONS)
 
 
-def test_what_the_server_will_not_have_is_told(server):
+def test_documents_rejected_by_the_server_are_reported(server):
     server.wrong = {"step"}
     assert sent(server.target) == ["1 of 5 events did not reach it: 400 document_parsing_exception: no date"]
     assert "step" not in actions(server)
     assert len(actions(server)) == len(ACTIONS) - 1
 
 
-def test_who_has_no_template_is_told_why_when_it_matters(server):
+def test_rejected_index_template_is_reported_only_if_a_document_fails(server):
     server.other_template = True
     assert sent(server.target) == []
     server.wrong = {"step"}
@@ -201,7 +201,7 @@ def test_who_has_no_template_is_told_why_when_it_matters(server):
     ]
 
 
-def test_credentials_come_from_the_environment_or_a_file_and_go_nowhere_else(server, monkeypatch, tmp_path):
+def test_credentials_come_from_env_or_file_and_do_not_follow_redirects(server, monkeypatch, tmp_path):
     (tmp_path / "key").write_text("abc==\n")
     monkeypatch.setenv("SEATRIAL_ELASTICSEARCH_API_KEY_FILE", str(tmp_path / "key"))
     assert sent(server.target + "/chaos") == []
@@ -222,6 +222,6 @@ def test_credentials_come_from_the_environment_or_a_file_and_go_nowhere_else(ser
     "where",
     ["ecs:", "elasticsearch:host:9200", "elasticsearch:http://a:b@host", "elasticsearch:http://h/Big"],
 )
-def test_what_is_no_target(where):
+def test_invalid_export_target_is_rejected(where):
     with pytest.raises(BadTarget):
         exporter_of(where)

@@ -47,13 +47,13 @@ def answering():
         ({}, None),
     ],
 )
-def test_a_busy_server_says_when_it_wants_to_be_asked_again(answering, headers, after_s):
+def test_retry_delay_is_taken_from_the_headers_of_a_429_response(answering, headers, after_s):
     with pytest.raises(RetryableError) as told:
         send_request("GET", answering(429, **headers))
     assert told.value.after_s == after_s
 
 
-def test_what_is_told_has_no_address(answering):
+def test_http_error_messages_do_not_reveal_the_url(answering):
     for status in (404, 302, 500):
         with pytest.raises((RetryableError, PermanentError)) as told:
             send_request("GET", answering(status, Location="/a-secret"))
@@ -61,7 +61,7 @@ def test_what_is_told_has_no_address(answering):
         assert "secret" not in str(told.value)
 
 
-def test_a_secret_in_a_file_goes_first(monkeypatch, tmp_path):
+def test_secret_file_takes_precedence_over_the_environment_variable(monkeypatch, tmp_path):
     (tmp_path / "login").write_text("me:word\n")
     monkeypatch.setenv("SEATRIAL_TEST_LOGIN", "another")
     assert secret("SEATRIAL_TEST_LOGIN") == "another"

@@ -28,7 +28,7 @@ def values(metrics, name):
     }
 
 
-def test_a_fault_is_in_force_from_its_change_to_the_one_that_ends_it():
+def test_fault_gauges_show_a_fault_as_active_from_injection_to_heal():
     metrics = fed(run(), step())
     assert values(metrics, "seatrial_fault_in_force") == {("split", "partition"): 0}
     metrics.feed(model(2.0))
@@ -40,13 +40,13 @@ def test_a_fault_is_in_force_from_its_change_to_the_one_that_ends_it():
     assert values(metrics, "seatrial_fault_begun_total") == {("split", "partition"): 1}
 
 
-def test_a_fault_that_is_left_out_is_never_in_force():
+def test_no_op_fault_of_a_control_trial_is_never_shown_as_active():
     metrics = fed(run(), {**step(), "claims": ["undisturbed"]}, model(2.0))
     assert values(metrics, "seatrial_fault_in_force") == {("split", "partition"): 0}
     assert values(metrics, "seatrial_fault_begun_total") == {("split", "partition"): 0}
 
 
-def test_single_nodes_come_in_and_go_out():
+def test_faulted_node_count_follows_each_nodes_fault_interval():
     spans = [[2.0, 4.0, ["v1"]], [3.0, 5.0, ["v2"]]]
     metrics = fed(run(), step(end=5.0, spans=spans))
     counted = []
@@ -56,7 +56,7 @@ def test_single_nodes_come_in_and_go_out():
     assert counted == [1, 2, 1, 0]
 
 
-def test_a_fault_that_could_not_be_healed_stays_in_force():
+def test_fault_stays_active_until_its_heal_succeeds():
     broken = fed(run(), step(end=None), model(2.0), event("heal", 5.0, why="plan"))
     broken.feed(model(5.0, problems=["v1 is away"]))
     broken.feed(event("healed", 6.0, left=["a rule on v1"]))
@@ -66,7 +66,7 @@ def test_a_fault_that_could_not_be_healed_stays_in_force():
     assert values(broken, "seatrial_fault_in_force") == {("split", "partition"): 0}
 
 
-def test_the_verdict_stays_while_the_next_run_goes_on():
+def test_verdict_metrics_persist_during_the_next_run():
     metrics = fed(run(), step(), model(2.0), VERDICT, run("two"))
     assert values(metrics, "seatrial_fault_in_force") == {}
     assert values(metrics, "seatrial_verdict")["halves", "violated"] == 1
@@ -78,7 +78,7 @@ def test_the_verdict_stays_while_the_next_run_goes_on():
     assert values(metrics, "seatrial_load_latency_seconds")["pay", "before", "99"] == 0.5
 
 
-def test_loads_are_counted():
+def test_workload_requests_are_counted_by_outcome():
     told = {"sent": 10, "acked": "0-4,7", "ms": [], "refused": {"full": "5"}, "unknown": {"late": "6"}}
     later = {"sent": 12, "acked": "8-9"}
     metrics = fed(run(), *(event("load", 1, load="pay", nodes={"v1": n}) for n in (told, later)))
@@ -88,7 +88,7 @@ def test_loads_are_counted():
     }  # fmt: skip
 
 
-def test_their_number_does_not_grow_with_nodes_or_repetitions():
+def test_cardinality_does_not_grow_with_nodes_or_occurrences():
     many = [{"name": f"v{i}", "group": "validators"} for i in range(1000)]
     names = [n["name"] for n in many]
     small = fed(run(), step(), model(2.0))
@@ -106,7 +106,7 @@ def exit_at(wall, code=0):
     return {"event": "exit", "wall": wall, "code": code}
 
 
-def test_trials_side_by_side_are_told_apart_and_forgotten_in_time():
+def test_parallel_trials_have_separate_series_that_expire_after_exit():
     metrics = fed(*of("a", run("a"), step(), model(2.0)), *of("b", run("b"), step()))
     assert values(metrics, "seatrial_fault_in_force") == {
         ("a", "split", "partition"): 1, ("b", "split", "partition"): 0
@@ -123,14 +123,14 @@ def test_trials_side_by_side_are_told_apart_and_forgotten_in_time():
     assert values(metrics, "seatrial_verdicts_total")["halves", "violated"] == 60
 
 
-def test_of_a_trial_whose_runner_was_lost_nobody_says_what_is_in_force():
+def test_active_fault_series_are_removed_when_the_runner_is_killed():
     metrics = fed(run(), step(), model(2.0))
     assert values(metrics, "seatrial_fault_in_force") == {("split", "partition"): 1}
     metrics.feed(exit_at("2026-11-24T10:00:10+00:00", -9))
     assert values(metrics, "seatrial_fault_in_force") == {}
 
 
-def test_between_trials_the_next_one_is_told_and_why_not_now():
+def test_wait_reason_and_next_trial_time_are_exported_between_trials():
     until = "2026-11-24T11:00:00+00:00"
     metrics = fed(run(), event("end", 5.0), event("waiting", 6.0, why="quiet hours", until=until))
     assert values(metrics, "seatrial_waiting") == {("quiet hours",): 1}
@@ -141,7 +141,7 @@ def test_between_trials_the_next_one_is_told_and_why_not_now():
     )
 
 
-def test_the_answer_of_a_gate():
+def test_gate_decision_is_exported():
     metrics = fed(event("gate", 1.0, gate="launch", answer="do not launch", reasons=[]))
     assert values(metrics, "seatrial_gate_answer") == {
         ("launch", "launch"): 0, ("launch", "do not launch"): 1, ("launch", "cannot tell"): 0
@@ -158,7 +158,7 @@ def test_labels_are_escaped():
     assert r'scenario="a \"b\" \\ c\nd é"' in exposition(hostile().families())
 
 
-def test_promtool_finds_no_fault():
+def test_exposition_passes_promtool_check():
     if not shutil.which("promtool"):
         pytest.skip("promtool is missing (Debian: prometheus)")
     text = exposition(hostile().families())
@@ -166,7 +166,7 @@ def test_promtool_finds_no_fault():
     assert (done.returncode, done.stdout + done.stderr) == (0, "")
 
 
-def test_a_file_that_could_not_be_written_counts_nothing_twice(tmp_path):
+def test_retry_after_a_failed_textfile_write_does_not_double_count(tmp_path):
     file = Textfile(tmp_path / "later" / "seatrial.prom")
     events = [run(), event("load", 1, load="pay", nodes={"v1": {"sent": 3, "acked": "0-2"}})]
     with pytest.raises(OSError):
@@ -178,7 +178,7 @@ def test_a_file_that_could_not_be_written_counts_nothing_twice(tmp_path):
 
 
 @pytest.mark.long
-def test_prometheus_reads_the_page(tmp_path):
+def test_prometheus_scrapes_the_metrics_endpoint(tmp_path):
     page = MetricsEndpoint("127.0.0.1", 0)
     page.send([run(scenario='a "b" \\ c\nd é', nodes=NODES), step(), model(2.0)])
     pause = threading.Event()

@@ -31,7 +31,7 @@ def noticed(*events):
     return [notice for one in events for notice in found.of(one)]
 
 
-def test_a_trial_is_told_in_four_lines():
+def test_trial_notifies_of_run_start_fault_start_fault_end_and_verdict():
     notices = noticed(*TRIAL)
     assert [n.event for n in notices] == ["run-began", "fault-began", "fault-ended", "verdict"]
     assert [n.text for n in notices] == LINES
@@ -44,7 +44,7 @@ def test_an_isolation_names_only_the_isolated_node_and_its_host():
     assert notice.text == "one: split (isolate) is active on v3 (host chain-3)"
 
 
-def test_an_unwell_network_is_told_once_until_it_was_well_again():
+def test_unhealthy_network_is_notified_once_until_it_recovers():
     unwell, pause = event("waiting", 1.0, **UNWELL), event("waiting", 2.0, **UNWELL | {"why": "pause"})
     notices = noticed(pause, unwell, unwell, pause, unwell)
     assert [n.text for n in notices] == [
@@ -52,7 +52,7 @@ def test_an_unwell_network_is_told_once_until_it_was_well_again():
     ] * 2
 
 
-def test_a_fault_that_flaps_or_rolls_begins_once_and_ends_once():
+def test_flapping_or_rolling_fault_has_one_start_and_one_end_notification():
     flap = step("flap", 2.0, 5.0, spans=[[2.0, 3.0, None], [4.0, 5.0, None]])
     roll = step("roll", 2.0, 5.0, spans=[[2.0, 3.0, ["v1"]], [4.0, 5.0, ["v2"]]])
     notices = noticed(run(), flap, roll, *(model(t) for t in (2.0, 3.0, 4.0, 5.0)))
@@ -64,26 +64,26 @@ def test_a_fault_that_flaps_or_rolls_begins_once_and_ends_once():
     ]
 
 
-def test_a_flapping_fault_that_was_broken_off_is_over():
+def test_interrupted_flapping_fault_is_notified_as_ended():
     flap = step("flap", 2.0, 9.0, spans=[[2.0, 3.0, None], [8.0, 9.0, None]])
     broken_off = [event("heal", 4.0, why="interrupt"), event("healed", 4.0, left=[])]
     notices = noticed(run(), flap, model(2.0), model(3.0), *broken_off)
     assert [n.event for n in notices] == ["run-began", "fault-began", "fault-ended"]
 
 
-def test_what_takes_no_time_is_told_once():
+def test_instantaneous_fault_produces_a_single_notification():
     notices = noticed(run(), step("again", 2.0, 2.0, targets=["v2"]), model(1.0), model(2.0), model(3.0))
     assert [n.text for n in notices[1:]] == ["one: again (partition) was applied to v2"]
 
 
-def test_what_is_left_behind_is_told_until_it_is_undone():
+def test_failed_heal_and_its_later_cleanup_are_each_notified_once():
     left = event("healed", 5.0, left=["a rule on v1"])
     notices = noticed(run(), left, left, event("healed", 6.0, left=[]))
     assert [n.event for n in notices] == ["run-began", "left-behind", "undone"]
     assert "a rule on v1" in notices[1].text
 
 
-def test_trials_side_by_side_are_told_apart_and_a_lost_one_is_told():
+def test_parallel_trials_are_notified_separately_including_a_killed_trial():
     two = [{**run("two"), "of": "b"}, {**step(), "of": "b"}, {**model(2.0), "of": "b"}]
     one = [{**e, "of": "a"} for e in TRIAL]
     over = {"event": "exit", "wall": "2026-11-24T10:00:09+00:00", "code": 0}
@@ -92,7 +92,7 @@ def test_trials_side_by_side_are_told_apart_and_a_lost_one_is_told():
     assert [n.event for n in notices if n.run == "two"] == ["run-began", "fault-began", "run-lost"]
 
 
-def test_commands_of_many_trials_tell_their_answer():
+def test_gate_decision_and_stop_reason_are_notified():
     wall = {"wall": "2026-11-24T10:00:09+00:00"}
     gate = {
         "event": "gate",
@@ -109,7 +109,7 @@ def test_commands_of_many_trials_tell_their_answer():
     ]
 
 
-def test_a_verdict_is_told_though_the_begin_was_lost():
+def test_verdict_is_notified_even_if_the_run_start_event_was_lost():
     assert [n.text for n in noticed(VERDICT)] == LINES[-1:]
 
 
@@ -162,7 +162,7 @@ def sent(target, events=TRIAL):
     return finish_all([delivery], 30)
 
 
-def test_a_webhook_gets_each_notice_as_json(server, monkeypatch):
+def test_webhook_receives_each_notification_as_json(server, monkeypatch):
     monkeypatch.setenv("SEATRIAL_WEBHOOK_TOKEN", "abc")
     assert sent("webhook") == []
     assert [body["text"] for body in server.posted] == LINES
@@ -211,7 +211,7 @@ def test_slack_gets_text_without_markup(server):
 
 
 @pytest.mark.parametrize("kind", ["mattermost", "rocketchat"])
-def test_mattermost_and_rocketchat_get_a_block_of_code_that_nothing_ends(server, kind):
+def test_mattermost_and_rocketchat_get_a_code_block_with_markup_neutralised(server, kind):
     first, *lines, last = told_in_chat(server, kind)["text"].split("\n")
     assert (first, last) == ("```text", "```")
     inside = "\n".join(lines)
@@ -220,7 +220,7 @@ def test_mattermost_and_rocketchat_get_a_block_of_code_that_nothing_ends(server,
         assert mark not in inside
 
 
-def test_many_events_at_once_are_one_message_with_the_verdict(server):
+def test_event_burst_is_batched_into_few_messages_that_include_the_verdict(server):
     many = [step(f"kill.{i}", 2.0 + i, 2.5 + i) for i in range(1, 100)]
     changes = [model(2.0 + i / 2) for i in range(2, 201)]
     assert sent("slack", [run(), *many, VERDICT, *changes]) == []
@@ -230,7 +230,7 @@ def test_many_events_at_once_are_one_message_with_the_verdict(server):
     assert max(len(text.splitlines()) for text in texts) < 15
 
 
-def test_a_message_stays_short_and_has_what_matters_most():
+def test_long_message_is_truncated_but_keeps_violations_and_latest_events():
     many = [
         one
         for i in range(100)
@@ -245,7 +245,7 @@ def test_a_message_stays_short_and_has_what_matters_most():
     assert len(message(noticed(long))) == 3600
 
 
-def test_after_some_messages_there_is_one_a_minute():
+def test_rate_limiter_allows_a_burst_then_one_message_per_minute():
     now = [100.0]
     pace = RateLimiter(lambda: now[0])
     assert [pace.rest_s() for _ in range(BURST_SIZE)] == [0] * BURST_SIZE
@@ -257,7 +257,7 @@ def test_after_some_messages_there_is_one_a_minute():
     assert pace.rest_s() > 0
 
 
-def test_what_happens_meanwhile_is_in_the_next_message_or_the_last(server):
+def test_rate_limited_notifications_are_buffered_and_flushed_on_close(server):
     exporter = exporter_of("slack")()
     for i in range(BURST_SIZE):
         assert exporter.send([run(f"run {i}")]) is None
@@ -271,7 +271,7 @@ def test_what_happens_meanwhile_is_in_the_next_message_or_the_last(server):
     assert server.posted[-1]["text"] == "later: begins on 4 nodes\nlater still: begins on 4 nodes"
 
 
-def test_only_what_needs_a_person_pages(server):
+def test_pagerduty_pages_for_violations_and_failed_heals_only(server):
     held = {**VERDICT, "verdict": "held"}
     unclear = {**VERDICT, "verdict": "inconclusive"}
     target = f"pagerduty:{server.url}"
@@ -298,7 +298,7 @@ def test_only_what_needs_a_person_pages(server):
     assert page["payload"]["custom_details"]["reasons"] == ["v1 stayed behind"]
 
 
-def test_a_refusal_is_told_in_the_servers_words_and_without_secrets(server):
+def test_rejection_is_reported_with_the_server_message_and_secrets_redacted(server):
     told = {
         "status": "invalid event",
         "message": "Event object is invalid",
@@ -317,7 +317,7 @@ def test_a_refusal_is_told_in_the_servers_words_and_without_secrets(server):
     ]
 
 
-def test_addresses_come_from_the_environment_or_a_file(server, monkeypatch, tmp_path):
+def test_webhook_url_is_read_from_a_file_named_in_the_environment(server, monkeypatch, tmp_path):
     (tmp_path / "hook").write_text(f"{server.url}/team\n")
     monkeypatch.setenv("TEAM_FILE", str(tmp_path / "hook"))
     assert sent("slack:TEAM", [run()]) == []
@@ -336,7 +336,7 @@ def test_addresses_come_from_the_environment_or_a_file(server, monkeypatch, tmp_
         ("pagerduty:eu", "pagerduty:https://events.eu.pagerduty.com"),
     ],
 )
-def test_what_is_missing_is_said_before_anything_starts(target, remedy, monkeypatch):
+def test_misconfigured_target_is_rejected_up_front_without_leaking_secrets(target, remedy, monkeypatch):
     monkeypatch.setenv("BAD", "hooks.example/secret")
     monkeypatch.setenv("LOST_FILE", "/not/there")
     with pytest.raises(BadTarget) as told:

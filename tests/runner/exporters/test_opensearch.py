@@ -41,7 +41,7 @@ def actions(server, stream, query="*"):
     return [d["event"]["action"] for d in server.found(stream, query)]
 
 
-def test_events_wait_for_it_to_start_and_are_found_as_the_manual_says(server):
+def test_events_are_indexed_after_startup_and_match_the_documented_query(server):
     assert finish_all([delivery(server, "first")], 300) == []
     assert actions(server, "first") == ACTIONS
     assert actions(server, "first", 'event.action: fault-* AND seatrial.nodes: "v3"') == [
@@ -50,7 +50,7 @@ def test_events_wait_for_it_to_start_and_are_found_as_the_manual_says(server):
     assert [s["name"] for s in server.ask("GET", "/_data_stream/first")["data_streams"]] == ["first"]
 
 
-def test_a_full_disk_is_waited_for_and_nothing_is_there_twice(server):
+def test_delivery_retries_during_a_full_disk_block_without_duplicates(server):
     assert finish_all([delivery(server, "full", EVENTS[:1])], 300) == []
     server.ask("PUT", "/full/_settings", {"index.blocks.read_only_allow_delete": True})
     waits = delivery(server, "full")
@@ -69,7 +69,7 @@ def test_a_full_disk_is_waited_for_and_nothing_is_there_twice(server):
     assert len(server.found("full")) == 2 + len(ACTIONS)
 
 
-def test_whatever_an_event_has_is_kept_and_any_seed_is_found(server):
+def test_events_with_unusual_fields_are_indexed_and_huge_seeds_are_searchable(server):
     seed = 2**70
     odd = [{"": 1, "a.": 2, "b..c": {".": 3}}, {"a.": "text", "b..c": 4}, {"a.": ["x" * 40_000]}]
     events = [{**run(), "seed": seed}, *(event("log", 1.0, node="v1", text="\udcff", **one) for one in odd)]
@@ -77,7 +77,7 @@ def test_whatever_an_event_has_is_kept_and_any_seed_is_found(server):
     assert actions(server, "odd", f"seatrial.seed: {seed}") == ["run", "log", "log", "log"]
 
 
-def test_who_has_no_template_is_told_why_when_it_matters(server):
+def test_rejected_index_template_is_reported_with_a_mapping_error(server):
     finish_all([delivery(server, "up")], 300)
     others = {"index_patterns": ["taken*"], "priority": 500, "template": {}}
     server.ask("PUT", "/_index_template/others", others)

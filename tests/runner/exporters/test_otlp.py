@@ -124,7 +124,7 @@ def series(metrics):
     }
 
 
-def test_the_metrics_are_those_of_the_prometheus_page(server):
+def test_otlp_metrics_match_the_prometheus_metrics(server):
     assert sent(server) == []
     page = Metrics()
     for one in EVENTS:
@@ -139,7 +139,7 @@ def test_the_metrics_are_those_of_the_prometheus_page(server):
     assert counted == {f.name: True for f in families if f.kind == "counter"}
 
 
-def test_a_fault_is_a_span_of_its_run_and_the_verdict_its_status(server):
+def test_fault_is_a_child_span_of_the_run_and_the_verdict_sets_run_status(server):
     assert sent(server) == []
     spans = server.spans()
     whole, fault = spans["seatrial halves"], spans["fault split"]
@@ -155,12 +155,12 @@ def test_a_fault_is_a_span_of_its_run_and_the_verdict_its_status(server):
     assert began["body"] == {"stringValue": "split (partition) began: v1, v2, v3, v4"}
 
 
-def test_a_seed_may_be_any_number(server):
+def test_seed_larger_than_64_bits_is_exported_as_a_string(server):
     assert sent(server, [{**run(), "seed": 2**70}]) == []
     assert values(server.records()[0]["attributes"])["seatrial.seed"] == str(2**70)
 
 
-def test_runs_side_by_side_are_traces_of_their_own(server):
+def test_parallel_runs_have_separate_traces(server):
     events = [*EVENTS, event("exit", 6.0, code=1)]
     both = [{**one, "of": of, **({"run": of} if "run" in one else {})} for one in events for of in ("a", "b")]
     assert sent(server, both) == []
@@ -170,14 +170,14 @@ def test_runs_side_by_side_are_traces_of_their_own(server):
     assert len(spans) == 4
 
 
-def test_a_run_that_nobody_judged_is_told_at_the_end_with_what_was_left(server):
+def test_run_without_a_verdict_is_exported_on_close_with_its_active_faults(server):
     assert sent(server, EVENTS[:3]) == []
     spans = server.spans()
     assert spans["fault split"]["status"]["message"] == "the fault was still active when the run ended"
     assert spans["seatrial halves"].get("status", {}) == {}
 
 
-def test_a_fault_that_ends_after_its_run_is_no_second_span(server):
+def test_fault_healed_after_the_verdict_does_not_create_a_second_span(server):
     late = [*EVENTS[:3], VERDICT, event("healed", 6.0, left=[])]
     assert sent(server, late) == []
     assert [s["name"] for s in server.all("traces", "resourceSpans", "scopeSpans", "spans")] == [
@@ -186,7 +186,7 @@ def test_a_fault_that_ends_after_its_run_is_no_second_span(server):
     assert server.records()[-1]["eventName"] == "seatrial.fault-ended"
 
 
-def test_a_busy_server_is_asked_again_and_has_everything_once(server):
+def test_export_to_a_busy_server_is_retried_without_duplicates(server):
     server.answers = [(503, {"Retry-After": 0}, {}), (200, {}, {}), (429, {"Retry-After": 0}, {})]
     assert sent(server) == []
     assert len(server.spans()) == len(server.all("traces", "resourceSpans", "scopeSpans", "spans")) == 2
@@ -194,7 +194,7 @@ def test_a_busy_server_is_asked_again_and_has_everything_once(server):
     assert names == ["run", "step", "model", "fault-began", "model", "fault-ended", "end", "verdict"]
 
 
-def test_what_a_server_lacks_is_not_sent_to_it(server):
+def test_unsupported_signals_are_skipped_and_export_fails_if_none_remain(server):
     server.lacks = {"logs", "traces"}
     assert sent(server) == []
     assert server.metrics()
@@ -203,7 +203,7 @@ def test_what_a_server_lacks_is_not_sent_to_it(server):
     assert lost.startswith("6 of 6 events did not reach it: 404: the server has no /v1/")
 
 
-def test_what_a_server_rejects_is_told(server):
+def test_partial_rejections_and_http_errors_are_reported(server):
     told = {"partialSuccess": {"rejectedDataPoints": "3", "errorMessage": "too old"}}
     server.answers = [(200, {}, told)]
     assert sent(server, EVENTS[:1]) == ["1 of 1 events did not reach it: metrics: 3 rejected: too old"]
@@ -212,7 +212,7 @@ def test_what_a_server_rejects_is_told(server):
         assert sent(server, EVENTS[:1]) == [f"1 of 1 events did not reach it: metrics: {status} {word}"]
 
 
-def test_the_environment_is_that_of_opentelemetry(server, monkeypatch):
+def test_standard_otel_environment_variables_are_honoured(server, monkeypatch):
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", "api-key=a%20b%3D, Authorization=Basic%20bWU6d29yZA==")
     monkeypatch.setenv("OTEL_RESOURCE_ATTRIBUTES", "deployment.environment.name=testnet%201,service.name=no")
     monkeypatch.setenv("OTEL_SERVICE_NAME", "chaos")
@@ -227,7 +227,7 @@ def test_the_environment_is_that_of_opentelemetry(server, monkeypatch):
     assert not server.records()
 
 
-def test_metrics_are_told_again_though_nothing_happens(server, monkeypatch):
+def test_metrics_are_resent_periodically_without_new_events(server, monkeypatch):
     monkeypatch.setattr("runner.exporters.otlp.RESEND_INTERVAL_S", 0.01)
     delivery = Delivery("it", exporter_of(f"otlp:{server.url}"))
     delivery.put(EVENTS[0])
@@ -238,12 +238,12 @@ def test_metrics_are_told_again_though_nothing_happens(server, monkeypatch):
 
 
 @pytest.mark.parametrize("where", ["", "host:4318", "http://a:b@host:4318", "http://h/?token=1"])
-def test_what_is_no_target(where):
+def test_invalid_export_target_is_rejected(where):
     with pytest.raises(BadTarget):
         exporter_of(f"otlp:{where}")
 
 
-def test_headers_that_are_none_are_refused_and_not_shown(monkeypatch):
+def test_malformed_headers_are_rejected_without_printing_their_value(monkeypatch):
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", "geheim")
     with pytest.raises(BadTarget, match="NAME=VALUE,NAME=VALUE") as told:
         exporter_of("otlp:http://127.0.0.1:4318")
@@ -267,7 +267,7 @@ service:
     program_installer.find("otelcol") is None,
     reason="otelcol is not there: python3 -m tests.networks build otelcol",
 )
-def test_a_collector_takes_all_that_it_has_a_pipeline_for(tmp_path):
+def test_real_collector_accepts_every_signal_it_has_a_pipeline_for(tmp_path):
     port = free_port()
     (tmp_path / "collector.yaml").write_text(COLLECTOR.format(port=port, folder=tmp_path))
     command = [program_installer.find("otelcol"), "--config", f"file:{tmp_path}/collector.yaml"]

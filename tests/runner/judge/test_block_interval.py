@@ -1,4 +1,4 @@
-"""The block interval is learned before progress is judged, and the time from which progress counts."""
+"""Learning the block interval before progress is judged, and the time from which progress counts."""
 
 import pytest
 
@@ -37,28 +37,28 @@ def test_a_chain_with_a_block_every_eleven_seconds_is_healthy():
     assert said(split(slow, until=60), DURING, AFTER) == {"during split": "held", "after split": "held"}
 
 
-def test_where_nothing_tells_how_often_blocks_come_a_chain_that_rests_is_unknown():
+def test_idle_chain_is_unknown_if_the_block_interval_is_unknown():
     assert said(split(blocks(2)), DURING) == {"during split": "unknown"}
     stands = expect("during", {"stalled": "height"}, of="split")
     assert said(split(blocks(2)), stands) == {"during split": "unknown"}
     assert said(split(blocks(2, 13, 31), end=20), stands) == {"during split": "violated"}
 
 
-def test_a_chain_that_halts_with_the_fault_makes_no_progress_in_it():
-    """Though the last block before it is not long ago."""
+def test_chain_that_halts_when_the_fault_starts_violates_progress():
+    """A block shortly before the fault does not count as progress during it."""
     quick = [1, 2, 3, 4, 5, 6, 7, 8, 9]
     for end, answer in ((30, "violated"), (16, "violated"), (13, "unknown")):
         short = expect("during", {"progress": "height"}, of="split", within="2s")
         assert said(split(blocks(*quick), end=end), short) == {"during split": answer}, end
 
 
-def test_a_chain_that_rests_for_less_than_its_interval_is_not_said_to_stand_still():
+def test_pause_shorter_than_the_block_interval_does_not_prove_a_stall():
     slow = blocks(1, 5, 9, 13, 17, 21, 25, 29, 33)
     brief = expect("during", {"stalled": "height"}, of="split")
     assert said(split(slow, end=12.5), brief) == {"during split": "unknown"}
 
 
-def test_the_steady_state_waits_until_it_is_known_how_often_blocks_come():
+def test_steady_state_waits_until_the_block_interval_is_learned():
     def reached(*expectations, facts):
         watch = LiveJudge(scenario(*expectations))
         for event in Journal(World(list(N), facts), until=70, zero=None).events():
@@ -77,7 +77,7 @@ def test_the_steady_state_waits_until_it_is_known_how_often_blocks_come():
     assert reached(DURING, facts=blocks(2))[0] == pytest.approx(61, abs=1), "nor does anybody for ever"
 
 
-def test_a_jump_teaches_no_interval():
+def test_isolated_height_jump_does_not_affect_the_block_interval_estimate():
     pace = IntervalEstimator()
     for t, height in ((0, 8), (10, 9), (130, 30), (142, 31), (154, 32)):
         pace.record(t, height)
@@ -89,7 +89,7 @@ def test_a_jump_teaches_no_interval():
 
 
 @pytest.mark.parametrize("within", ["1s", "8s", "17s"])
-def test_patience_takes_nothing_away_from_what_came_about(within):
+def test_log_lines_and_gains_count_from_the_fault_start_regardless_of_within(within):
     line = expect("during", {"log": "lost"}, name="line", of="split", within=within)
     gain = expect(
         "during", {"progress": {"fact": "height", "gain": 2}}, name="gain", of="split", within=within
@@ -100,15 +100,15 @@ def test_patience_takes_nothing_away_from_what_came_about(within):
     assert said(early, line, gain) == {"line": "violated", "gain": "violated"}
 
 
-def test_patience_forgives_what_must_not_come_about():
+def test_forbidden_log_line_is_ignored_during_the_within_period():
     journal = split(lambda t, n: chain(t)).add("log", 11.0, node="n1", pattern="lost", text="x")
     for within, answer in (("0s", "violated"), ("5s", "held")):
         never = expect("during", {"not": {"log": "lost"}}, of="split", within=within)
         assert said(journal, never) == {"during split": answer}
 
 
-def test_a_look_that_bears_the_date_of_an_older_one_is_a_later_one():
-    """As runners once wrote of networks that are not swept with every sample."""
+def test_sample_with_a_stale_scan_timestamp_does_not_disprove_a_partition():
+    """Older runners wrote such samples for networks that are not scanned with every sample."""
     many = names(20)
     sides = [many[:10], many[10:]]
     cut = {"blocks": sides, "cut": [[0, 1], [1, 0]]}

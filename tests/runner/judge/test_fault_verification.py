@@ -27,7 +27,7 @@ def commanded(journal, start=10.0, end=20.0):
     return journal.model(start, CUT).model(end, {})
 
 
-def test_heartbeats_prove_and_date_a_cut():
+def test_heartbeats_verify_a_partition_and_give_its_start_and_heal_times():
     found, verdict = fault(commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True)))
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     interval = found.intervals[0]
@@ -36,7 +36,7 @@ def test_heartbeats_prove_and_date_a_cut():
     assert interval.leaked_s == pytest.approx(0.04)
 
 
-def test_packets_that_pass_while_cut_disprove_it_from_when_to_when():
+def test_packets_crossing_a_partition_disprove_it_with_the_time_range():
     journal = commanded(plain()).beats(
         PAIRS[:1], (10.04, False), (12.31, True), (14.02, False), (20.05, True)
     )
@@ -53,7 +53,7 @@ def test_a_cut_that_never_took_effect_is_disproved():
     assert "packets passed" in found.reason
 
 
-def test_what_went_wrong_at_the_beginning_is_told_and_is_no_evidence():
+def test_injection_problems_are_reported_but_do_not_override_measurements():
     def judged(*beats):
         journal = commanded(plain()).beats(PAIRS, *beats)
         events = [
@@ -66,7 +66,7 @@ def test_what_went_wrong_at_the_beginning_is_told_and_is_no_evidence():
     assert (seen.effective, seen.reason) == (True, "")
 
 
-def test_a_little_time_around_commanded_changes_is_no_disproof():
+def test_packets_passing_close_to_injection_or_heal_are_tolerated():
     found, _ = fault(commanded(plain()).beats(PAIRS, (10.12, False), (19.9, True)))
     assert found.effective is True
 
@@ -75,7 +75,7 @@ def test_a_little_time_around_commanded_changes_is_no_disproof():
     ("since", "until", "effective"),
     [(13.0, 18.0, None), (13.0, 13.9, True), (21.0, 26.0, True), (9.0, 10.5, True)],
 )
-def test_what_nobody_watched_is_not_proved(since, until, effective):
+def test_long_heartbeat_gap_during_a_partition_leaves_it_unverified(since, until, effective):
     journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add("blind", until, **{"from": since, "to": until})
     found, _ = fault(journal)
@@ -94,7 +94,7 @@ def test_without_any_measurement_there_is_no_evidence():
     )
 
 
-def test_pairs_that_were_unreachable_before_are_left_out_and_listed():
+def test_pairs_unreachable_before_the_fault_are_excluded_and_listed():
     journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add("beat", 1.0, pair=["n2", "n4"], through=False, since=1.0)
     found, _ = fault(journal)
@@ -131,14 +131,14 @@ def test_a_direction_whose_probes_never_passed_is_not_verified():
     assert verdict.exit_code == 3
 
 
-def test_a_direction_that_nobody_watched_is_not_proved():
+def test_partition_is_unverified_if_one_direction_was_not_probed():
     found, verdict = fault(commanded(plain()).beats(PAIRS[:1], (10.04, False), (20.06, True)))
     assert found.effective is None
     assert found.reason == "no heartbeat or reachability scan confirmed that n3, n4 could not reach n1, n2"
     assert verdict.exit_code == 3
 
 
-def test_a_sweep_inside_the_phase_disproves_and_one_at_its_edge_does_not():
+def test_reachability_scan_disproves_a_partition_except_near_its_boundary():
     whole = {"blocks": [list(N)], "cut": []}
     inside = (
         commanded(plain())
@@ -156,14 +156,14 @@ def test_a_sweep_inside_the_phase_disproves_and_one_at_its_edge_does_not():
     assert fault(edge)[0].effective is True
 
 
-def test_a_sweep_alone_is_evidence():
+def test_reachability_scan_alone_verifies_a_partition():
     journal = commanded(plain()).add("sweep", 15.0, at=15.0, reach=CUT["cuts"])
     found, _ = fault(journal)
     assert found.effective is True
     assert found.healed is None
 
 
-def test_bytes_that_move_across_the_cut_disprove_it():
+def test_data_transfer_across_a_partition_disproves_it():
     journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add(
         "streams", 19.9, **{"trial": "split", "moved": [["n2", "n4"]], "idle": 3, "from": 11.0, "to": 19.8}
@@ -173,8 +173,8 @@ def test_bytes_that_move_across_the_cut_disprove_it():
     assert "data was transferred on n2–n4 from 6.00 s to 14.80 s" in found.reason
 
 
-def test_what_heartbeats_tell_of_a_large_network_is_no_sweep():
-    """It is some tenths of a second old, which must not count as packets that passed before the heal."""
+def test_heartbeat_reachability_in_a_large_network_is_not_treated_as_a_scan():
+    """Its timestamp is tenths of a second old, which must not count as traffic before the heal."""
     more = [f"n{i}" for i in range(1, 21)]
     journal = Journal(World(more), until=30.0)
     halves = {"blocks": [more[:10], more[10:]], "cut": [[0, 1], [1, 0]]}
@@ -186,7 +186,7 @@ def test_what_heartbeats_tell_of_a_large_network_is_no_sweep():
     assert found.effective is True
 
 
-def test_heartbeats_prove_nothing_of_nodes_that_may_talk_where_no_cut_reaches():
+def test_partition_is_unverified_if_a_unix_socket_can_bypass_it():
     journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
     beyond = [["n2", "n4", "are connected by a Unix socket"]]
     journal.add("streams", 19.9, trial="split", moved=[], idle=0, beyond=beyond, **{"from": 11.0, "to": 19.8})
@@ -207,7 +207,7 @@ def test_a_partition_is_unverified_while_a_nat_check_is_pending(checks, effectiv
     assert effective or "paths through NAT were not ruled out" in found.reason
 
 
-def test_what_lapsed_behind_our_back_is_reported_from_to():
+def test_lapsed_partition_rules_are_reported_with_the_time_range():
     journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add(
         "lapsed", 14.0, what="cuts", node=None, detail="the table is gone", **{"from": 13.0, "to": 14.0}
@@ -217,20 +217,20 @@ def test_what_lapsed_behind_our_back_is_reported_from_to():
     assert "missing from 8.00 s to 9.00 s (the table is gone)" in found.reason
 
 
-def test_a_lapse_after_the_fault_says_nothing_of_it():
+def test_lapse_after_the_heal_does_not_disprove_the_fault():
     journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add("lapsed", 25.0, what="cuts", node=None, **{"from": 24.0, "to": 25.0})
     assert fault(journal)[0].effective is True
 
 
-def test_pairs_that_stay_silent_are_not_healed():
+def test_pairs_that_stay_blocked_are_reported_as_not_healed():
     found, verdict = fault(commanded(plain()).beats(PAIRS, (10.04, False)))
     assert (found.effective, found.healed) == (True, False)
     assert "n1→n3, n3→n1 still blocked" in found.reason
     assert verdict.exit_code == 5
 
 
-def test_an_end_too_close_to_the_end_of_the_run_is_not_known_to_be_gone():
+def test_heal_too_close_to_the_end_of_the_run_is_unverified():
     found, verdict = fault(commanded(plain(until=20.5)).beats(PAIRS, (10.04, False)))
     assert (found.effective, found.healed) == (True, None)
     assert "too soon to verify it" in found.reason
@@ -246,7 +246,7 @@ def test_a_permanent_fault_needs_no_healing():
     assert verdict.exit_code == 0
 
 
-def test_each_flap_is_an_interval_of_its_own():
+def test_each_flap_is_verified_as_a_separate_interval():
     journal = plain()
     spans = [[10, 12, None], [14, 16, None], [18, 20, None]]
     journal.step("flapping", "cut", 10, 20, targets=["n1"], sides={"to": ["n3"]}, spans=spans)
@@ -266,7 +266,7 @@ def test_each_flap_is_an_interval_of_its_own():
     assert "from 9.00 s to 11.00 s" in found.reason
 
 
-def test_the_end_of_one_of_two_overlapping_cuts_leaves_the_other():
+def test_overlapping_partitions_are_both_verified():
     journal = commanded(plain(until=40)).step(
         "second", "partition", 15, 30, sides={"a": SIDES[0], "b": SIDES[1]}
     )
@@ -276,14 +276,14 @@ def test_the_end_of_one_of_two_overlapping_cuts_leaves_the_other():
     assert [f.effective for f in verdict.faults] == [True, True]
 
 
-def test_kill_is_proved_by_processes_gone_and_started_again():
+def test_kill_and_heal_are_verified_by_process_exit_and_restart():
     found, verdict = fault(plain().kill(10, 20, ["n1", "n2"]), "crash")
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     assert found.intervals[0].effective_s == pytest.approx(5.03)
     assert found.intervals[0].healed_s == pytest.approx(15.1)
 
 
-def test_kill_without_its_report_has_no_evidence():
+def test_kill_is_unverified_without_the_agents_report():
     journal = plain().kill(10, 20, ["n1", "n2"])
     journal.extra = [e for e in journal.extra if (e["event"], e.get("node")) != ("down", "n2")]
     found, _ = fault(journal, "crash")
@@ -291,7 +291,7 @@ def test_kill_without_its_report_has_no_evidence():
     assert "the agent did not report that n2 was down" in found.reason
 
 
-def test_a_supervisor_that_starts_a_killed_node_disproves_it():
+def test_supervisor_restart_of_a_killed_node_disproves_the_kill():
     found, _ = fault(
         plain().kill(10, 20, ["n1"]).add("started", 13.0, node="n1", pid=9, why="supervisor"), "crash"
     )
@@ -307,7 +307,7 @@ def test_a_node_that_is_not_started_again_is_not_healed():
     assert verdict.exit_code == 5
 
 
-def test_pause_is_proved_by_stopped_and_resumed():
+def test_pause_is_verified_by_paused_and_resumed_events():
     def journal():
         made = plain().step("nap", "pause", 10, 20, targets=["n1"], claims=("paused",))
         made.model(10.0, {"status": {"n1": {"is": "paused"}}}).model(20.0, {})
@@ -334,7 +334,7 @@ def clocked(offset_ns, *, restored=True, checks=(), condition=None):
     )
 
 
-def test_clocks_are_proved_by_what_processes_see():
+def test_clock_skew_is_verified_by_the_offset_that_processes_observe():
     found, verdict = fault(clocked(30_000_001_000), "ahead")
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     found, _ = fault(clocked(29_000_000_000), "ahead")
@@ -346,8 +346,8 @@ def test_clocks_are_proved_by_what_processes_see():
     assert (found.healed, verdict.exit_code) == (False, 5)
 
 
-def test_a_clock_error_that_came_late_is_proved():
-    """On a busy machine a change is made some tenths of a second after it was asked for."""
+def test_clock_skew_applied_late_is_still_verified():
+    """On a busy host, a change is applied tenths of a second after it was requested."""
     journal = clocked(None)
     begin = next(e for e in journal.extra if e["event"] == "model" and e["state"])
     begin |= {"at": begin["asked"] + 0.17, "done": begin["asked"] + 0.8}
@@ -356,8 +356,8 @@ def test_a_clock_error_that_came_late_is_proved():
     assert (found.effective, verdict.exit_code) == (True, 0)
 
 
-def test_a_clock_error_that_never_shows_is_not_proved():
-    """Everybody saw what was asked, which is what they see without any fault."""
+def test_clock_fault_that_never_changes_the_clock_is_unverified():
+    """The observed offset matches the requested one, but would also match without a fault."""
     none = {"offset_s": 0.0, "drifts": [], "strobes": [], "frozen_since": None}
     check = {"pid": 4, "offset_ns": 0, "error_ns": 1000, "covered": True, "why": None}
     for still in (none, {**none, "strobes": [[10.0, 20.0, 10.0]]}, {**none, "drifts": [[10.0, 0.0]]}):
@@ -369,14 +369,14 @@ def test_a_clock_error_that_never_shows_is_not_proved():
     assert found.effective
 
 
-def test_a_process_that_does_not_see_the_clock_error_disproves_it():
+def test_process_unaffected_by_the_clock_skew_disproves_the_fault():
     check = {"pid": 9, "offset_ns": 0, "error_ns": 50, "covered": False, "why": "it makes raw system calls"}
     found, _ = fault(clocked(30_000_000_000, checks=[(15.0, check)]), "ahead")
     assert found.effective is False
     assert "n1's process 9 is not affected by the clock skew: it makes raw system calls" in found.reason
 
 
-def test_drift_and_freeze_are_compared_with_their_line():
+def test_clock_drift_and_freeze_are_checked_against_the_expected_offset():
     drift = {"offset_s": 0.0, "drifts": [[10.0, 1000.0]], "strobes": [], "frozen_since": None}
     check = {"pid": 4, "offset_ns": 5_000_000, "error_ns": 50, "covered": True}
     found, _ = fault(clocked(0, condition=drift, checks=[(15.0, check)]), "ahead")
@@ -392,7 +392,7 @@ def test_drift_and_freeze_are_compared_with_their_line():
     assert found.effective is True
 
 
-def test_restart_and_start_are_proved_by_processes():
+def test_restart_and_start_are_verified_by_process_start_events():
     journal = plain().step("rude", "restart", 10, 10, targets=["n1"], claims=("restarted",))
     journal.add("exited", 10.01, node="n1", pid=4, code=-9, expected=True)
     assert fault(journal, "rude")[0].effective is None
@@ -404,20 +404,20 @@ def test_restart_and_start_are_proved_by_processes():
     assert fault(joined, "join")[0].effective is True
 
 
-def test_a_fault_that_claims_nothing_has_no_evidence():
+def test_fault_without_claims_is_unverified():
     found, verdict = fault(plain().step("odd", "odd", 10, 20, claims=()), "odd")
     assert found.effective is None
     assert verdict.exit_code == 3
 
 
-def test_a_lease_that_ran_out_ended_the_fault():
+def test_lease_expiry_is_recorded_as_ending_the_fault():
     journal = commanded(plain(until=30)).beats(PAIRS, (10.04, False), (15.06, True))
     journal.add("lease", 15.0)
     found, _ = fault(journal)
     assert found.ended_by == "lease"
 
 
-def test_the_end_of_a_cut_under_another_shows_when_that_one_ends():
+def test_heal_of_an_overlapped_partition_is_verified_when_the_later_one_ends():
     def journal(*back):
         made = commanded(plain(until=40)).step(
             "second", "partition", 15, 30, sides={"a": SIDES[0], "b": SIDES[1]}
@@ -441,7 +441,7 @@ def napping(**after):
     return made.model(12.0, down)
 
 
-def test_the_end_of_a_pause_under_a_kill_shows_when_the_node_runs_again():
+def test_heal_of_a_pause_overlapped_by_a_kill_is_verified_on_restart():
     found, verdict = fault(napping(), "nap")
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     assert found.intervals[0].healed_s == pytest.approx(15.1)
@@ -450,7 +450,7 @@ def test_the_end_of_a_pause_under_a_kill_shows_when_the_node_runs_again():
     assert fault(journal, "nap")[0].healed is False
 
 
-def test_who_had_ended_by_itself_was_not_killed():
+def test_kill_of_a_node_that_had_already_crashed_is_unverified():
     def journal(expected):
         made = plain().kill(10, 20, ["n1"])
         made.extra = [
@@ -464,7 +464,7 @@ def test_who_had_ended_by_itself_was_not_killed():
     assert fault(journal(True), "crash")[0].effective is True
 
 
-def test_a_fault_without_an_end_is_in_force_until_everything_is_healed():
+def test_permanent_fault_is_not_disproved_by_the_final_heal():
     journal = plain().kill(10, 30, ["n1"])
     journal.extra = [
         e | ({"end": None, "spans": [[10, None, None]], "permanent": True} if e["event"] == "step" else {})
@@ -479,7 +479,7 @@ def test_a_fault_without_an_end_is_in_force_until_everything_is_healed():
     assert verdict.exit_code == 0
 
 
-def test_a_clock_that_nobody_could_read_is_not_proved():
+def test_clock_skew_is_unverified_if_the_clock_was_never_measured():
     def journal(*checks):
         made = clocked(None, checks=checks).kill(8, 15, ["n1"])
         made.extra = [e for e in made.extra if not (e["event"] == "model" and e["asked"] in (10.0, 15.0))]
@@ -501,14 +501,14 @@ def looked(journal, looks):
     return journal
 
 
-def test_a_process_that_is_seen_to_run_disproves_what_was_reported():
+def test_process_sampled_as_running_disproves_a_reported_kill():
     journal = looked(plain().kill(10, 20, ["n1"]), lambda t, n: "running" if t > 14 else "none")
     found, verdict = fault(journal, "crash")
     assert (found.effective, verdict.exit_code) == (False, 3)
     assert "n1 ran at 9.50 s" in found.reason
 
 
-def test_what_nobody_looked_at_is_not_proved():
+def test_kill_is_unverified_without_process_samples():
     journal = plain().kill(10, 20, ["n1"])
     journal.world.missed = lambda t: 9.9 < t < 20.1
     found, _ = fault(journal, "crash")
@@ -516,12 +516,12 @@ def test_what_nobody_looked_at_is_not_proved():
     assert "the processes of n1 were not sampled" in found.reason
 
 
-def test_a_stopped_process_is_not_gone_and_a_gone_one_does_not_run():
+def test_process_that_is_only_stopped_disproves_a_kill():
     journal = looked(plain().kill(10, 20, ["n1"]), lambda t, n: "stopped" if 10 < t < 20 else "running")
     assert fault(journal, "crash")[0].effective is False
 
 
-def test_a_measurement_that_was_long_on_its_way_tells_nothing_of_the_time_after():
+def test_clock_check_requested_before_the_heal_does_not_disprove_the_heal():
     late = {"pid": 4, "offset_ns": int(30e9), "error_ns": 100, "covered": True}
     for asked, healed in ((15.0, True), (24.9, False)):
         journal = clocked(30e9)
@@ -530,7 +530,7 @@ def test_a_measurement_that_was_long_on_its_way_tells_nothing_of_the_time_after(
         assert found.healed is healed, (asked, found.reason)
 
 
-def test_a_fault_that_lasts_to_the_end_of_the_run_is_not_said_to_be_gone_and_to_stay():
+def test_fault_active_until_the_end_of_the_run_is_reported_as_heal_not_checked():
     journal = Journal(World(list(N)), until=30).split(10, None, [["n1", "n2"], ["n3", "n4"]])
     verdict = judge(scenario(), journal.events())
     assert (verdict.exit_code, verdict.faults[0].healed) == (0, None)
@@ -551,7 +551,7 @@ def test_a_fault_that_lasts_to_the_end_of_the_run_is_not_said_to_be_gone_and_to_
         (False, "churn", False),
     ],
 )
-def test_a_disk_that_was_to_be_wiped_is_looked_at(gone, kind, effective):
+def test_disk_wipe_is_verified_by_checking_that_the_data_is_gone(gone, kind, effective):
     journal = Journal(World(list(N)), until=30).kill(10, 14, ["n1"], wipe=True)
     journal.extra[0]["kind"] = kind
     journal.add("wiped", 13.9, node="n1", gone=gone, why="~/.chain still has 3 files" if not gone else "")

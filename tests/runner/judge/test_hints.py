@@ -6,7 +6,7 @@ from tests.builders.journals import Journal, World, chain, expect, names, scenar
 N = names(4)
 
 
-def test_who_waits_by_the_wall_clock_after_a_clock_fault_is_named():
+def test_node_stalled_after_a_clock_fault_gets_a_wall_clock_timer_hint():
     def facts(t, n):
         return chain(min(t, 20) if n == "n1" else t)
 
@@ -26,7 +26,7 @@ def test_who_waits_by_the_wall_clock_after_a_clock_fault_is_named():
     assert "wall-clock" not in row.reason
 
 
-def test_a_recovery_counts_from_the_proved_and_from_the_planned_end():
+def test_recovery_time_is_reported_from_both_the_verified_and_planned_heal():
     sides = [["n1", "n2"], ["n3", "n4"]]
     journal = Journal(World(list(N)), until=45).split(10, 20, sides)
     for event in journal.extra:
@@ -42,7 +42,7 @@ def test_a_recovery_counts_from_the_proved_and_from_the_planned_end():
     assert verdict.sampled_s == 0.5
 
 
-def test_what_nobody_ever_said_must_be_mapped():
+def test_fact_that_no_node_reports_gets_a_hint_to_map_it_in_observe():
     journal = Journal(World(list(N), lambda t, n: {"peers": 3}), until=20)
     wanted = {
         "height >= 1": "map height in 'observe'",

@@ -18,7 +18,7 @@ def following(expectations, journal, *, until=1e9):
             yield event["t"], watch
 
 
-def test_the_steady_state_is_reached_once_all_have_held_long_enough():
+def test_steady_state_is_reached_after_the_hold_period():
     world = World(list(N), edges=lambda t: [] if t < 4 else [(a, b) for a in N for b in N if a < b])
     journal = Journal(world, until=20, zero=None)
     before = [expect("before", "connected", of="faults", hold="5s")]
@@ -42,7 +42,7 @@ def test_the_default_hold_is_the_larger_of_three_seconds_and_three_intervals():
     assert at(4)["hold_s"] == pytest.approx(12.0, abs=1)
 
 
-def test_a_steady_state_that_cannot_be_reached_any_more_fails():
+def test_steady_state_fails_after_its_deadline():
     world = World(list(N), edges=lambda t: [("n1", "n2")])
     before = [expect("before", "connected", of="faults", within="8s")]
     failed = [
@@ -54,13 +54,13 @@ def test_a_steady_state_that_cannot_be_reached_any_more_fails():
     assert "not met within 8 s: n3, n4 do not connect" in failed[0][1].reason
 
 
-def test_without_expectations_every_node_must_answer():
+def test_default_steady_state_requires_every_node_to_respond():
     world = World(list(N), lambda t, n: "refused" if n == "n4" and t < 6 else chain(t))
     reached = [t for t, w in following([], Journal(world, until=10, zero=None)) if w.steady(t).reached]
     assert reached[0] == 6.0
 
 
-def test_a_node_that_never_answers_ends_the_wait_without_expectations_too():
+def test_default_steady_state_times_out_if_a_node_never_responds_validly():
     world = World(list(N), lambda t, n: "its response is no JSON" if n == "n4" else chain(t))
     failed = [(t, w.steady(t)) for t, w in following([], Journal(world, until=70, zero=None))]
     at, state = next((t, s) for t, s in failed if s.failed)
@@ -68,7 +68,7 @@ def test_a_node_that_never_answers_ends_the_wait_without_expectations_too():
     assert state.reason == "not met within 60 s: n4 responds, but its response is no JSON"
 
 
-def test_a_trigger_counts_from_when_watching_began():
+def test_trigger_counts_progress_from_the_time_it_was_armed():
     journal = Journal(World(list(N)), until=30)
     progress = that({"progress": {"fact": "height", "gain": 5}})
     held = [
@@ -79,7 +79,7 @@ def test_a_trigger_counts_from_when_watching_began():
     assert held[0] == 15.0, "5 blocks after 5 s on the timeline, which is 10 s on the run's clock"
 
 
-def test_a_log_trigger_fires_on_the_line_and_not_on_an_older_one():
+def test_log_trigger_ignores_lines_logged_before_it_was_armed():
     journal = Journal(World(list(N)), until=20).add("log", 7.0, node="n1", pattern="x", text="x")
     line = that({"log": "x"})
     *_, (_, watch) = following([], journal)
@@ -87,21 +87,21 @@ def test_a_log_trigger_fires_on_the_line_and_not_on_an_older_one():
     assert watch.evaluate(line, since=3.0).answer is Answer.VIOLATED
 
 
-def test_nothing_is_known_before_the_first_sample():
+def test_conditions_are_unknown_before_the_first_sample():
     watch = LiveJudge(scenario())
     assert watch.evaluate(that("connected")).answer is Answer.UNKNOWN
     assert watch.steady(0.0).reached is False
     assert watch.facts() == {}
 
 
-def test_patterns_are_all_that_logs_must_be_watched_for():
+def test_log_patterns_are_collected_from_all_expectations():
     watch = LiveJudge(
         scenario(expect("always", {"not": {"log": "a.b"}}), expect("always", {"log": {"match": "c+"}}))
     )
     assert watch.patterns() == {"a.b": r"a\.b", "c+": "c+"}
 
 
-def test_what_is_missing_for_recovery():
+def test_pending_expectation_reports_the_time_left_and_the_unmet_condition():
     world = World(list(N))
     world.edges = lambda t: [("n1", "n2"), ("n3", "n4")] if 10 <= t < 24 else world.mesh(t)
     journal = Journal(world, until=40).split(10, 20, [["n1", "n2"], ["n3", "n4"]])
@@ -115,7 +115,7 @@ def test_what_is_missing_for_recovery():
     assert (held.state, held.answer) == ("held", Answer.HELD)
 
 
-def test_the_watch_and_the_judge_agree():
+def test_live_result_matches_the_final_verdict():
     world = World(list(N))
     world.edges = lambda t: [("n1", "n2"), ("n3", "n4")] if 10 <= t < 24 else world.mesh(t)
     journal = Journal(world, until=40).split(10, 20, [["n1", "n2"], ["n3", "n4"]])
@@ -125,8 +125,8 @@ def test_the_watch_and_the_judge_agree():
     assert watch.pending(t)[0].state == verdict.expectations[0].verdict == "held"
 
 
-def test_each_condition_gets_its_own_answer_though_it_is_made_for_one_question():
-    """As those of several rolls are, which go on at the same time."""
+def test_short_lived_conditions_do_not_share_results():
+    """Concurrent rolling faults create such conditions, each for a single evaluation."""
     world = World(list(N), lambda t, n: "refused" if n in ("n2", "n3") else chain(t))
     *_, (_, watch) = following([], Journal(world, until=10))
     for _ in range(5):
@@ -134,8 +134,8 @@ def test_each_condition_gets_its_own_answer_though_it_is_made_for_one_question()
         assert answers == [Answer.HELD, Answer.VIOLATED, Answer.VIOLATED, Answer.HELD]
 
 
-def test_whom_a_fault_chooses_goes_by_what_predicates_compare():
-    """With ``where: lag > 3``: what is counted is there, too."""
+def test_target_selection_uses_the_same_current_facts_as_predicates():
+    """Derived facts are included, so that ``where: lag > 3`` works."""
 
     def facts(t, n):
         told = {"head": [int(t) - (4 if n == "n2" else 0), "x"]}

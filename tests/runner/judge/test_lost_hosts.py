@@ -52,18 +52,18 @@ def judged(facts, *expectations, lose=True, **how):
     return judge(scenario(*expectations), journal.events())
 
 
-def test_the_network_is_not_blamed_for_what_stops_with_a_lost_host():
+def test_stall_after_a_host_is_lost_is_inconclusive():
     verdict = judged(after_it(stands_still), PROGRESS)
     assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
     assert verdict.reasons[0] == f"host west was unreachable from 7.0 s on: {WHY}"
     assert "host west" in verdict.expectations[0].reason
 
 
-def test_it_is_blamed_where_no_host_was_lost():
+def test_stall_without_a_lost_host_is_violated():
     assert judged(after_it(stands_still, stands_still), PROGRESS, lose=False).verdict == "violated"
 
 
-def test_what_nodes_did_stays_violated():
+def test_safety_violation_counts_despite_a_lost_host():
     forked = judged(
         lambda t, node: chain(t, fork="b" if node == N[0] else "c", since=12) if node in EAST else chain(t),
         SAFE,
@@ -72,24 +72,24 @@ def test_what_nodes_did_stays_violated():
     assert "conflict in finalized" in forked.reasons[0]
 
 
-def test_what_was_violated_before_stays_violated():
+def test_violation_before_the_host_was_lost_still_counts():
     verdict = judged(lambda t, node: chain(min(t, 6.0)), PROGRESS, t=20.0)
     assert verdict.verdict == "violated"
 
 
-def test_where_only_the_way_to_a_host_was_cut_the_others_are_judged():
+def test_other_nodes_are_judged_if_only_the_connection_to_a_host_is_lost():
     some = expect("always", {"progress": {"fact": "finalized", "share": "3"}}, name="most go on")
     verdict = judged(after_it(stands_still), some, why="")
     assert verdict.verdict == "violated"
 
 
-def test_a_way_that_was_cut_for_a_time_hides_nothing():
+def test_temporary_loss_of_a_host_connection_does_not_change_the_verdict():
     verdict = judged(lambda t, node: chain(t), PROGRESS, back=20.0, why="")
     assert verdict.verdict == "held", verdict.reasons
 
 
 @pytest.mark.parametrize("kill", [False, True])
-def test_a_fault_is_neither_disproved_nor_said_to_stay_by_what_a_lost_host_does_not_tell(kill):
+def test_lost_host_leaves_a_fault_verified_and_its_heal_unknown(kill):
     journal = OnTwoHosts(World(list(N), after_it(chain)), until=40.0)
     if kill:
         journal.kill(10.0, 25.0, [N[0], N[3]])
@@ -103,7 +103,7 @@ def test_a_fault_is_neither_disproved_nor_said_to_stay_by_what_a_lost_host_does_
 
 
 @pytest.mark.parametrize(("lost", "effective"), [(LOST, True), (9.0, None)])
-def test_of_a_fault_whose_nodes_are_all_lost_it_is_known_whether_it_had_taken_effect(lost, effective):
+def test_fault_on_lost_nodes_is_verified_only_if_it_preceded_the_loss(lost, effective):
     journal = OnTwoHosts(World(list(N), after_it(chain)), until=40.0).kill(10.0, 25.0, WEST)
     journal.extra = [e for e in journal.extra if e["event"] != "started"]
     (fault,) = judge(scenario(SAFE), journal.lose(lost).events()).faults
@@ -115,7 +115,7 @@ def test_of_a_fault_whose_nodes_are_all_lost_it_is_known_whether_it_had_taken_ef
 @pytest.mark.parametrize(
     ("found", "verdict"), [(None, "inconclusive"), (20.0, "inconclusive"), (0, "violated")]
 )
-def test_a_node_on_a_host_without_an_agent_is_unknown_until_it_is_found(found, verdict):
+def test_node_on_a_host_without_an_agent_is_unknown_until_rediscovered(found, verdict):
     def facts(t, node):
         return "it has no process" if node == N[3] and LOST < t < (found or 99) else chain(t)
 
@@ -128,7 +128,7 @@ def test_a_node_on_a_host_without_an_agent_is_unknown_until_it_is_found(found, v
     assert told.verdict == verdict, told.reasons
 
 
-def test_a_node_that_answers_from_its_new_host_is_seen():
+def test_node_that_responds_from_a_host_without_an_agent_counts_as_up():
     journal = OnTwoHosts(World(list(N), lambda t, node: chain(t)), until=40.0)
     journal.add("problem", 2.0, node=N[3], host="north", text="v4 is on north now", unseen=True)
     told = judge(scenario(expect("always", "up", name="all are up")), journal.events())
@@ -136,8 +136,8 @@ def test_a_node_that_answers_from_its_new_host_is_seen():
 
 
 @pytest.mark.parametrize("asked", ["no_crash", {"not": {"log": "panic"}}])
-def test_what_a_process_did_where_nobody_looks_is_unknown(asked):
-    """Though the node answers."""
+def test_crashes_and_logs_are_unknown_on_a_host_without_an_agent(asked):
+    """The results are unknown even though the node responds."""
     journal = OnTwoHosts(World(list(N)), until=40.0)
     assert judge(scenario(expect("always", asked)), journal.events()).verdict == "held"
     journal.add("problem", LOST, node=N[3], host="north", text="v4 is on north now", unseen=True)

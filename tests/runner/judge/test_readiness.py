@@ -29,7 +29,7 @@ def up(journal, within):
     return verdict.expectations[0]
 
 
-def test_a_process_that_is_there_is_not_up_before_its_check_passes():
+def test_running_node_is_not_up_until_its_readiness_check_passes():
     assert up(killed(6), "3s").verdict == "violated"
     assert "n1 is not ready" in up(killed(6), "3s").reason
     late = up(killed(6), "10s")
@@ -37,8 +37,8 @@ def test_a_process_that_is_there_is_not_up_before_its_check_passes():
     assert up(killed(None), "10s").verdict == "violated"
 
 
-def test_nothing_goes_on_before_the_node_is_ready():
-    """What a roll waits for (``next: up``)."""
+def test_live_up_condition_holds_only_once_the_node_is_ready():
+    """A rolling fault waits for this condition (``next: up``)."""
     watch = LiveJudge(scenario())
     answers = {}
     for event in killed(6).events():
@@ -49,19 +49,19 @@ def test_nothing_goes_on_before_the_node_is_ready():
     assert answers[18.5] is Answer.HELD
 
 
-def test_a_check_that_passes_no_longer_counts_too():
+def test_node_is_no_longer_up_when_its_readiness_check_starts_failing():
     journal = killed(1).add("ready", 20.0, node="n2", up=False, why="port 8000 is closed")
     finding = found(journal, "up")
     assert (finding.answer, finding.reason) == (Answer.VIOLATED, "n2 is not ready (port 8000 is closed)")
 
 
-def test_without_a_check_a_node_is_up_when_it_answers():
+def test_node_without_a_readiness_check_is_up_when_it_responds():
     journal = Journal(World(list(N), lambda t, n: chain(t)), until=40).kill(10, 12, ["n1"])
     assert up(journal, "3s").verdict == "held"
 
 
-def test_an_answer_of_before_its_end_does_not_bring_a_node_back():
-    """A sample is written a little later than it was taken: after the end that came in between."""
+def test_response_sampled_before_an_exit_does_not_mark_the_node_as_recovered():
+    """A sample is journalled after it is taken, so it can follow an exit that happened later."""
     world = World(list(N), lambda t, n: "refused" if n == "n1" and 20 < t < 22 else chain(t))
     journal = Journal(world, until=40).step("again", "restart", 18, 26, targets=["n1"], claims=("restarted",))
     journal.add("started", 22.1, node="n1", pid=8, why="supervisor")

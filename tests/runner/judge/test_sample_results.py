@@ -38,7 +38,7 @@ def test_node_marks_keep_both_ends_of_each_period(seed):
         ("no_crash", chain, "at 3.0 s: n2 exited unexpectedly at 2.9 s"),
     ],
 )
-def test_what_the_end_answers_for_is_dated_where_it_was_violated_first(asked, later, said):
+def test_cumulative_predicate_reports_the_time_of_its_first_violation(asked, later, said):
     world = World(list(N), lambda t, node: later(t) if t >= 8.0 and node == "n2" else chain(t))
     journal = Journal(world, until=20)
     if asked == "no_crash":
@@ -71,7 +71,7 @@ class Growing:
             yield from self.more
 
 
-def test_a_journal_that_grows_is_judged_as_far_as_it_went_at_first():
+def test_events_appended_to_the_journal_during_judging_are_ignored():
     events = [e for e in Journal(World(list(N)), until=20).events() if e["event"] != "end"]
     asked = scenario(expect("always", "no_crash"))
     crash = {"t": events[-1]["t"] - 1, "event": "exited", "node": "n2", "code": -11, "expected": False}

@@ -26,7 +26,7 @@ def verdict(journal, *, abort=None, ends=None):
 
 
 @pytest.mark.parametrize("what", ["abort", "ends"])
-def test_one_that_could_never_be_judged_leaves_the_run_inconclusive(what):
+def test_stop_condition_that_is_never_evaluable_makes_the_run_inconclusive(what):
     words = {
         "abort": "to abort the run could not be evaluated: ",
         "ends": "to end 'split' early could not be evaluated: ",
@@ -43,7 +43,7 @@ def test_one_that_could_never_be_judged_leaves_the_run_inconclusive(what):
 
 
 @pytest.mark.parametrize("what", ["abort", "ends"])
-def test_one_that_was_known_most_of_the_time_is_enough(what):
+def test_stop_condition_that_is_evaluable_most_of_the_time_is_accepted(what):
     def facts(t, node):
         return {**chain(t), "synced": None if 10 < t < 12 else True}
 
@@ -54,13 +54,13 @@ def test_one_that_was_known_most_of_the_time_is_enough(what):
     assert verdict(late, **{what: {"probe": API}}).verdict == "held"
 
 
-def test_nodes_that_are_down_on_purpose_tell_nothing_and_need_not():
+def test_killed_nodes_do_not_make_an_abort_condition_unevaluable():
     journal = Journal(World(names(4)), until=20.0).kill(6.0, 18.0, names(4))
     made = scenario(expect("after", "up", of="crash", within="1s", hold="500ms"), steps=("crash",))
     found = judge(replace(made, abort=(Abort(when=that({"not": "up"})),)), journal.events())
     assert not [r for r in found.reasons if "could not be evaluated" in r]
 
 
-def test_one_that_came_about_in_the_end_was_known():
+def test_stop_condition_that_is_eventually_met_counts_as_evaluated():
     journal = split().probe(API, 13.9, 13.8, True)
     assert verdict(journal, ends={"probe": API}).verdict == "held"

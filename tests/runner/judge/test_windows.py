@@ -36,7 +36,7 @@ def run(journal, *expectations):
     return verdict, {e.name: e for e in verdict.expectations}
 
 
-def test_a_split_that_heals_is_held_with_its_recovery_time():
+def test_recovery_from_a_partition_is_held_and_reports_the_recovery_time():
     journal = Journal(split_world(10, 20), until=40).split(10, 20, SIDES)
     verdict, by = run(
         journal,
@@ -64,7 +64,7 @@ def test_a_split_that_heals_is_held_with_its_recovery_time():
     assert fault.intervals[0].healed_s == pytest.approx(15.06)
 
 
-def test_not_connected_within_the_bound_is_violated_naming_nodes():
+def test_missed_reconnection_deadline_is_violated_and_names_the_nodes():
     journal = Journal(split_world(10, 20, back=100), until=40).split(10, 20, SIDES)
     verdict, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
     assert (verdict.verdict, verdict.exit_code) == ("violated", 1)
@@ -74,7 +74,7 @@ def test_not_connected_within_the_bound_is_violated_naming_nodes():
 
 
 @pytest.mark.parametrize(("back", "answer"), [(4.4, "held"), (4.9, "held"), (5.3, "violated")])
-def test_within_bounds_the_start_of_the_hold_interval(back, answer):
+def test_hold_period_must_start_by_the_within_deadline(back, answer):
     journal = Journal(split_world(10, 20, back=back), until=40).split(10, 20, SIDES)
     _, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
     assert by["after split"].verdict == answer
@@ -90,7 +90,7 @@ def test_every_sample_of_the_hold_interval_must_hold():
     assert "held for 1.0 s at most, 3 s wanted" in by["after split"].reason
 
 
-def test_recovery_counts_from_the_first_interval_that_holds_not_from_the_first_good_sample():
+def test_recovery_time_is_the_start_of_the_first_complete_hold_period():
     world = split_world(10, 20, back=0.5)
     steady = world.edges
     world.edges = lambda t: [] if 22 <= t < 24 else steady(t)
@@ -107,7 +107,7 @@ def test_a_network_that_hangs_after_the_heal_is_violated_not_inconclusive():
     assert "does not respond (timeout)" in by["after split"].reason
 
 
-def test_a_chain_that_stands_still_after_the_heal_is_violated():
+def test_chain_that_stalls_after_the_heal_violates_progress():
     world = split_world(10, 20, facts=lambda t, n: chain(min(t, 20)))
     journal = Journal(world, until=40).split(10, 20, SIDES)
     _, by = run(journal, expect("after", {"progress": "height"}, of="split", within="5s", hold="3s"))
@@ -115,7 +115,7 @@ def test_a_chain_that_stands_still_after_the_heal_is_violated():
     assert "did not rise" in by["after split"].reason
 
 
-def test_our_own_blindness_is_unknown():
+def test_missed_samples_make_the_expectation_unknown():
     world = split_world(10, 20)
     world.missed = lambda t: t > 21
     journal = Journal(world, until=40).split(10, 20, SIDES)
@@ -124,7 +124,7 @@ def test_our_own_blindness_is_unknown():
     assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
 
 
-def test_unknown_samples_that_cannot_matter_do_not_matter():
+def test_sample_gap_is_tolerated_if_a_later_hold_period_succeeds():
     world = split_world(10, 20, back=1.0)
     world.missed = lambda t: 22 <= t <= 24
     journal = Journal(world, until=45).split(10, 20, SIDES)
@@ -133,7 +133,7 @@ def test_unknown_samples_that_cannot_matter_do_not_matter():
     assert by["after split"].recovery_s == pytest.approx(4.5, abs=0.1), "not before the gap"
 
 
-def test_missing_samples_are_forgiven_up_to_their_share():
+def test_missing_samples_are_tolerated_up_to_the_configured_fraction():
     world = split_world(10, 20)
     world.missed = lambda t: 15 <= t < 17
     journal = Journal(world, until=40).split(10, 20, SIDES)
@@ -146,7 +146,7 @@ def test_missing_samples_are_forgiven_up_to_their_share():
     assert by["lenient"].verdict == "held"
 
 
-def test_during_spans_from_effective_to_the_begin_of_the_heal():
+def test_during_window_spans_from_the_fault_taking_effect_to_the_heal_start():
     # Two components are seen only between the observed begin and the commanded end: more is violated.
     journal = Journal(split_world(10.0, 20.0), until=40).split(10, 20, SIDES)
     _, by = run(journal, expect("during", "components == 2", of="split"))
@@ -158,7 +158,7 @@ def test_during_spans_from_effective_to_the_begin_of_the_heal():
     )
 
 
-def test_during_with_within_opens_later():
+def test_within_delays_the_start_of_a_during_window():
     facts = lambda t, n: {**chain(min(t, 13)), "finalized": [int(min(t, 13)), "x"]}  # noqa: E731
     journal = Journal(split_world(10, 20, facts=facts), until=40).split(10, 20, SIDES)
     _, by = run(
@@ -171,7 +171,7 @@ def test_during_with_within_opens_later():
     assert by["later"].verdict == "held"
 
 
-def test_a_violated_safety_expectation_counts_whatever_the_evidence():
+def test_safety_violation_counts_even_if_the_fault_is_unverified():
     def facts(t, n):
         return chain(t, "x" if n in ("n3", "n4") else "b", since=10)
 
@@ -216,7 +216,7 @@ def test_held_with_a_fault_that_lacks_evidence_is_inconclusive():
     assert "there is no evidence that 'split' took effect" in verdict.reasons[0]
 
 
-def test_a_window_that_an_abort_cut_short_is_unknown_with_the_reason():
+def test_window_cut_short_by_an_interrupt_is_unknown_with_the_reason():
     journal = Journal(split_world(10, 20, back=100), until=23, why="interrupt").split(10, 20, SIDES)
     verdict, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
     assert by["after split"].verdict == "unknown"
@@ -225,7 +225,7 @@ def test_a_window_that_an_abort_cut_short_is_unknown_with_the_reason():
     assert verdict.reasons[0] == "the run was interrupted"
 
 
-def test_a_fault_that_an_abort_ended_is_told_so():
+def test_fault_ended_by_an_abort_is_reported_as_aborted():
     journal = Journal(split_world(10, 15), until=15, why="abort").split(10, 20, SIDES)
     journal.extra = [e for e in journal.extra if e["t"] < 15]
     journal.beats(
@@ -237,7 +237,7 @@ def test_a_fault_that_an_abort_ended_is_told_so():
     assert verdict.exit_code == 4
 
 
-def test_a_run_that_was_killed_is_broken_off():
+def test_run_whose_runner_was_killed_is_reported_as_aborted():
     journal = Journal(split_world(10, 20), until=15, ends=False).split(10, 20, SIDES)
     journal.extra = [e for e in journal.extra if e["t"] < 15]
     verdict, _ = run(journal, expect("after", "connected", of="split", within="5s"))
@@ -245,7 +245,7 @@ def test_a_run_that_was_killed_is_broken_off():
     assert "the runner exited in the middle of the run" in verdict.reasons
 
 
-def test_what_could_not_be_healed_comes_first():
+def test_failed_heal_takes_precedence_over_a_violation():
     journal = Journal(split_world(10, 20, back=100), until=40, left=["rule 7 of table seatrial"]).split(
         10, 20, SIDES
     )
@@ -270,14 +270,14 @@ def test_a_trigger_that_was_never_met_is_inconclusive_not_aborted():
     assert verdict.exit_code == 3
 
 
-def test_before_says_why_there_was_no_steady_state():
+def test_before_expectation_reports_a_missing_steady_state_as_its_reason():
     world = World(list(N), edges=lambda t: [("n1", "n2")])
     _, by = run(Journal(world, until=30), expect("before", "connected", of="faults"))
     assert by["before faults"].verdict == "unknown"
     assert "no steady state" in by["before faults"].reason
 
 
-def test_after_kill_opens_when_the_node_is_started_again():
+def test_after_window_of_a_kill_opens_when_the_node_restarts():
     def facts(t, n):
         return "refused" if n == "n1" and 10 <= t < 22 else chain(t)
 
@@ -289,13 +289,13 @@ def test_after_kill_opens_when_the_node_is_started_again():
     assert by["after crash"].recovery_s == pytest.approx(1.0, abs=0.1)
 
 
-def test_after_faults_opens_at_the_last_end():
+def test_after_faults_window_opens_when_the_last_fault_ends():
     journal = Journal(split_world(20, 30), until=50).kill(10, 12, ["n1"]).split(20, 30, SIDES)
     _, by = run(journal, expect("after", "connected", of="faults", within="10s"))
     assert by["after faults"].recovery_s == pytest.approx(3.0, abs=0.5)
 
 
-def test_each_trial_of_a_repeated_step_is_judged():
+def test_each_occurrence_of_a_repeated_step_is_judged():
     world = split_world(10, 14, back=1)
     other = split_world(25, 29, back=100)
     first, second = world.edges, other.edges
@@ -321,13 +321,13 @@ def test_a_step_that_was_never_started_leaves_its_expectations_unknown():
     assert by["after split"].reason == "'split' was never started"
 
 
-def test_always_begins_at_the_steady_state():
+def test_always_window_opens_at_the_steady_state():
     world = World(list(N), edges=lambda t: [] if t < 4 else [(a, b) for a in N for b in N if a < b])
     _, by = run(Journal(world, until=20), expect("always", "connected"))
     assert by["always"].verdict == "held"
 
 
-def test_a_crash_after_the_last_sample_counts_too():
+def test_crash_after_the_last_sample_violates_no_crash():
     journal = Journal(World(list(N)), until=20.4).add(
         "exited", 20.3, node="n2", pid=3, code=-11, expected=False
     )
@@ -335,7 +335,7 @@ def test_a_crash_after_the_last_sample_counts_too():
     assert by["always"].reason.endswith("n2 exited unexpectedly at 15.3 s (signal 11)")
 
 
-def test_what_accumulates_survives_a_missed_sample_but_not_a_blind_end():
+def test_cumulative_predicate_tolerates_a_missed_sample_but_not_a_final_gap():
     world = World(list(N), missed=lambda t: t == 12.0)
     _, by = run(Journal(world, until=20), expect("always", {"no_conflict": "finalized"}))
     assert by["always"].verdict == "held"
@@ -345,7 +345,7 @@ def test_what_accumulates_survives_a_missed_sample_but_not_a_blind_end():
     assert "has not reported finalized since 7.0 s" in by["always"].reason
 
 
-def test_a_place_may_take_long_to_be_taken_away():
+def test_slow_network_teardown_does_not_count_as_a_sample_gap():
     *events, end = Journal(World(list(N)), until=20).events()
     for over, word in ({"over": end["t"]}, "held"), ({}, "unknown"):
         late = {**end, "t": end["t"] + 15, **over}
@@ -353,14 +353,14 @@ def test_a_place_may_take_long_to_be_taken_away():
         assert verdict.expectations[0].verdict == word
 
 
-def test_a_gap_without_a_word_is_a_gap_in_which_nothing_was_seen():
+def test_unannounced_gap_between_samples_makes_the_expectation_unknown():
     journal = Journal(World(list(N)), until=20)
     events = [e for e in journal.events() if not (e["event"] == "sample" and 10 < e["t"] < 14)]
     verdict = judge(scenario(expect("always", "connected")), events)
     assert verdict.expectations[0].verdict == "unknown"
 
 
-def test_a_log_line_may_come_until_the_window_closes():
+def test_log_line_counts_at_any_time_before_the_window_closes():
     journal = Journal(split_world(10, 20), until=40).split(10, 20, SIDES)
     journal.add("log", 19.0, node="n1", pattern="alone", text="now alone")
     _, by = run(
@@ -374,7 +374,7 @@ def test_a_log_line_may_come_until_the_window_closes():
     assert "n1 logged 'now alone' at 14.0 s" in by["never"].reason
 
 
-def test_what_is_in_a_log_that_nobody_reads_is_unknown():
+def test_expectation_that_depends_on_an_unread_log_is_unknown():
     journal = Journal(World(list(N)), until=20)
     journal.add("unread", 0.0, nodes=["n2"])
     journal.add("log", 9.0, node="n1", pattern="alone", text="now alone")
@@ -388,7 +388,7 @@ def test_what_is_in_a_log_that_nobody_reads_is_unknown():
     assert "its log is not read" in by["nobody"].reason
 
 
-def test_a_node_that_the_model_has_down_is_neutral_and_counts_once_it_should_be_back():
+def test_killed_node_is_ignored_until_it_should_have_recovered():
     def facts(t, n):
         return "refused" if n == "n1" and t >= 10 else chain(t)
 
@@ -404,7 +404,7 @@ def test_a_node_that_the_model_has_down_is_neutral_and_counts_once_it_should_be_
     assert by["always"].verdict == "violated", "ten seconds after the heal at the latest"
 
 
-def test_a_node_that_comes_back_is_neutral_until_it_answers_where_nothing_sets_a_deadline():
+def test_always_window_ignores_a_restarted_node_until_it_responds():
     def facts(t, n):
         return "refused" if n == "n1" and 10 <= t < 23 else chain(t)
 
@@ -414,7 +414,7 @@ def test_a_node_that_comes_back_is_neutral_until_it_answers_where_nothing_sets_a
     assert by["after crash"].recovery_s == pytest.approx(2.9, abs=0.1)
 
 
-def test_faulted_and_bystanders_recover_apart():
+def test_recovery_is_reported_separately_for_faulted_nodes_and_bystanders():
     def facts(t, n):
         return "refused" if n == "n1" and 10 <= t < 24 else chain(t)
 
@@ -429,7 +429,7 @@ def test_faulted_and_bystanders_recover_apart():
     }
 
 
-def test_recovery_is_taken_apart():
+def test_recovery_time_is_broken_down_into_stages():
     def facts(t, n):
         return chain(t if t < 10 or t > 27 else 10)
 
@@ -468,7 +468,7 @@ def test_judging_the_same_journal_gives_the_same_bytes_in_any_process():
     assert "packets passed n1→n3, n1→n4, n2→n3" in texts.pop()
 
 
-def test_damaged_events_are_named_and_never_a_traceback():
+def test_malformed_event_raises_a_journal_error_with_its_index():
     events = Journal(split_world(10, 20), until=30).split(10, 20, SIDES).events()
     complaints = []
     for i, event in enumerate(events[:40]):
@@ -484,7 +484,7 @@ def test_damaged_events_are_named_and_never_a_traceback():
     assert all(f"event {i} " in text for i, text in complaints)
 
 
-def test_a_window_with_nobody_to_judge_is_unknown_not_violated():
+def test_window_with_no_node_to_check_is_unknown_not_violated():
     # n1 is killed for good, and nothing is asked of anybody else.
     journal = Journal(split_world(10, 20), until=40).split(10, 20, SIDES)
     dead = {"status": {"n1": {"is": "down", "signal": "kill", "wipe": False}}}
@@ -501,8 +501,8 @@ def test_a_window_with_nobody_to_judge_is_unknown_not_violated():
     assert "no node to check" in by["after split"].reason
 
 
-def test_an_old_answer_is_not_how_it_is_now():
-    """Everybody agrees, with what they said before the split: a clock in the answer tells that it is old."""
+def test_stale_responses_make_agreement_unknown():
+    """All nodes agree on pre-partition data; a timestamp in the response shows that it is stale."""
 
     def old_from(moment):
         return lambda t, n: chain(min(t, moment)) | {"clock_error": round(min(0.0, moment - t), 3)}
@@ -515,7 +515,7 @@ def test_an_old_answer_is_not_how_it_is_now():
     assert "s old" in by["after split"].reason
 
 
-def test_a_clock_that_the_fault_bent_does_not_make_answers_old():
+def test_injected_clock_skew_does_not_mark_responses_as_stale():
     bent = {"offset_s": -30.0, "drifts": [], "strobes": [], "frozen_since": None}
 
     def facts(t, n):
@@ -527,7 +527,7 @@ def test_a_clock_that_the_fault_bent_does_not_make_answers_old():
     assert by["always"].verdict == "held", by
 
 
-def test_one_old_answer_does_not_make_the_later_ones_old():
+def test_one_stale_response_does_not_mark_later_responses_as_stale():
     def facts(t, n):
         return chain(t) | {"clock_error": -30.0 if n == "n1" and 9.9 <= t < 10.4 else 0.0}
 
@@ -536,7 +536,7 @@ def test_one_old_answer_does_not_make_the_later_ones_old():
     assert by["after split"].verdict == "held", by
 
 
-def test_a_sample_from_just_before_the_first_clock_error_is_not_old():
+def test_sample_just_before_the_first_clock_skew_is_not_marked_as_stale():
     bent = {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}
     facts = lambda t, n: chain(t) | {"clock_error": 30.0 if n == "n1" and 10.1 <= t < 20 else 0.0}  # noqa: E731
     journal = Journal(World(list(N), facts), until=40)
@@ -545,8 +545,8 @@ def test_a_sample_from_just_before_the_first_clock_error_is_not_old():
     assert by["always"].verdict == "held", by
 
 
-def test_who_begins_anew_is_not_blamed_for_what_was_before():
-    """On a network that stays: the first split is over and forgotten, and the second has its name."""
+def test_restarted_judging_ignores_earlier_faults_and_violations():
+    """On a long-lived network, an earlier partition is forgotten and its name can be reused."""
     world = split_world(10, 14, back=0.0)
     journal = Journal(world, until=40).split(10, 14, SIDES)
     always, after = expect("always", "connected"), expect("after", "connected", of="faults", within="5s")
@@ -560,7 +560,7 @@ def test_who_begins_anew_is_not_blamed_for_what_was_before():
     assert run(ended, always)[1]["always"].verdict == "violated", "a run that had ended is judged as it was"
 
 
-def test_a_run_of_which_nothing_was_expected_says_nothing():
+def test_run_without_expectations_is_inconclusive():
     journal = Journal(split_world(10, 20), until=40).split(10, 20, SIDES)
     journal.led = False
     verdict = judge(scenario(), journal.events())
@@ -572,8 +572,8 @@ def test_a_run_of_which_nothing_was_expected_says_nothing():
     assert judge(scenario(), journal.events()).exit_code == 0
 
 
-def test_a_node_that_is_restarted_in_a_partition_does_not_make_its_answer_chance():
-    """Its new processes are without the cuts for half a second, in which a sample may fall or not."""
+def test_sample_during_a_restarted_nodes_injection_lag_is_tolerated():
+    """The new processes escape the partition for half a second, which a sample may or may not catch."""
     world = split_world(10, 20)
     usual = world.reach
     free = {"blocks": [["n1"], ["n2"], ["n3", "n4"]], "cut": [[1, 2], [2, 1]]}
@@ -592,7 +592,7 @@ def test_a_node_that_is_restarted_in_a_partition_does_not_make_its_answer_chance
     assert (by["during split"].verdict, verdict.faults[0].effective) == ("held", True)
 
 
-def test_connections_that_nobody_could_look_at_hold_nothing():
+def test_missing_peer_graph_makes_the_expectation_unknown():
     events = Journal(World(list(N)), until=40).split(10, 20, SIDES).events()
     assert run_events(events) == "held"
     samples = [e for e in events if e["event"] == "sample" and e["t"] > 25]

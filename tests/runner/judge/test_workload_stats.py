@@ -35,7 +35,7 @@ def answer(node, due):
     return "ok", 40.0 if 18 <= due < 25 else 4.0
 
 
-def test_the_three_answers_are_counted_with_their_reasons():
+def test_acknowledged_refused_and_unknown_requests_are_counted_with_reasons():
     found = figures(answer=answer)
     assert (found.sent, found.acknowledged, found.refused, found.unknown) == (
         1650,
@@ -46,26 +46,26 @@ def test_the_three_answers_are_counted_with_their_reasons():
     assert found.whys == {"timeout": 150, "refused": 87, "status 400": 50}
 
 
-def test_the_longest_times_without_an_answer():
+def test_longest_network_outage_and_node_outage_are_reported():
     found = figures(answer=answer)
     assert (found.outage.from_s, found.outage.to_s) == pytest.approx((10.0, 13.0), abs=0.11)
     assert found.node_outage.node == "n4"
     assert (found.node_outage.from_s, found.node_outage.to_s) == pytest.approx((22.0, 30.0), abs=0.11)
 
 
-def test_who_waits_sees_an_outage_though_all_is_acknowledged_in_the_end():
+def test_delayed_responses_are_an_outage_even_if_all_are_acknowledged():
     found = figures(answer=lambda node, due: ("ok", 1000 * (25.2 - due) if 15 <= due < 25 else 4.0))
     assert found.acknowledged == found.sent
     assert (found.outage.from_s, found.outage.to_s) == pytest.approx((10.0, 20.0), abs=0.11)
     assert found.node_outage is None
 
 
-def test_rare_requests_make_no_outage():
+def test_low_request_rate_is_not_reported_as_an_outage():
     assert figures(rate=1.0).outage is None
     assert figures().outage is None
 
 
-def test_latencies_before_during_and_after_faults():
+def test_latency_is_reported_before_during_and_after_faults():
     found = figures(answer=answer)
     assert {phase: round(seen.p50_ms) for phase, seen in found.latency.items()} == {
         "before": 4,
@@ -75,7 +75,7 @@ def test_latencies_before_during_and_after_faults():
     assert found.latency["during"].p99_ms == pytest.approx(40, rel=0.04)
 
 
-def test_what_is_lost_is_named():
+def test_lost_writes_are_counted_and_listed_with_key_and_node():
     found = figures(stored=lambda reader, node, number, due: reader != "n3" or number % 100 > 0)
     assert found.lost == 20
     assert [one.key for one in found.astray][:2] == ["st3fa9c1s0000n000000000", "st3fa9c1s0001n000000000"]
@@ -86,11 +86,11 @@ def test_what_is_lost_is_named():
 @pytest.mark.parametrize(
     ("more", "lost"), [({"read": {"n4": "refused"}}, None), ({"seeks": False}, None), ({}, 0)]
 )
-def test_what_nobody_could_tell_is_no_number(more, lost):
+def test_lost_write_count_is_none_without_a_complete_read_back(more, lost):
     assert figures(**more).lost == lost
 
 
-def test_a_journal_without_a_load_gives_the_same_verdict_as_before():
+def test_verdict_has_no_workload_section_without_a_workload():
     journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES)
     assert "workload" not in judge(scenario(expect("always", "no_crash")), journal.events()).to_json()
 
@@ -107,7 +107,7 @@ def test_a_journal_without_a_load_gives_the_same_verdict_as_before():
         ("found", "of", {"77": "0-1"}, "damaged"),
     ],
 )
-def test_damaged_numbers_are_named_and_fill_no_memory(event, field, value, said):
+def test_corrupt_request_counts_are_rejected_without_exhausting_memory(event, field, value, said):
     journal = Load(list(N), until=38.0).write(Journal(World(list(N)), until=40.0))
     damaged = next(e for e in journal.extra if e["event"] == event)
     (damaged["nodes"]["n1"] if event == "load" else damaged)[field] = value

@@ -31,11 +31,11 @@ def pairs(made):
     return cut
 
 
-def test_a_network_that_is_well_needs_no_resource():
+def test_healthy_network_needs_no_chaos_mesh_resource():
     assert specs(HEALTHY) == []
 
 
-def test_two_halves_are_one_resource():
+def test_symmetric_partition_is_a_single_bidirectional_resource():
     (one,) = specs(HEALTHY.with_cut("ab", "cd").with_cut("cd", "ab"))
     assert (one["action"], one["direction"], one["mode"], ends(one)) == (
         "partition",
@@ -62,7 +62,7 @@ def test_exactly_the_pairs_of_the_model_are_cut(cuts):
     assert pairs(specs(model)) == {(a, b) for a in NAMES for b in NAMES if model.is_cut(a, b)}
 
 
-def test_a_bad_link_is_one_way_with_all_that_it_does():
+def test_impaired_link_is_a_one_way_netem_resource_with_all_impairments():
     condition = LinkCondition(delay_s=0.05, jitter_s=0.01, loss=0.125, duplicate=0.01)
     (one,) = specs(HEALTHY.with_link("a", "bc", condition))
     assert (one["action"], one["direction"], ends(one)) == ("netem", "to", (["a"], ["b", "c"]))
@@ -71,7 +71,7 @@ def test_a_bad_link_is_one_way_with_all_that_it_does():
     assert "corrupt" not in one
 
 
-def test_what_it_cannot_do_is_named_where_it_is_to_do_it():
+def test_rate_and_reorder_are_reported_as_unsupported_only_with_chaos_mesh():
     asked = LinkCondition(delay_s=1, reorder=0.1, rate_bit_s=1e6)
     by_it = Network("kubernetes", (), place={"mechanism": chaos_mesh_specs.NAME})
     assert [text.split("'")[1] for text in unable(by_it, asked)] == ["rate", "reorder"]
@@ -79,7 +79,7 @@ def test_what_it_cannot_do_is_named_where_it_is_to_do_it():
     assert unable(Network("kubernetes", ()), asked) == []
 
 
-def test_the_last_failure_is_what_it_says():
+def test_last_failure_returns_the_most_recent_failure_message():
     def record(*events):
         return {"events": [{"type": kind, "timestamp": at, "message": text} for kind, at, text in events]}
 

@@ -22,29 +22,29 @@ def everyone():
     }
 
 
-def test_a_nodes_own_facts_ports_and_saved_values_are_put_in():
+def test_node_attributes_ports_and_saved_values_are_substituted():
     values = node_variables(NODE, run="/r", data="/d", ports={"rpc": 26657}, saved={"key": "abc"})
     text = "$name $address $index $offset $zone $stake $data $run $port_rpc $key"
     assert substitute(text, values, {}) == "v2 10.0.0.2 2 1 eu 30 /d /r 26657 abc"
 
 
-def test_a_dollar_is_written_twice_and_a_name_may_end_in_a_dot():
+def test_double_dollar_is_literal_and_a_trailing_dot_ends_a_variable():
     values = {"name": "v2"}
     assert substitute("$$name costs $$5, $name.", values, {}) == "$name costs $5, v2."
 
 
-def test_another_nodes_values_are_reached_through_its_name():
+def test_variables_of_another_node_are_referenced_by_its_name():
     assert substitute("$v3.address:26656", {"name": "v1"}, everyone()) == "10.0.0.3:26656"
 
 
 @pytest.mark.parametrize(("text", "near"), [("$adress", "$address"), ("$v1.adress", "$address")])
-def test_an_unknown_name_says_the_nearest(text, near):
+def test_unknown_variable_error_suggests_the_closest_name(text, near):
     with pytest.raises(UnknownVariable, match=r"unknown variable") as caught:
         substitute(text, everyone()["v1"], everyone())
     assert near in str(caught.value)
 
 
-def test_a_list_joins_one_part_for_each_node_it_is_of():
+def test_list_variable_joins_one_entry_per_selected_node():
     group = Group(
         "validators",
         ("v1", "v2"),

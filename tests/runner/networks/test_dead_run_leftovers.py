@@ -26,7 +26,7 @@ DEAD = {
 NAMED = "run 20260101-000000-crash.abcdef of root (pid 7 on east) since 2026-01-01T00:00:00Z"
 
 
-def test_the_next_run_tells_whose_faults_it_found_and_how_many():
+def test_leftover_summary_names_the_dead_run_and_counts_its_faults():
     cut = {"what": "table", "of": DEAD}
     rows = [{**cut, "n": n} for n in range(9)] + [{"n": 10, "what": "stopped", "node": "a"}]
     assert list(state_directories.summarize_undone(rows)) == [
@@ -37,7 +37,7 @@ def test_the_next_run_tells_whose_faults_it_found_and_how_many():
     assert next(state_directories.summarize_undone(many)).endswith("a stopped process of n7 and 12 more")
 
 
-def test_a_container_that_a_dead_run_keeps_down_is_not_the_networks_fault(tmp_path, monkeypatch):
+def test_container_kept_down_by_a_dead_run_is_attributed_to_that_run(tmp_path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path))
     folder = tmp_path / "0123456789abcdef"
     folder.mkdir()
@@ -102,19 +102,19 @@ class Kept:
 NETWORK = Network("kubernetes", (Group("g", (), find={"statefulset": "n"}),), place={"namespace": "net"})
 
 
-def test_pods_that_do_not_run_while_a_run_holds_them_are_its_doing():
+def test_killed_pods_in_a_locked_namespace_are_attributed_to_the_lock_holder():
     with pytest.raises(Held, match=r"locked by run one; .*'seatrial heal --network FILE'.* by me at 2025"):
         discovery.discover(Kept(pod("n-0", ended_with=137), renewed="2025-12-31T23:59:50.000000Z"), NETWORK)
 
 
 @pytest.mark.parametrize("ended", [{"ended_with": 1}, {"ended_with": 137, "why": "OOMKilled"}])
-def test_pods_that_fail_by_themselves_are_refused_though_a_run_was_there(ended):
+def test_pods_that_crash_on_their_own_are_not_attributed_to_an_earlier_run(ended):
     with pytest.raises(NetworkError, match=r"not running: n-0 \(CrashLoopBackOff\)") as error:
         discovery.discover(Kept(pod("n-0", **ended), renewed="2025-12-31T23:00:00.000000Z"), NETWORK)
     assert not isinstance(error.value, Held)
 
 
-def test_pods_that_were_killed_too_often_are_nodes_and_waited_for(monkeypatch):
+def test_killed_pods_in_crash_loop_backoff_are_discovered_and_awaited(monkeypatch):
     found = discovery.discover(Kept(pod("n-0", ended_with=137), pod("n-1")), NETWORK)
     assert set(found.pods) == {"n-0", "n-1"}
     driver = KubernetesDriver(NETWORK, folder=".")
@@ -158,7 +158,7 @@ def cluster(monkeypatch):
     return made
 
 
-def test_heal_undoes_what_a_dead_run_holds_in_a_cluster_and_says_what(cluster):
+def test_heal_reverts_and_lists_the_leftovers_of_a_dead_run_in_a_cluster(cluster):
     told = dict(healing.heal(NETWORK))
     assert told["h1"] == state_directories.HealResult(("packet filter rules",), former=(NAMED,))
     assert list(told) == ["h1", "namespace net"]
@@ -170,7 +170,7 @@ def test_heal_undoes_what_a_dead_run_holds_in_a_cluster_and_says_what(cluster):
     assert cluster.deleted == [(JOBS, "agent-h1"), (LEASES, "seatrial"), (PODS, "n-0")]
 
 
-def test_heal_leaves_a_run_alone_that_renews_its_hold_though_it_has_no_agents_yet(cluster, monkeypatch):
+def test_heal_skips_a_run_that_renews_its_lock_but_has_no_agents_yet(cluster, monkeypatch):
     cluster.agents.clear()
     renewals = iter(range(9))
     monkeypatch.setattr(
@@ -183,7 +183,7 @@ def test_heal_leaves_a_run_alone_that_renews_its_hold_though_it_has_no_agents_ye
     assert cluster.deleted == []
 
 
-def test_heal_leaves_a_run_alone_whose_client_is_connected(cluster):
+def test_heal_skips_a_run_whose_client_is_connected(cluster):
     cluster.said["holder"] = {**DEAD, "pid": 9, "client": True}
     told = dict(healing.heal(NETWORK))
     assert told["h1"].holder["run"] == DEAD["run"]

@@ -42,7 +42,7 @@ def group(name: str = "miners", **fields) -> Group:
     return Group(name, (), **{"find": {"service": "miner"}} | fields)
 
 
-def test_nodes_have_their_containers_names_without_the_projects():
+def test_node_names_are_container_names_without_the_project_prefix():
     assert look(group(), project="chain") == ["miner-1", "miner-2", "miner-10"]
     older = container("chain_miner_1", "miner")
     assert look(group(), there=[older], project="chain") == ["miner_1"]
@@ -56,16 +56,16 @@ def test_nodes_have_their_containers_names_without_the_projects():
         ({"name": "chain-m*"}, ["chain-miner-1", "chain-miner-2", "chain-miner-10"]),
     ],
 )
-def test_without_a_project_they_have_their_own(find, names):
+def test_node_names_are_full_container_names_without_a_project(find, names):
     assert look(group(find=find)) == names
 
 
-def test_an_errand_is_no_node():
+def test_one_off_compose_container_is_not_a_node():
     errand = container("chain-miner-run-1", "miner", labels={**MINERS[0].labels, ONE_OFF: "True"})
     assert look(group(), there=[*MINERS, errand], project="chain") == ["miner-1", "miner-2", "miner-10"]
 
 
-def test_one_that_is_removed_when_it_ends_does_not_come_back():
+def test_auto_removed_container_is_marked_as_not_restartable():
     network = Network("docker", (group(zone_from={"label": "zone"}),), place={"project": "chain"})
     there = Telling(MINERS[0], container("chain-miner-3", "miner", passing=True))
     three, ten = discovery.node_infos(network, discovery.discover(there, network))["miners"]
@@ -89,17 +89,17 @@ def test_one_that_is_removed_when_it_ends_does_not_come_back():
         ),
     ],
 )
-def test_what_cannot_be_a_node_is_named_with_the_remedy(there, said):
+def test_missing_or_unusable_container_is_reported_with_a_fix(there, said):
     with pytest.raises(Missing, match=said) as error:
         look(group(), there=there, project="chain")
     assert error.value.group == "miners"
 
 
-def test_a_container_is_one_node():
+def test_container_matching_two_groups_is_rejected():
     with pytest.raises(Missing, match="chain-miner-10 also matches the group 'miners'"):
         look(group(), group("all", find={"labels": {"zone": "eu"}}), project="chain")
 
 
-def test_with_ports_the_machines_own_network_will_do():
+def test_host_network_container_is_accepted_if_ports_are_declared():
     there = [container("chain-miner-1", "miner", shares="host")]
     assert look(group(ports={"p2p": 7000}), there=there, project="chain") == ["miner-1"]

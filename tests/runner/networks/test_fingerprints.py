@@ -38,7 +38,7 @@ def files(folder, *words):
     return [p.name for p in of_command("g", words, folder=str(folder), path=f"{folder}:/nowhere")]
 
 
-def test_a_command_is_its_program_and_the_script_that_it_is_given(folder):
+def test_command_fingerprint_covers_the_executable_and_its_script(folder):
     node, script = str(folder / "node"), str(folder / "node.py")
     assert files(folder, "node", "--listen", "7000") == [node]
     assert files(folder, "./node") == [node]
@@ -46,24 +46,24 @@ def test_a_command_is_its_program_and_the_script_that_it_is_given(folder):
     assert files(folder, "elsewhere", "./node") == ["elsewhere", node]
 
 
-def test_secrets_that_a_command_names_are_left_alone(folder):
+def test_secret_files_named_in_a_command_are_not_hashed(folder):
     assert files(folder, "node", "--password", "password") == [str(folder / "node")]
 
 
-def test_they_are_told_once_with_their_content(folder):
+def test_each_program_is_listed_once_with_its_sha256(folder):
     programs = [p for _ in range(3) for p in of_command("g", ["./node"], folder=str(folder), path="")]
     assert told(programs) == [
         {"group": "g", "program": str(folder / "node"), "sha256": sha256(folder / "node")}
     ]
 
 
-def test_what_cannot_be_read_says_why():
+def test_unreadable_executable_is_listed_with_the_reason():
     (one,) = told([NodeProgram("g", "/nowhere/node", "/nowhere/node", version="v2")])
     assert (one["sha256"], one["version"]) == (None, "v2")
     assert one["why"] == "cannot read the executable: No such file or directory"
 
 
-def test_a_process_is_the_file_that_runs_though_it_was_replaced(folder):
+def test_process_hash_is_of_the_running_binary_even_if_replaced_on_disk(folder):
     copy, before = folder / "sleep", sha256("/bin/sleep")
     copy.write_bytes(Path("/bin/sleep").read_bytes())
     copy.chmod(0o755)
@@ -77,7 +77,7 @@ def test_a_process_is_the_file_that_runs_though_it_was_replaced(folder):
     assert [p["sha256"] for p in found] == [before]
 
 
-def test_a_process_of_an_interpreter_is_its_script_too(folder):
+def test_interpreter_process_fingerprint_includes_its_script(folder):
     (folder / "node.py").write_text("print(flush=True); input()")
     with subprocess.Popen(
         [sys.executable, "node.py"], cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE
@@ -90,7 +90,7 @@ def test_a_process_of_an_interpreter_is_its_script_too(folder):
     assert list(of_process("g", process.pid)) == []
 
 
-def test_images_are_known_by_their_digest():
+def test_images_are_identified_by_digest():
     assert of_image("g", "geth:1", "docker.io/geth@sha256:abc").sha256 == "abc"
     assert of_image("g", "geth:1", "sha256:abc").sha256 == "abc"
     assert of_image("g", "geth:1", "").sha256 is None

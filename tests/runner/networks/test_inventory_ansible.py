@@ -48,7 +48,7 @@ all:
 
 
 @pytest.mark.parametrize("text", [INI, YAML])
-def test_hosts_have_their_own_variables_and_those_of_the_groups_above(text):
+def test_hosts_combine_their_own_variables_with_those_of_parent_groups(text):
     hosts = {host.name: host for host in read(text)}
     www = {f"www0{i}.example.com" for i in (1, 2, 3)}
     db = {f"db-{x}.example.com" for x in "abc"} | {"badwolf.example.com"}
@@ -83,7 +83,7 @@ def test_hosts_have_their_own_variables_and_those_of_the_groups_above(text):
         ("--- 7\n", "defines no groups"),
     ],
 )
-def test_what_is_wrong_is_said(text, said):
+def test_invalid_inventory_is_rejected_with_a_specific_error(text, said):
     with pytest.raises(InventoryError) as error:
         read(text)
     assert said in str(error.value)

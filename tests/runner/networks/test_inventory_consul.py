@@ -64,7 +64,7 @@ def found(server, token="", **more):
     return consul.read(ConsulService(address=f"127.0.0.1:{server.server_port}", **more), token)[1]
 
 
-def test_the_nodes_of_a_service_are_found_once_each(server):
+def test_each_node_of_a_service_is_discovered_once(server):
     server.answers = [
         (
             200,
@@ -86,7 +86,7 @@ def test_the_nodes_of_a_service_are_found_once_each(server):
     assert headers["X-Consul-Token"] == "s3cret"
 
 
-def test_zones_addresses_and_health_are_chosen(server):
+def test_zone_tagged_address_and_health_filter_are_configurable(server):
     server.answers = [
         (200, [instance("a"), instance("b", status="critical"), instance("c", status="warning")], {})
     ]
@@ -101,7 +101,7 @@ def test_zones_addresses_and_health_are_chosen(server):
     assert found(server, tagged_address="wan6")[0].address == ""
 
 
-def test_an_election_is_waited_for(server, monkeypatch):
+def test_request_is_retried_during_a_leader_election(server, monkeypatch):
     monkeypatch.setattr(consul, "AGAIN_S", 0.01)
     server.answers = [(500, "No cluster leader", {}), (429, "slow", {}), (200, [instance("a")], {})]
     assert [one.name for one in found(server)] == ["a"]
@@ -110,7 +110,7 @@ def test_an_election_is_waited_for(server, monkeypatch):
         found(server)
 
 
-def test_a_token_goes_nowhere_else(server):
+def test_redirects_are_not_followed_so_the_token_does_not_leak(server):
     server.answers = [(302, "", {"Location": f"http://localhost:{server.server_port}/elsewhere"})]
     with pytest.raises(InventoryError, match="redirects are not followed"):
         found(server, "s3cret")
@@ -139,13 +139,13 @@ def test_a_token_goes_nowhere_else(server):
         ),
     ],
 )
-def test_what_is_refused_or_empty_is_said(server, answer, how, said):
+def test_denied_or_empty_response_gives_a_specific_error(server, answer, how, said):
     server.answers = [answer]
     with pytest.raises(InventoryError, match=said):
         found(server, **how)
 
 
-def test_silence_is_said():
+def test_unresponsive_server_gives_a_specific_error():
     with socket.create_server(("127.0.0.1", 0)) as mute:
         threading.Thread(target=lambda: mute.accept()[0].close(), daemon=True).start()
         wanted = ConsulService(address=f"http://127.0.0.1:{mute.getsockname()[1]}", service="chain")
@@ -153,7 +153,7 @@ def test_silence_is_said():
             consul.read(wanted, "")
 
 
-def test_consul_itself_answers_so(tmp_path):
+def test_discovery_works_against_a_real_consul_agent(tmp_path):
     if shutil.which("consul") is None:
         pytest.skip("get it by: micromamba create -p DIR -c conda-forge consul, with DIR/bin in PATH")
     free = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]

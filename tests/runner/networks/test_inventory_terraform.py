@@ -116,13 +116,13 @@ def wanted(**more):
         ),
     ],
 )
-def test_the_usual_providers_need_no_words(kind, values, name, address, zone):
+def test_common_providers_need_no_attribute_mapping(kind, values, name, address, zone):
     (found,) = machines(state(resource(kind, values)), wanted())
     assert (found.name, found.address, found.zone) == (name or f"{kind}.node", address, zone)
     assert found.user == values.get("admin_username")
 
 
-def test_what_is_known_of_providers_is_whole():
+def test_every_built_in_machine_type_defines_an_address_and_a_name():
     for kind, about in _machine_types().items():
         assert {"address", "name"} <= about.keys() <= {"address", "name", "zone", "labels", "tags", "user"}, (
             kind
@@ -134,7 +134,7 @@ def server(name, address, **more):
     return resource("hcloud_server", {"name": name, "ipv4_address": address, "labels": {"role": "v"}}, **more)
 
 
-def test_modules_count_and_for_each_are_groups():
+def test_resources_in_modules_or_with_count_or_for_each_form_groups():
     inner = {
         "address": "module.eu.module.v",
         "resources": [server("c", "192.0.2.3", module="module.eu.module.v")],
@@ -155,7 +155,7 @@ def test_modules_count_and_for_each_are_groups():
         assert machines(text, wanted(resources=[pattern])) == meant
 
 
-def test_what_is_not_ours_not_there_or_secret_is_left_out():
+def test_data_sources_deposed_resources_and_sensitive_labels_are_excluded():
     text = state(
         server("kept", "192.0.2.1", sensitive_values={"labels": {"role": True}}),
         {**server("read", "192.0.2.2"), "mode": "data", "address": "data.hcloud_server.node"},
@@ -167,7 +167,7 @@ def test_what_is_not_ours_not_there_or_secret_is_left_out():
     assert [one.name for one in machines(text, wanted(resources=["data.*"]))] == ["read"]
 
 
-def test_other_resources_are_said():
+def test_unknown_resource_type_is_read_with_an_explicit_attribute_mapping():
     text = state(
         resource(
             "acme_box", {"id": "7", "net": [{"ip": "127.0.0.1"}, {"ip": "192.0.2.2"}], "at": {"dc": "x"}}
@@ -200,12 +200,12 @@ def test_other_resources_are_said():
         (state(server("a", "192.0.2.1")), {"name": "tags.Name"}, "has no attribute 'tags.Name'"),
     ],
 )
-def test_what_cannot_be_used_is_said(text, how, said):
+def test_unusable_state_is_rejected_with_a_specific_error(text, how, said):
     with pytest.raises(InventoryError, match=said):
         machines(text, wanted(**how))
 
 
-def test_only_what_is_allowed_has_to_be_right():
+def test_only_allowlisted_machines_are_validated():
     text = state(
         server("a", "192.0.2.1"), server("b", ""), server("c", "192.0.2.3"), server("c", "192.0.2.4")
     )
@@ -223,7 +223,7 @@ def test_only_what_is_allowed_has_to_be_right():
             allowed_hosts(found, [pattern])
 
 
-def test_a_pattern_has_one_special_character():
+def test_asterisk_is_the_only_wildcard_and_host_names_are_sanitised():
     assert matcher(["n[1].x*"]).fullmatch("n[1].x-y")
     assert not matcher(["n[1].x*", "b"]).fullmatch("n1.x")
     assert not matcher(["test"]).fullmatch("test-prod")
@@ -239,7 +239,7 @@ resource "terraform_data" "node" {
 
 
 @pytest.mark.parametrize("program", ["terraform", "tofu"])
-def test_what_the_program_itself_writes(tmp_path, program, monkeypatch):
+def test_real_terraform_and_opentofu_output_is_parsed(tmp_path, program, monkeypatch):
     if shutil.which(program) is None:
         pytest.skip("get it by: micromamba create -p DIR -c conda-forge opentofu, with DIR/bin in PATH")
     monkeypatch.setenv("CHECKPOINT_DISABLE", "1")  # it would ask its makers for a newer version
@@ -255,7 +255,7 @@ def test_what_the_program_itself_writes(tmp_path, program, monkeypatch):
     ]
 
 
-def test_nothing_is_started_for_a_folder(tmp_path):
+def test_directory_is_rejected_with_a_hint_to_run_terraform_show(tmp_path):
     with pytest.raises(InventoryError, match=r"is a directory: run 'terraform show -json"):
         read(tmp_path, wanted())
 

@@ -18,11 +18,11 @@ def said(*pods: Pod, **fields) -> str:
     return "; ".join(problems(network, {"g": {p.name: p for p in pods}}))
 
 
-def test_pods_of_their_own_are_fine():
+def test_pods_with_their_own_network_namespace_are_accepted():
     assert said(pod("a"), pod("b")) == ""
 
 
-def test_pods_in_the_network_of_their_host_need_ports_and_a_host_each():
+def test_host_network_pods_need_declared_ports_and_separate_hosts():
     assert "a uses hostNetwork" in said(pod("a", shared=True))
     assert said(pod("a", shared=True), ports={"p2p": 7000}) == ""
     assert said(pod("a", shared=True), pod("b", host="h2", shared=True), ports={"p2p": 7000}) == ""
@@ -30,7 +30,7 @@ def test_pods_in_the_network_of_their_host_need_ports_and_a_host_each():
     assert "a and b cannot be distinguished" in two
 
 
-def test_a_pod_is_one_node():
+def test_pod_in_two_groups_is_rejected():
     network = Network("kubernetes", (Group("g", ()), Group("h", ())))
     (problem,) = problems(network, {"g": {"a": pod("a")}, "h": {"a": pod("a")}})
     assert "a is in the groups 'g' and 'h'" in problem

@@ -23,7 +23,7 @@ ITEM = {
 }
 
 
-def test_a_static_pod_and_its_log_are_looked_for_as_its_host_has_them():
+def test_static_pod_and_its_log_are_located_by_the_host_side_uid():
     group = Group("g", ("chain-h1",), find={"pod": "chain-*"})
     driver = KubernetesDriver(Network("kubernetes", (group,), place={"namespace": "net"}), folder="")
     driver._pods = {"chain-h1": read(ITEM)}
@@ -56,8 +56,8 @@ class Deleting:
 OWNER = {"kind": "StatefulSet", "name": "v", "controller": True}
 
 
-def test_no_pod_is_deleted_by_force():
-    """Two with one identity could run, and sign."""
+def test_pods_are_never_force_deleted():
+    """Force deletion could leave two pods running, and signing, with the same identity."""
     cluster = Deleting()
     pod = read(cluster.list()[0][0])
     driver = KubernetesDriver(Network("kubernetes", (), place={"namespace": "net"}), folder="")

@@ -23,7 +23,7 @@ def as_server(data: bytes) -> bytes:
     return b"\x82\x7f" + (len(data) + 1).to_bytes(8, "big") + bytes([STDOUT]) + data
 
 
-def test_what_is_read_late_is_whole_and_waiting_for_it_costs_nothing():
+def test_slow_reader_gets_all_output_and_the_stream_does_not_busy_wait():
     ours, theirs = socket.socketpair()
     stream = Counted(ours)
     os.close(stream.write_fd)

@@ -1,4 +1,4 @@
-"""A host that its cluster does not reach, as API servers of all versions report it."""
+"""Detection of a host that the cluster cannot reach, with old and new API server error formats."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def tried(made: AgentPods, times: int) -> None:
     "cluster",
     [Old({"status": "Failure", "message": f"Internal error occurred: {POST}: {DIAL}", "code": 500}), New()],
 )
-def test_a_host_that_the_cluster_does_not_reach_is_lost(cluster: object, tmp_path: Path) -> None:
+def test_host_unreachable_from_the_cluster_is_reported_as_lost(cluster: object, tmp_path: Path) -> None:
     made = agents(cluster, tmp_path)
     with pytest.raises(HostLost) as lost:
         tried(made, 400)
@@ -72,7 +72,7 @@ def test_a_host_that_the_cluster_does_not_reach_is_lost(cluster: object, tmp_pat
     made.remove()
 
 
-def test_an_answer_that_may_take_half_a_minute_is_waited_for_once(tmp_path: Path) -> None:
+def test_slow_host_probe_runs_only_once_per_connection_attempt(tmp_path: Path) -> None:
     cluster = New()
     made = agents(cluster, tmp_path)
     for asked in (1, 2, 3):
@@ -81,7 +81,7 @@ def test_an_answer_that_may_take_half_a_minute_is_waited_for_once(tmp_path: Path
         assert cluster.asked == asked
 
 
-def test_what_was_found_in_an_outage_before_does_not_count(tmp_path: Path, monkeypatch) -> None:
+def test_expired_probe_result_does_not_mark_the_host_as_lost(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(host_probe, "MAX_AGE_S", 0.0)
     made = agents(Old({"status": "Failure", "message": f"{POST}: {DIAL}"}), tmp_path)
     tried(made, 6)
@@ -95,7 +95,7 @@ def test_what_was_found_in_an_outage_before_does_not_count(tmp_path: Path, monke
         {"status": "Failure", "message": "unable to upgrade connection: container not found"},
     ],
 )
-def test_a_host_that_answers_the_cluster_is_not(status: dict, tmp_path: Path) -> None:
+def test_host_that_responds_to_the_cluster_is_not_reported_as_lost(status: dict, tmp_path: Path) -> None:
     made = agents(Old(status), tmp_path)
     tried(made, 6)
     made.remove()

@@ -42,7 +42,7 @@ users: [{name: x, user: %s}]
         ),
     ],
 )
-def test_one_line_says_what_is_wrong(tmp_path, monkeypatch, text, context, said):
+def test_unusable_kubeconfig_gives_a_one_line_error(tmp_path, monkeypatch, text, context, said):
     file = tmp_path / "file"
     if text is not None:
         file.write_text(text)
@@ -53,8 +53,8 @@ def test_one_line_says_what_is_wrong(tmp_path, monkeypatch, text, context, said)
     assert "\n" not in str(refused.value)
 
 
-def test_empty_entries_files_that_are_missing_and_empty_files_are_passed_over(tmp_path, monkeypatch):
-    """As kubectl does; KUBECONFIG=$KUBECONFIG:file leaves an empty entry where it was not set."""
+def test_empty_entries_and_missing_or_empty_files_in_kubeconfig_are_skipped(tmp_path, monkeypatch):
+    """This matches kubectl. KUBECONFIG=$KUBECONFIG:file leaves an empty entry if the variable was unset."""
     good, empty = tmp_path / "good", tmp_path / "empty"
     good.write_text(GOOD % "{token: t}" + "current-context: x")
     empty.touch()
@@ -63,8 +63,8 @@ def test_empty_entries_files_that_are_missing_and_empty_files_are_passed_over(tm
     assert current_context() == "x"
 
 
-def test_a_pod_is_its_service_account_only_where_it_has_no_kubeconfig(tmp_path, monkeypatch):
-    """As kubectl has it: else a run would touch another cluster than the one that was configured."""
+def test_service_account_is_used_only_without_a_kubeconfig(tmp_path, monkeypatch):
+    """This matches kubectl. Otherwise a run could affect a cluster other than the configured one."""
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "1")
     monkeypatch.setenv("HOME", str(tmp_path))

@@ -19,12 +19,12 @@ def pod(name: str, owner: tuple[str, str] | None = None, *, host: str = "h1", ag
     return read({"metadata": about, "spec": {"nodeName": host}, "status": {"phase": "Running"}})
 
 
-def test_pods_whose_names_come_again_are_nodes_of_these_names():
+def test_pods_with_stable_names_keep_them_as_node_names():
     there = [pod("v-10", ("StatefulSet", "v")), pod("v-2", ("StatefulSet", "v")), pod("boot")]
     assert {n: p.name for n, p in nodes_of(there).items()} == {"v-10": "v-10", "v-2": "v-2", "boot": "boot"}
 
 
-def test_others_have_slots_by_age_and_those_of_a_daemonset_by_host():
+def test_replicaset_pods_are_numbered_by_age_and_daemonset_pods_by_host():
     web = [
         pod("web-abc-x", ("ReplicaSet", "web-abc"), age=1),
         pod("web-abc-y", ("ReplicaSet", "web-abc"), age=9),
@@ -41,14 +41,14 @@ def test_others_have_slots_by_age_and_those_of_a_daemonset_by_host():
     }
 
 
-def test_a_pod_that_leaves_has_no_slot_but_keeps_its_name():
+def test_terminating_pod_is_a_node_only_if_its_name_is_stable():
     gone = {"deletionTimestamp": "2026-01-01T00:01:00Z"}
     there = [pod("web-abc-x", ("ReplicaSet", "web-abc"), **gone), pod("v-1", ("StatefulSet", "v"), **gone)]
     (left,) = nodes_of(there).items()
     assert (left[0], left[1].wrong) == ("v-1", "being deleted")
 
 
-def test_a_new_pod_takes_the_slot_of_a_lost_one_first_on_its_own_host():
+def test_new_pod_replaces_a_lost_node_preferring_one_on_the_same_host():
     nodes = nodes_of([pod(f"web-abc-{h}", ("ReplicaSet", "web-abc"), host=h) for h in ("h1", "h2", "h3")])
     new = pod("web-abc-new", ("ReplicaSet", "web-abc"), host="h2")
     assert node_for(new, nodes, ["web-1", "web-2"]) == "web-2"
@@ -57,14 +57,14 @@ def test_a_new_pod_takes_the_slot_of_a_lost_one_first_on_its_own_host():
     assert node_for(pod("other-abc-1", ("ReplicaSet", "other-abc")), nodes, ["web-1"]) is None
 
 
-def test_a_pod_of_a_daemonset_is_the_node_of_its_host_alone():
+def test_daemonset_pod_replaces_only_the_node_on_its_own_host():
     nodes = nodes_of([pod(f"eye-{h}", ("DaemonSet", "eye"), host=h) for h in ("h1", "h2")])
     new = pod("eye-new", ("DaemonSet", "eye"), host="h2")
     assert node_for(new, nodes, ["eye-1", "eye-2"]) == "eye-2"
     assert node_for(new, nodes, ["eye-1"]) is None
 
 
-def test_a_group_means_those_that_fit_all_it_says():
+def test_group_selects_pods_that_match_all_its_criteria():
     there = [
         pod("v-0", ("StatefulSet", "v"), labels={"app": "chain", "role": "miner"}),
         pod("v-1", ("StatefulSet", "v"), labels={"app": "chain"}),
@@ -82,8 +82,8 @@ def test_a_group_means_those_that_fit_all_it_says():
     assert len(names(labels={"app": "chain"})) == 3
 
 
-def test_a_static_pod_is_known_to_its_host_by_another_uid_and_no_other_takes_its_place():
-    """What the API server shows is a mirror that the kubelet made, and makes again when it is deleted."""
+def test_static_pod_has_a_separate_host_uid_and_is_not_replaceable():
+    """The API server shows a mirror pod, which the kubelet recreates when it is deleted."""
     static = pod("chain-h1", ("Node", "h1"), annotations={"kubernetes.io/config.hash": "0a1b"})
     assert (static.uid, static.host_uid, static.keeps_name) == ("uid-chain-h1", "0a1b", True)
     assert not static.is_replaceable

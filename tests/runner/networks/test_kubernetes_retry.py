@@ -61,13 +61,13 @@ def serving(tmp_path, monkeypatch) -> Iterator[Server]:
         server.server_close()
 
 
-def test_a_busy_server_is_asked_again_when_it_says_so(serving: Server) -> None:
+def test_request_is_retried_after_http_429(serving: Server) -> None:
     cluster, asked = serving((429, "0"), (429, "1"))
     assert cluster.create(JOBS, {}, "net")["metadata"]["name"] == "made"
     assert asked == ["POST"] * 3
 
 
-def test_what_reads_is_asked_again_where_the_server_fails_and_what_writes_is_not(serving: Server) -> None:
+def test_server_errors_are_retried_for_reads_but_not_for_writes(serving: Server) -> None:
     cluster, asked = serving((503, None), (500, "0"))
     assert cluster.list(PODS, "net") == ([], "")
     assert asked == ["GET"] * 3
@@ -77,7 +77,7 @@ def test_what_reads_is_asked_again_where_the_server_fails_and_what_writes_is_not
     assert asked == ["POST"]
 
 
-def test_it_is_waited_up_to_a_limit_that_is_said(serving: Server, monkeypatch) -> None:
+def test_retries_stop_at_a_time_limit_that_the_error_states(serving: Server, monkeypatch) -> None:
     cluster, asked = serving((429, "31"))
     with pytest.raises(ApiError, match="not now; gave up, because retries are limited to 30 s"):
         cluster.list(PODS, "net")
@@ -88,7 +88,7 @@ def test_it_is_waited_up_to_a_limit_that_is_said(serving: Server, monkeypatch) -
     assert 1 <= len(asked) < 5
 
 
-def test_a_command_in_a_pod_waits_for_a_busy_server_too(serving: Server) -> None:
+def test_pod_exec_is_retried_after_http_429(serving: Server) -> None:
     cluster, asked = serving((429, "0"), (404, None))
     with pytest.raises(ApiError, match="not now") as refused:
         cluster.execute("net", "pod", ["true"])

@@ -30,7 +30,7 @@ def item(name: str, version: int, **meta: str) -> dict:
     return {"metadata": about, "spec": {"nodeName": "h1"}, "status": {"phase": "Running"}}
 
 
-def test_in_a_rollout_the_new_pod_runs_before_the_old_one_goes():
+def test_replacement_is_detected_if_the_new_pod_starts_before_the_old_one_ends():
     gone = {"deletionTimestamp": "2026-01-01T00:01:00Z"}
     told, over = [], Event()
 
@@ -100,7 +100,7 @@ class Leases:
         self.there = None
 
 
-def test_a_namespace_stays_held_though_the_answer_to_a_renewal_is_lost():
+def test_namespace_lock_survives_a_lost_renewal_response():
     cluster = Leases()
     hold = NamespaceLock(cluster, "net", run="one", owner="me", lease_s=1)
     cluster.loses = True
@@ -109,7 +109,7 @@ def test_a_namespace_stays_held_though_the_answer_to_a_renewal_is_lost():
     assert cluster.there is None
 
 
-def test_a_namespace_is_given_back_though_the_last_renewal_was_not_answered():
+def test_namespace_lock_is_released_even_if_the_last_renewal_response_was_lost():
     cluster = Leases()
     hold = NamespaceLock(cluster, "net", run="one", owner="me", lease_s=1)
     cluster._put(cluster.there)
@@ -117,7 +117,7 @@ def test_a_namespace_is_given_back_though_the_last_renewal_was_not_answered():
     assert cluster.there is None
 
 
-def test_what_another_run_holds_by_now_is_left_to_it():
+def test_release_does_not_delete_a_lock_taken_over_by_another_run():
     cluster = Leases()
     hold = NamespaceLock(cluster, "net", run="one", owner="me", lease_s=60)
     cluster._put({"metadata": {"name": "seatrial"}, "spec": {"holderIdentity": "another"}})
@@ -125,7 +125,7 @@ def test_what_another_run_holds_by_now_is_left_to_it():
     assert cluster.there["spec"]["holderIdentity"] == "another"
 
 
-def test_an_agent_that_is_made_while_all_are_removed_is_removed_too(tmp_path: Path):
+def test_agent_job_created_during_teardown_is_also_deleted(tmp_path: Path):
     jobs: set[str] = set()
 
     class Slow:
@@ -143,7 +143,7 @@ def test_an_agent_that_is_made_while_all_are_removed_is_removed_too(tmp_path: Pa
     assert not jobs
 
 
-def test_an_agent_that_did_not_come_up_is_awaited_again(tmp_path: Path):
+def test_retried_agent_start_waits_for_the_existing_job(tmp_path: Path):
     made = []
 
     class Full:
@@ -161,7 +161,7 @@ def test_an_agent_that_did_not_come_up_is_awaited_again(tmp_path: Path):
     assert made == ["agent-1"]
 
 
-def test_resources_of_chaos_mesh_have_labels_whatever_the_scenario_is_called():
+def test_chaos_mesh_labels_fit_63_characters_for_any_scenario_name():
     made, asked, begun = [], [], Event()
 
     class Strict:
@@ -187,7 +187,7 @@ def test_resources_of_chaos_mesh_have_labels_whatever_the_scenario_is_called():
     assert made[0] == asked[-1]
 
 
-def test_an_object_that_nobody_holds_is_taken():
+def test_lease_object_without_a_holder_is_acquired():
     cluster = Leases()
     cluster._put({"metadata": {"name": "seatrial"}})
     hold = NamespaceLock(cluster, "net", run="one", owner="me", lease_s=60)

@@ -34,13 +34,13 @@ def kilometres(here, there):
     return 2 * EARTH_KM * math.asin(math.sqrt(inner))
 
 
-def test_a_world_and_a_continent_are_shipped():
+def test_world_and_europe_region_sets_are_shipped():
     assert set(region_sets()) == {"europe", "world"}
     assert len(region_sets()["world"].places) >= 10
 
 
 @sets
-def test_every_pair_is_there_once_and_the_same_both_ways(known):
+def test_latency_table_is_complete_and_symmetric(known):
     regions = list(known.places)
     assert set(known.rtt_ms) == {(a, b) for a in regions for b in regions if a != b}
     for (a, b), milliseconds in known.rtt_ms.items():
@@ -50,7 +50,7 @@ def test_every_pair_is_there_once_and_the_same_both_ways(known):
 
 
 @sets
-def test_no_way_round_is_much_shorter(known):
+def test_latencies_satisfy_the_triangle_inequality_within_5_percent(known):
     for a in known.places:
         for b in known.places:
             for c in known.places:
@@ -59,14 +59,14 @@ def test_no_way_round_is_much_shorter(known):
 
 
 @sets
-def test_nothing_is_faster_than_light_in_glass_nor_absurdly_slow(known):
+def test_latencies_are_plausible_for_the_speed_of_light_in_fibre(known):
     for (a, b), milliseconds in known.rtt_ms.items():
         least = 2000 * kilometres(a, b) / FIBRE_KM_S
         assert least < milliseconds < 6 * least + 5, (a, b)
 
 
 @sets
-def test_the_source_is_named(known):
+def test_region_set_cites_its_data_source(known):
     assert "2023 and 2024" in known.source
     assert "medians" in known.source
     assert known.about.endswith(".")

@@ -12,7 +12,7 @@ def said(document, facts, **more):
     return http("/", 80, facts, **more).reading(json.dumps(document))
 
 
-def test_the_devnets_status_becomes_facts_points_and_a_clock():
+def test_devnet_status_is_parsed_into_facts_blocks_and_wall_time():
     status = {
         "height": 12,
         "head": [12, "aa"],
@@ -32,7 +32,7 @@ def test_the_devnets_status_becomes_facts_points_and_a_clock():
     assert reading.wall_s == 1000.5
 
 
-def test_a_mapping_reads_numbers_in_text_lengths_and_leaves_out_what_is_missing():
+def test_mapping_parses_numeric_strings_counts_lists_and_omits_missing_fields():
     observer = http(
         "/status",
         26657,
@@ -47,7 +47,7 @@ def test_a_mapping_reads_numbers_in_text_lengths_and_leaves_out_what_is_missing(
     assert observer.read(body).facts == {"height": 41, "peers": 2, "first": "a"}
 
 
-def test_a_point_needs_its_height_and_its_hash():
+def test_block_fact_requires_both_a_height_and_a_hash():
     facts = {"head": ["at", "block.id"]}
     assert said({"at": "0x10", "block": {"id": 77}}, facts).facts == {"head": [16, "77"]}
     for lacking in (
@@ -59,7 +59,7 @@ def test_a_point_needs_its_height_and_its_hash():
         assert said(lacking, facts).facts == {}
 
 
-def test_a_list_of_blocks_becomes_points_the_highest_of_which_is_the_fact():
+def test_block_list_is_recorded_and_its_highest_block_becomes_the_fact():
     blocks = [{"h": {"n": n}, "id": f"x{n}"} for n in ("9", "10", "8")] + [{"h": {"n": "11"}}]
     facts = {"finalized": {"each": "r.blocks", "point": ["h.n", "id"]}}
     reading = said({"r": {"blocks": blocks}}, facts)
@@ -69,7 +69,7 @@ def test_a_list_of_blocks_becomes_points_the_highest_of_which_is_the_fact():
     assert http("/", 80, {**facts, "height": "n"}).points == {"finalized"}
 
 
-def test_the_opposite_of_what_is_not_said_is_not_said_either():
+def test_negation_of_a_missing_field_yields_no_fact():
     facts = {"synced": {"not": "syncing"}}
     assert said({"syncing": False}, facts).facts == {"synced": True}
     assert said({"syncing": {"currentBlock": "0x1"}}, facts).facts == {"synced": False}
@@ -78,7 +78,7 @@ def test_the_opposite_of_what_is_not_said_is_not_said_either():
     assert said({"syncing": None}, facts).facts == {}
 
 
-def test_json_rpc_says_what_is_in_its_result():
+def test_json_rpc_facts_are_read_from_the_result_field():
     observer = rpc("eth_getBlock", ["latest", False], 8545, {"head": ["number", "hash"]})
     assert observer.request["post"]["params"] == ["latest", False]
     answer = {"jsonrpc": "2.0", "id": 1, "result": {"number": "0x1f", "hash": "0xab"}}
@@ -94,14 +94,14 @@ def test_json_rpc_says_what_is_in_its_result():
         ("database closed", "returned error: database closed"),
     ],
 )
-def test_an_error_says_nothing_even_beside_an_old_result(error, why):
+def test_json_rpc_error_yields_no_facts_even_if_a_result_is_present(error, why):
     body = json.dumps({"result": {"number": 1, "hash": "a"}, "error": error})
     reading = rpc("m", [], 1, {"head": ["number", "hash"]}).reading(body)
     assert reading.facts == {}
     assert why in reading.why
 
 
-def test_a_call_by_get_may_be_refused_too():
+def test_json_rpc_error_in_an_http_get_response_yields_no_facts():
     body = '{"jsonrpc": "2.0", "id": -1, "error": {"code": -32603, "message": "Internal error"}}'
     reading = http("/status", 1, {"syncing": "result.syncing != null"}).reading(body)
     assert reading.facts == {}
@@ -121,37 +121,37 @@ def test_a_call_by_get_may_be_refused_too():
         ('{"height": 1' + "0" * 5000 + "}", "a number with too many digits"),
     ],
 )
-def test_an_answer_that_cannot_be_read_says_what_it_is_instead(body, why):
+def test_unparsable_response_gives_a_short_error_describing_the_body(body, why):
     with pytest.raises(InvalidResponse) as caught:
         http("/", 80, {"height": "height"}).reading(body)
     assert why in str(caught.value)
     assert len(str(caught.value)) < 200
 
 
-def test_a_byte_order_mark_is_no_part_of_an_answer():
+def test_byte_order_mark_in_a_response_is_ignored():
     assert http("/", 80, {"height": "h"}).reading('\ufeff{"h": 5}').facts == {"height": 5}
 
 
-def test_one_impossible_value_leaves_the_others_as_they_are():
+def test_nan_value_is_dropped_without_affecting_other_facts():
     reading = http("/", 80, {"height": "h", "load": "l"}).reading('{"h": 5, "l": NaN}')
     assert reading.facts == {"height": 5}
     assert reading.why == "load is not a finite number (nan)"
 
 
-def test_an_answer_without_any_of_the_facts_says_what_it_has():
+def test_response_without_any_mapped_fact_is_reported_with_its_keys():
     assert said({"other": "x", "id": 1}, {"height": "h", "synced": "s"}).why == (
         "its response has no value for height, synced; its keys are other, id"
     )
 
 
-def test_long_texts_that_differ_only_at_their_end_stay_different():
+def test_long_strings_stay_distinct_after_truncation():
     texts = ["x" * 600 + end for end in "ab"]
     first, second = (said({"t": text}, {"state": "t"}).facts["state"] for text in texts)
     assert first != second
     assert len(first) == MAX_TEXT_LENGTH
 
 
-def test_an_observer_in_python_may_raise_and_say_what_it_likes():
+def test_python_observer_exception_or_bad_return_is_an_invalid_response():
     assert Observer("x", 1, "/", lambda body: Reading({"a": [1, "b"]})).reading("").facts == {"a": [1, "b"]}
     for wrong in (lambda body: {}["a"], lambda body: None, lambda body: body.nothing):
         with pytest.raises(InvalidResponse, match="cannot be parsed"):

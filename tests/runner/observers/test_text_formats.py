@@ -23,7 +23,7 @@ def measured(**facts):
     return prometheus("/metrics", 80, facts).reading(METRICS)
 
 
-def test_a_series_is_told_by_its_labels():
+def test_prometheus_series_is_selected_by_its_labels():
     facts = measured(
         height="height",
         got='bytes_total{dir="in"}',
@@ -35,29 +35,29 @@ def test_a_series_is_told_by_its_labels():
     assert isinstance(facts["height"], int)
 
 
-def test_several_series_are_no_number():
+def test_selector_matching_several_series_yields_no_fact():
     reading = measured(sent='bytes_total{dir="out"}', height="height")
     assert reading.facts == {"height": 1200}
     assert "2 series match 'bytes_total{dir=\"out\"}': add labels" in reading.why
 
 
-def test_what_is_not_measured_is_not_said():
+def test_series_without_a_value_yields_no_fact():
     assert measured(load="load").facts == {}
     assert measured(leader="has_leader").why == "the metrics endpoint has no series has_leader"
 
 
-def test_only_the_series_that_are_asked_for_leave_the_host():
+def test_agent_request_keeps_only_the_mapped_metric_names():
     observer = prometheus("/m", 1, {"a": 'x{b="c"}', "b": "y.z", "c": "x"})
     assert observer.request == {"keep": ["x", "y"]}
 
 
 @pytest.mark.parametrize("text", ["a b", 'x{a="b"', "x{a=b}", "", "5x", "a.b.c"])
-def test_a_text_that_names_no_series_is_refused(text):
+def test_invalid_series_selector_is_rejected(text):
     with pytest.raises(InvalidSelector):
         parse_selector(text)
 
 
-def test_a_program_prints_json_or_lines_with_names():
+def test_command_output_is_parsed_as_json_key_value_lines_or_a_scalar():
     info = "# Replication\r\nrole:master\r\nconnected_slaves:2\r\nmaster_replid:00ab\r\nlag = 0.5\n"
     facts = {"role": "role", "replicas": "connected_slaves", "lag": "lag"}
     read = command("redis-cli", facts, {}).reading
@@ -69,7 +69,7 @@ def test_a_program_prints_json_or_lines_with_names():
         parse_output(" \n")
 
 
-def test_named_groups_of_a_log_line_are_facts():
+def test_named_regex_groups_in_a_log_line_become_facts():
     read = log(r"height=(?P<height>\d+)(?: hash=(?P<hash>\w+))?").reading
     assert read("committed height=41 hash=ab").facts == {"height": 41, "hash": "ab"}
     assert read("committed height=42").facts == {"height": 42}

@@ -34,17 +34,17 @@ from runner.observers.values import InvalidValue, parse_height, parse_timestamp,
         ({"a": 1}, 1),
     ],
 )
-def test_a_value_is_what_was_meant(written, meant):
+def test_value_is_converted_to_the_expected_scalar_and_type(written, meant):
     value = to_scalar(written)
     assert value == meant
     assert type(value) is type(meant)
 
 
-def test_a_version_is_no_fraction():
+def test_version_string_is_not_converted_to_a_float():
     assert to_scalar("1.10", fractions=False) == "1.10"
 
 
-def test_what_is_no_number_is_no_height():
+def test_invalid_heights_and_infinite_values_are_rejected():
     assert parse_height("100.0") == 100
     for wrong in ("abc", 1.5, True, [1, 2], "1" * 40):
         with pytest.raises(InvalidValue):
@@ -66,11 +66,11 @@ def test_what_is_no_number_is_no_height():
         1767323045000000000,
     ],
 )
-def test_times_are_read_in_every_unit(written):
+def test_timestamps_are_parsed_in_every_supported_format_and_unit(written):
     assert parse_timestamp(written) == pytest.approx(1767323045)
 
 
-def test_a_time_that_there_never_was_is_none():
+def test_zero_or_invalid_timestamps_are_rejected_and_small_numbers_ignored():
     for wrong in ("0001-01-01T00:00:00Z", "1970-01-01T00:00:00Z", "soon"):
         with pytest.raises(InvalidValue):
             parse_timestamp(wrong)
@@ -103,11 +103,11 @@ ANSWER = {
         ("$height", 41),
     ],
 )
-def test_a_place_is_keys_and_indexes_or_jmespath(place, value):
+def test_json_path_accepts_dotted_keys_indexes_and_jmespath(place, value):
     assert find(ANSWER, place, 41) == value
 
 
-def test_what_is_not_there_is_not_denied():
+def test_jmespath_negation_or_equality_of_a_missing_field_is_none():
     for place, value in {"!syncing": True, "!syncing && n > `1`": True, "!(n > `1`)": False}.items():
         assert find({"syncing": False, "n": 5}, place) is value
     for place in ("!syncing", "!syncing && n > `1`", "n > `1` && !sync.ing", "!!syncing"):
@@ -117,7 +117,7 @@ def test_what_is_not_there_is_not_denied():
     assert find({"id": "a"}, "leader == id") is None
 
 
-def test_what_is_neither_says_so():
+def test_path_that_is_neither_dotted_nor_jmespath_is_rejected():
     check("a.b c.d")
     with pytest.raises(InvalidJsonPath, match="neither a dotted JSON path nor valid JMESPath"):
         check("result.peers[")

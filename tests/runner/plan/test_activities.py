@@ -23,7 +23,7 @@ def kill(at, name="crash"):
     return step(name, "kill", "n1", at, "5s")
 
 
-def test_its_end_is_open_until_somebody_says_so():
+def test_step_after_an_activity_is_scheduled_only_when_the_activity_finishes():
     made = plan(drain(), kill("drain + 5s", "early"), kill("end of drain + 2s"))
     assert times(made) == {"drain": (10.0, 10.0), "early": (15.0, 20.0)}
     assert made.open_steps == ("crash",)
@@ -34,7 +34,7 @@ def test_its_end_is_open_until_somebody_says_so():
     assert over.open_steps == ()
 
 
-def test_what_has_its_own_moment_never_moves():
+def test_steps_with_fixed_times_do_not_move_when_an_activity_finishes():
     steps = (drain(), kill("11s"), step("split", "partition", "halves", "40s", "5s"), drain("again", "30s"))
     made = plan(*steps)
     before = {k: v for k, v in times(made).items() if k != "drain"}
@@ -42,14 +42,14 @@ def test_what_has_its_own_moment_never_moves():
         assert {k: v for k, v in times(finish(made, "drain", at)).items() if k != "drain"} == before
 
 
-def test_its_end_is_no_change_of_the_network():
+def test_end_of_an_activity_produces_no_network_change():
     made = plan(drain(), kill("20s"))
     assert [c.at_s for c in changes(finish(made, "drain", 13.0))] == [10.0, 20.0, 25.0]
     assert changes(made)[0].starts == ("drain",)
     assert changes(made)[0].events == ()
 
 
-def test_trials_may_take_longer_than_the_time_between_them():
+def test_overlapping_occurrences_must_all_finish_before_a_dependent_step():
     made = plan(drain(repeat=(3, "5s", False)), kill("end of drain + 2s"))
     assert times(made) == {"drain.1": (10.0, 10.0), "drain.2": (15.0, 15.0), "drain.3": (20.0, 20.0)}
     for trial, at in (("drain.3", 21.0), ("drain.2", 22.0)):
@@ -59,13 +59,13 @@ def test_trials_may_take_longer_than_the_time_between_them():
     assert times(made)["crash"] == (28.0, 33.0)
 
 
-def test_nobody_is_hit():
+def test_activity_targets_no_node_and_does_not_add_to_the_blast_radius():
     made = plan(drain(), step("all", "restart", "n1", "10s"), limits=Limits(hit="12%"))
     assert [t.chosen.targets for t in made.trials] == [(), ("n1",)]
     assert made.warnings == ()
 
 
-def test_windows_after_it_wait_for_its_end():
+def test_after_windows_wait_for_the_activity_to_end():
     after = expect("after", "drain", CONNECTED, "5s", "3s")
     faults = expect("after", "faults", CONNECTED, "7s", "3s")
     made = plan(drain(), step("split", "partition", "halves", "10s", "5s"), expectations=[after, faults])
@@ -76,7 +76,7 @@ def test_windows_after_it_wait_for_its_end():
     assert closes_at(over, [after, faults]) == 30 + 10 + 1
 
 
-def test_faults_can_be_judged_when_they_are_over_whatever_is_awaited_afterwards():
+def test_faults_can_be_judged_when_they_end_without_waiting_for_after_windows():
     after = expect("after", "split", CONNECTED, "20s", "3s")
     split = step("split", "partition", "halves", "2s", "5s")
     assert judged_at(plan(split, expectations=[after]), [], [after]) == 7 + 1
@@ -84,7 +84,7 @@ def test_faults_can_be_judged_when_they_are_over_whatever_is_awaited_afterwards(
     assert judged_at(plan(split, nap, expectations=[after]), [], [after]) == 7 + 23 + 1
 
 
-def test_an_action_in_a_time_of_recovery_is_doubtful_a_question_is_not():
+def test_action_in_a_recovery_window_warns_but_a_probe_does_not():
     after = expect("after", "split", CONNECTED, "10s", "3s")
     split = step("split", "partition", "halves", "2s", "5s")
     (doubt,) = plan(split, drain(), expectations=[after]).warnings
@@ -93,17 +93,17 @@ def test_an_action_in_a_time_of_recovery_is_doubtful_a_question_is_not():
     assert plan(split, asks, expectations=[after]).warnings == ()
 
 
-def test_steps_that_wait_for_each_other_are_refused():
+def test_dependency_cycle_between_activities_is_rejected():
     with pytest.raises(PlanError, match="dependency cycle"):
         plan(drain("one", "end of two"), drain("two", "end of one"))
 
 
-def test_one_after_the_end_of_the_run_is_refused():
+def test_activity_after_the_run_time_limit_is_rejected():
     with pytest.raises(PlanError, match="after the run's time limit"):
         plan(drain(at="70s"), limits=Limits(time=Duration(60)))
 
 
-def test_the_plan_says_what_is_run():
+def test_plan_text_shows_the_activity_command_and_its_timeout():
     told = text(plan(drain(), kill("end of drain")))
     assert "drain: activity ./drain.sh\n      at 10s, for 25s at most\n" in told
     assert "crash: kill on n1\n      scheduled at run time: waits for the end of 'drain'\n" in told
@@ -111,7 +111,7 @@ def test_the_plan_says_what_is_run():
     assert "at 10s\n" not in text(finish(plan(drain()), "drain", 12.0))
 
 
-def test_what_waits_for_its_end_is_drawn_at_its_latest():
+def test_steps_that_depend_on_an_activity_are_rendered_at_their_latest_time():
     after = expect("after", "faults", CONNECTED, "7s", "3s")
     made = plan(drain(at="0s"), drain("second", "end of drain + 5s"), expectations=[after])
     late = worst_case_plan(made)
@@ -124,7 +124,7 @@ def test_what_waits_for_its_end_is_drawn_at_its_latest():
     assert "shown at their latest" not in text(plan(drain(), kill("20s")))
 
 
-def test_the_latest_that_would_be_refused_is_not_drawn():
+def test_step_stays_unscheduled_if_its_latest_time_exceeds_the_time_limit():
     made = plan(drain(at="0s"), kill("end of drain"), limits=Limits(time=Duration(20)))
     assert worst_case_plan(made).open_steps == ("crash",)
     assert "crash  scheduled at run time: waits for the end of 'drain'" in text(made)

@@ -41,7 +41,7 @@ def spans(trial: PlannedTrial) -> list[tuple[float, float | None, list[str] | No
 CHURN = step("churn", "churn", "6/m", "10s", "60s")
 
 
-def test_churn_is_laid_out_over_its_time_and_drawn_by_the_seed():
+def test_churn_is_spread_over_its_duration_and_determined_by_the_seed():
     plan = planned(CHURN, count=12)
     trial = of(plan, "churn")
     assert times(plan) == {"churn": (10.0, 70.0)}
@@ -58,7 +58,7 @@ def test_churn_is_laid_out_over_its_time_and_drawn_by_the_seed():
     assert of(planned(CHURN, count=12, seed=8), "churn").chosen != trial.chosen
 
 
-def test_who_joins_is_started_and_its_disk_is_empty():
+def test_joining_node_starts_with_a_wiped_disk():
     plan = planned(step("churn", "churn", {"of": "n1", "leave": 1, "join": 1}, "10s", "5s"))
     told = {c.at_s: c for c in changes(plan)}
     assert told[10.0].model.describe()["status"] == {"n1": {"is": "down", "signal": "kill", "wipe": True}}
@@ -67,7 +67,7 @@ def test_who_joins_is_started_and_its_disk_is_empty():
     assert told[15.0].events == ({"do": "start", "nodes": ["n1"]},)
 
 
-def test_nodes_that_wait_join_and_are_there_from_then_on():
+def test_standby_node_is_part_of_the_network_from_the_time_it_joins():
     plan = planned(step("join", "churn", {"of": "joiners", "join": 1}, "10s", "5s"), waits=["j1", "j2"])
     [joined] = of(plan, "join").chosen.targets
     assert joined not in model_at(plan, 9.9).nodes
@@ -76,7 +76,7 @@ def test_nodes_that_wait_join_and_are_there_from_then_on():
     assert plan.warnings == ()
 
 
-def test_who_leaves_for_good_stays_away_when_the_step_has_ended():
+def test_node_that_leaves_permanently_stays_down_after_the_step():
     plan = planned(step("out", "churn", {"leave": 2}, "10s", "5s"))
     trial = of(plan, "out")
     assert (trial.end_s, trial.permanent) == (15.0, False)
@@ -85,7 +85,7 @@ def test_who_leaves_for_good_stays_away_when_the_step_has_ended():
     assert departed_nodes(plan.trials, 10.0) == frozenset()
 
 
-def test_who_has_left_is_hit_no_more_unless_named():
+def test_departed_node_is_not_targeted_unless_named_explicitly():
     out = step("out", "churn", {"of": ["n1", "n2"], "leave": 2}, "10s", "5s")
     plan = planned(out, step("k", "kill", {"of": ["miners"], "pick": 2}, "20s", "5s"), limits=FREE)
     assert not set(of(plan, "k").chosen.targets) & {"n1", "n2"}
@@ -97,7 +97,7 @@ def test_who_has_left_is_hit_no_more_unless_named():
         planned(start, gone, step("k", "pause", "joiners", "20s", "5s"), waits=["j1", "j2"])
 
 
-def test_a_later_step_lets_others_join_in_the_places_that_are_free():
+def test_later_join_reuses_the_slot_of_a_departed_node():
     plan = planned(
         step("out", "churn", {"leave": 2}, "10s", "5s"), step("in", "churn", {"join": 1}, "20s", "5s")
     )
@@ -111,7 +111,7 @@ def test_a_later_step_lets_others_join_in_the_places_that_are_free():
     assert plan.warnings == ()
 
 
-def test_waves_hit_others_each_time():
+def test_each_occurrence_of_repeated_churn_removes_different_nodes():
     plan = planned(
         step("waves", "churn", {"leave": 2}, "10s", "5s", repeat=(3, "20s", False)),
         count=20,
@@ -121,14 +121,14 @@ def test_waves_hit_others_each_time():
     assert len(down(plan, 100.0)) == 6
 
 
-def test_leaving_until_no_majority_is_left_needs_leave():
+def test_churn_that_removes_the_majority_is_rejected_unless_limits_allow_it():
     leave = step("out", "churn", {"leave": 5}, "10s", "5s", line=3)
     with pytest.raises(PlanError, match="this step leaves 4 of 9 nodes running, which is not a majority"):
         planned(leave)
     assert planned(leave, limits=FREE).trials
 
 
-def test_churn_that_is_ended_early_ends_what_was_to_come():
+def test_ending_churn_early_cancels_its_pending_leaves_and_joins():
     plan = planned(CHURN, count=12)
     trial = of(plan, "churn")
     middle = sorted(s.start_s for s in trial.spans)[5] + 0.01
@@ -144,12 +144,12 @@ def test_churn_that_is_ended_early_ends_what_was_to_come():
 @pytest.mark.parametrize(
     "modifier", [{"roll": "5s"}, {"onset": "1s"}, {"heal": "1s"}, {"flap": ("4s", "2s")}]
 )
-def test_churn_takes_no_other_times(modifier):
+def test_churn_rejects_roll_onset_heal_and_flap_modifiers(modifier):
     with pytest.raises(PlanError, match="its own schedule"):
         planned(step("churn", "churn", "6/m", "10s", "60s", **modifier), count=12)
 
 
-def test_churn_is_told_in_full():
+def test_churn_description_lists_every_absence_and_join():
     plan = planned(step("churn", "churn", {"of": ["n1", "n2"], "leave": 1, "join": 1}, "10s", "5s"))
     trial = of(plan, "churn")
     [who] = trial.chosen.targets
@@ -164,7 +164,7 @@ def test_churn_is_told_in_full():
     ]
 
 
-def test_a_replay_repeats_the_moments():
+def test_replay_reproduces_the_churn_schedule_with_a_different_seed():
     plan = planned(CHURN, count=12)
     again = planned(CHURN, count=12, seed=99, choices={"churn": of(plan, "churn").chosen})
     assert again.trials == plan.trials
@@ -173,14 +173,14 @@ def test_a_replay_repeats_the_moments():
 # -- upgrades
 
 
-def test_an_upgrade_with_a_time_goes_back():
+def test_upgrade_with_a_duration_is_rolled_back():
     plan = upgrades(step("up", "upgrade", {"of": "n1", "to": "v2"}, "10s", "20s"))
     assert times(plan) == {"up": (10.0, 30.0)}
     assert model_at(plan, 29.9).describe().get("versions", {}) == {"n1": "v2"}
     assert model_at(plan, 30.0).describe().get("versions", {}) == {}
 
 
-def test_an_upgrade_without_one_stays_and_is_over_at_once():
+def test_upgrade_without_a_duration_is_instantaneous_and_permanent():
     plan = upgrades(step("up", "upgrade", {"of": ["n1", "n2"], "to": "v2"}, "10s"))
     assert times(plan) == {"up": (10.0, 10.0)}
     assert model_at(plan, 1000.0).describe().get("versions", {}) == {"n1": "v2", "n2": "v2"}
@@ -189,19 +189,19 @@ def test_an_upgrade_without_one_stays_and_is_over_at_once():
     assert descriptions.describe_modifiers(plan.scenario.timeline[0]) == ["not reverted"]
 
 
-def test_an_upgrade_to_what_the_nodes_are_anyway_is_doubted():
+def test_upgrade_to_the_current_version_warns():
     plan = upgrades(step("up", "upgrade", {"of": ["n1", "n2"], "to": "v1"}, "10s"))
     assert plan.warnings == ("up: the fault has no effect: its targets already run that version",)
 
 
-def test_an_upgrade_hits_nodes_when_they_are_restarted_for_it():
+def test_upgrade_counts_towards_the_blast_radius_only_while_nodes_restart():
     up = {"of": ["n1", "n2", "n3", "n4"], "to": "v2"}
     with pytest.raises(PlanError, match="at 10s this step affects 4 of 6 nodes"):
         upgrades(step("up", "upgrade", up, "10s"), limits=Limits(hit="40%"))
     assert upgrades(step("up", "upgrade", up, "10s", "20s", roll="2s"), limits=Limits(hit="20%")).trials
 
 
-def test_a_rolling_upgrade_is_over_when_the_last_has_begun():
+def test_rolling_upgrade_ends_when_the_last_node_is_upgraded():
     roll = step("up", "upgrade", {"of": ["n1", "n2", "n3"], "to": "v2"}, "10s", roll="5s")
     during = expect("during", "up", CONNECTED)
     plan = upgrades(roll, expectations=[during])
@@ -217,7 +217,7 @@ def test_a_rolling_upgrade_is_over_when_the_last_has_begun():
     assert times(upgrades(spread)) == {"up": (10.0, 14.0)}
 
 
-def test_a_roll_that_waits_goes_on_batch_by_batch():
+def test_conditional_rolling_upgrade_advances_one_batch_at_a_time():
     roll = Roll(next=All(()), within=None, batch=2)
     plan = upgrades(step("up", "upgrade", {"of": ["n1", "n2", "n3"], "to": "v2"}, "10s", roll=roll))
     assert of(plan, "up").pending == (("n3",),)
@@ -226,7 +226,7 @@ def test_a_roll_that_waits_goes_on_batch_by_batch():
     assert spans(of(on, "up")) == [(10.0, None, ["n1", "n2"]), (17.0, None, ["n3"])]
 
 
-def test_a_later_upgrade_leads_on_from_one_that_stays():
+def test_later_upgrade_supersedes_a_permanent_upgrade():
     first = step("up", "upgrade", {"of": ["n1", "n2"], "to": "v2"}, "10s")
     plan = upgrades(first, step("on", "upgrade", {"of": "n1", "to": "v3"}, "20s"))
     assert model_at(plan, 19.9).describe().get("versions", {}) == {"n1": "v2", "n2": "v2"}
@@ -234,7 +234,7 @@ def test_a_later_upgrade_leads_on_from_one_that_stays():
     assert spans(of(plan, "up")) == [(10.0, 20.0, ["n1"]), (10.0, None, ["n2"])]
 
 
-def test_where_a_later_one_goes_back_it_goes_back_to_what_stays():
+def test_temporary_upgrade_rolls_back_to_the_earlier_permanent_upgrade():
     first = step("up", "upgrade", {"of": "n1", "to": "v2"}, "10s")
     plan = upgrades(first, step("try", "upgrade", {"of": "n1", "to": "v3"}, "20s", "5s"))
     assert [model_at(plan, t).describe().get("versions", {}) for t in (19.0, 20.0, 25.0, 99.0)] == [
@@ -250,7 +250,7 @@ def test_where_a_later_one_goes_back_it_goes_back_to_what_stays():
     ("at", "lasting", "refused"),
     [("10s", None, True), ("15s", "5s", True), ("5s", "10s", True), ("40s", "5s", False)],
 )
-def test_two_upgrades_of_a_node_at_once_are_refused(at, lasting, refused):
+def test_overlapping_upgrades_of_a_node_are_rejected(at, lasting, refused):
     one = step("one", "upgrade", {"of": "n1", "to": "v2"}, "10s", "20s")
     two = step("two", "upgrade", {"of": "n1", "to": "v3"}, at, lasting, line=8)
     if not refused:
@@ -263,7 +263,7 @@ def test_two_upgrades_of_a_node_at_once_are_refused(at, lasting, refused):
     ]
 
 
-def test_a_version_that_a_node_has_not_is_refused():
+def test_upgrade_to_an_undefined_version_is_rejected():
     up = step("up", "upgrade", {"of": ["n1", "n2"], "to": "v9"}, "10s", line=4)
     with pytest.raises(PlanError) as error:
         upgrades(up)

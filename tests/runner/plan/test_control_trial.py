@@ -26,7 +26,7 @@ expect:
 """
 
 
-def test_who_and_when_stay_and_nothing_happens():
+def test_control_trial_keeps_targets_and_schedule_but_injects_nothing():
     scenario = load(SCENARIO).scenario
     nodes = nodes_of(scenario.network)
     full, quiet = make(scenario, nodes, 7), make(without_faults(scenario), nodes, 7)
@@ -41,6 +41,6 @@ def test_who_and_when_stay_and_nothing_happens():
 
 
 @pytest.mark.parametrize("kind", [k for k, f in faults.fault.catalogue().items() if not f.beside])
-def test_no_fault_is_registered_by_it(kind):
+def test_no_op_faults_do_not_replace_registered_faults(kind):
     """No-op faults are not registered, so scenarios cannot use them."""
     assert faults.fault.catalogue()[kind].__module__ == f"faults.{kind}"

@@ -34,7 +34,7 @@ def trials(plan):
     return {t.name: t for t in plan.trials}
 
 
-def test_a_step_joins_and_may_name_what_was_there(plan):
+def test_added_step_can_refer_to_existing_steps(plan):
     grown = edits.with_steps(
         plan,
         [
@@ -50,7 +50,7 @@ def test_a_step_joins_and_may_name_what_was_there(plan):
     assert trials(activate(grown, "again", 20))["again"].chosen.targets == after["crash"].chosen.targets
 
 
-def test_a_seed_of_its_own_draws_whom_the_new_step_hits(plan):
+def test_separate_seed_selects_the_targets_of_only_the_added_step(plan):
     step = {"at": "20s", "for": "1s", "pause": {"pick": 4}, "name": "more"}
     found = [edits.with_steps(plan, [step], seed=n) for n in range(6)]
     assert len({trials(one)["more"].chosen.targets for one in found}) > 2
@@ -65,19 +65,19 @@ def test_a_seed_of_its_own_draws_whom_the_new_step_hits(plan):
         ({"at": "1s", "for": "1s", "kill": "n77"}, "n77"),
     ],
 )
-def test_what_is_no_step_of_this_timeline_is_said(plan, step, said):
+def test_invalid_added_step_is_rejected_with_a_specific_error(plan, step, said):
     with pytest.raises(edits.InvalidStep, match=said):
         edits.with_steps(plan, [step])
 
 
-def test_limits_hold_unless_they_are_lifted(plan):
+def test_limits_apply_to_added_steps_unless_disabled(plan):
     step = {"at": "20s", "for": "1s", "kill": "nodes", "name": "all"}
     with pytest.raises(PlanError, match="lose_quorum"):
         edits.with_steps(plan, [step])
     assert len(trials(edits.with_steps(plan, [step], unlimited=True))["all"].chosen.targets) == 9
 
 
-def test_what_is_on_can_be_ended_and_what_follows_still_comes(plan):
+def test_ending_active_faults_keeps_later_steps_scheduled(plan):
     later = {"at": "30s", "for": "1s", "kill": "n1", "name": "later"}
     grown = edits.end_faults(edits.with_steps(plan, [later]), 5.0)
     assert {n: t.end_s for n, t in trials(grown).items()} == {"split": 5, "pause-2": 5, "later": 31}
@@ -85,14 +85,14 @@ def test_what_is_on_can_be_ended_and_what_follows_still_comes(plan):
     assert model_at(plan, 5.0).describe() != {}
 
 
-def test_a_healed_network_that_stays_has_nothing_to_come(plan):
+def test_cleared_faults_do_not_return_when_steps_are_added(plan):
     left = edits.clear_faults(plan, 5.0)
     assert model_at(left, 60.0).describe() == {}
     grown = edits.with_steps(left, [{"at": "60s", "for": "1s", "pause": "n1", "name": "more"}])
     assert list(trials(grown)) == ["more"], "what lasted to the end does not come back"
 
 
-def test_what_is_over_is_forgotten_and_its_name_is_free(plan):
+def test_finished_steps_are_pruned_and_their_names_can_be_reused(plan):
     bare = make(edits.without_timeline(load(TEXT).scenario), plan.nodes, 5)
     steps = [
         {"at": "2s", "for": "8s", "partition": "halves", "name": "split"},
@@ -114,7 +114,7 @@ def test_what_is_over_is_forgotten_and_its_name_is_free(plan):
     assert model_at(left, 20.0) == model_at(grown, 20.0)
 
 
-def test_the_network_alone_keeps_its_steady_state_and_definitions():
+def test_removing_the_timeline_keeps_the_steady_state_and_definitions():
     bare = edits.without_timeline(load(TEXT).scenario)
     assert bare.timeline == ()
     assert [e.phase for e in bare.expect] == ["before"]
@@ -123,7 +123,7 @@ def test_the_network_alone_keeps_its_steady_state_and_definitions():
 
 
 @pytest.mark.parametrize("name", ["kill", "of", "signal", "at"])
-def test_only_what_speaks_of_a_step_hangs_on_it(plan, name):
+def test_cancelling_a_step_drops_only_steps_that_depend_on_it(plan, name):
     """A step's name used with another meaning is not a dependency."""
     bare = make(edits.without_timeline(load(TEXT).scenario), plan.nodes, 5)
     steps = [
@@ -135,7 +135,7 @@ def test_only_what_speaks_of_a_step_hangs_on_it(plan, name):
     assert trials(left).keys() == {"other"}
 
 
-def test_who_leaves_takes_his_steps_with_him(plan):
+def test_cancelled_steps_end_and_do_not_return_after_later_edits(plan):
     steps = [
         {"at": "12s", "for": "20s", "partition": "halves", "name": "cut"},
         {"at": "13s", "for": "1s", "pause": "n1", "name": "naps", "repeat": {"times": 4, "every": "2s"}},

@@ -67,7 +67,7 @@ def all_of(seed: int):
 
 
 @pytest.mark.parametrize("seed", range(2, 7))
-def test_a_look_at_what_is_near_finds_what_a_look_at_everything_finds(seed, monkeypatch):
+def test_interval_index_gives_the_same_plan_as_a_full_scan(seed, monkeypatch):
     near = all_of(seed)
     monkeypatch.setattr(IntervalIndex, "within", everything)
     assert all_of(seed) == near
@@ -79,7 +79,7 @@ def everything(table, first_s, last_s):
 
 
 @given(st.lists(TIMES, max_size=40), TIMES, st.booleans())
-def test_a_timetable_finds_all_that_is_there(times, asked, endless):
+def test_interval_index_returns_exactly_the_overlapping_intervals(times, asked, endless):
     table: IntervalIndex[int] = IntervalIndex()
     ends = [first + last if last < 75 else float("inf") for first, last in times]
     for number, ((first, _), end) in enumerate(zip(times, ends, strict=True)):
@@ -89,6 +89,6 @@ def test_a_timetable_finds_all_that_is_there(times, asked, endless):
     assert table.within(low, high) == there
 
 
-def test_an_instant_before_all_finds_nothing():
+def test_model_at_negative_infinity_has_no_faults():
     one = plan(step("crash", "kill", "n1", "10s", "5s"))
     assert model_at(one, float("-inf")).describe() == {}

@@ -34,7 +34,7 @@ def quiet(written=None, ports="p2p", **rest):
         (["p2p", 9], "port 9 cannot be blocked individually"),
     ],
 )
-def test_ports_that_cannot_be_closed_are_refused(ports, why):
+def test_ports_that_cannot_be_blocked_are_rejected(ports, why):
     with pytest.raises(PlanError) as error:
         plan(quiet(ports=ports, line=7))
     [problem] = error.value.problems
@@ -42,14 +42,14 @@ def test_ports_that_cannot_be_closed_are_refused(ports, why):
     assert why in problem.text
 
 
-def test_the_plan_says_what_is_closed_and_that_all_are_connected():
+def test_plan_text_lists_blocked_ports_and_shows_the_network_as_connected():
     told = text(plan(quiet()), width=120)
     assert "cut between: [[n1, n2], [n3, n4]], ports: [p2p]" in told
     assert "8 links without p2p; quiet" in told
     assert "1           9" in told.split("predicted network state")[1]
 
 
-def test_ports_of_links_that_are_cut_all_that_time_are_told_to_change_nothing():
+def test_port_block_fully_covered_by_a_partition_warns_of_no_effect():
     whole = step("split", "cut", {"between": HALVES}, "5s", "30s")
     assert any(w.startswith("quiet: the fault has no effect") for w in plan(quiet(), whole).warnings)
     later = step("split", "cut", {"between": HALVES}, "15s", "30s")
@@ -61,20 +61,20 @@ def probes(*steps):
     return PortMeasurement(SimpleNamespace(seed=1)).probes(made, [c.model for c in changes(made)])
 
 
-def test_two_pairs_of_every_link_are_probed_at_every_port():
+def test_two_pairs_are_probed_per_direction_and_port():
     found = probes(quiet(ports=["p2p", 26657]))
     assert len(found) == 8
     for port, there in (("p2p", True), ("p2p", False), (26657, True), (26657, False)):
         assert len([p for p in found if p[2] == port and (p[0] in HALVES[0]) is there]) == 2
 
 
-def test_pairs_that_another_fault_cuts_are_not_probed_where_others_are_left():
+def test_port_probes_prefer_pairs_that_no_other_fault_cuts():
     whole = step("split", "cut", {"from": "n1", "to": "n3"}, "5s", "30s")
     found = probes(quiet({"from": "n1", "to": ["n3", "n4"]}), whole)
     assert found == [("n1", "n4", "p2p")]
 
 
-def test_links_that_come_in_one_by_one_do_not_flood_the_network():
+def test_probe_count_is_capped_for_a_gradual_onset():
     found = probes(quiet({"between": [["n1", "n2", "n3", "n4", "n5"], ["n6", "n7", "n8", "n9"]]}, onset="8s"))
     assert 0 < len(found) <= MAX_PROBES
     assert len(set(found)) == len(found)

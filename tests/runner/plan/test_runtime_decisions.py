@@ -22,7 +22,7 @@ def triggered(**rest):
     )
 
 
-def test_steps_that_hang_on_triggers_are_open_and_so_is_what_follows():
+def test_triggered_steps_and_their_dependents_start_unscheduled():
     one = triggered()
     assert one.open_steps == ("some", "later", "then")
     assert times(one) == {"fixed": (10, 15)}
@@ -32,7 +32,7 @@ def test_steps_that_hang_on_triggers_are_open_and_so_is_what_follows():
     assert why_open(one, "later") == "some"
 
 
-def test_activating_adds_the_trials_and_what_hung_on_them():
+def test_activating_a_step_schedules_it_and_its_dependents():
     one = activate(triggered(), "some", 33.3)
     assert times(one) == {"some": (33.3, 43.3), "later": (48.3, 53.3), "fixed": (10, 15)}
     assert one.open_steps == ("then",)
@@ -44,7 +44,7 @@ def test_activating_adds_the_trials_and_what_hung_on_them():
         activate(one, "some", 40)
 
 
-def test_where_is_decided_by_the_facts_of_that_moment():
+def test_where_selector_uses_the_facts_at_activation_time():
     one = plan(
         step("headless", "isolate", {"where": "leader"}, "10s", "5s"),
         step("x", "kill", "headless", "headless + 1s", "2s"),
@@ -60,7 +60,7 @@ def test_where_is_decided_by_the_facts_of_that_moment():
         activate(one, "headless", 10, facts={"n1": {"leader": False}})
 
 
-def test_protocol_time_is_open_until_genesis_is_known():
+def test_step_in_protocol_time_is_unscheduled_until_genesis_is_known():
     one = plan(step("edge", "partition", "halves", "next epoch - 1 layer", "2 layers"))
     assert one.open_steps == ("edge",)
     assert opens_at(one, "edge") is None
@@ -69,7 +69,7 @@ def test_protocol_time_is_open_until_genesis_is_known():
     assert times(activate(one, "edge", at)) == {"edge": (25, 55)}
 
 
-def test_an_early_end_moves_what_follows_but_nothing_that_began():
+def test_early_end_reschedules_dependent_steps_unless_they_have_started():
     one = plan(
         step("some", "kill", "n1", "10s", "60s", until=CONDITION),
         step("early", "pause", "n2", "end of some - 10s", "5s"),
@@ -86,7 +86,7 @@ def test_an_early_end_moves_what_follows_but_nothing_that_began():
     assert "n1" not in model_at(one, 30).running()
 
 
-def test_an_early_end_begins_the_heal():
+def test_early_end_starts_the_heal():
     one = plan(
         step(
             "s",
@@ -111,7 +111,7 @@ def test_an_early_end_begins_the_heal():
     assert times(permanent) == {"p": (10, 15)}
 
 
-def test_only_the_trial_that_is_named_ends_early():
+def test_early_end_affects_only_the_named_occurrence():
     one = plan(step("s", "isolate", "n1", "10s", "20s", repeat=(2, "80s", False), until=CONDITION))
     assert times(finish(one, "s.1", 15)) == {"s.1": (10, 15), "s.2": (90, 110)}
 
@@ -125,7 +125,7 @@ def rolling(**rest):
     )
 
 
-def test_a_roll_that_waits_starts_its_batches_when_told():
+def test_conditional_roll_starts_each_batch_on_activation():
     one = rolling()
     assert one.open_steps == ("after",)
     assert one.trials[0].pending == (("n3", "n4"), ("n5",))
@@ -138,7 +138,7 @@ def test_a_roll_that_waits_starts_its_batches_when_told():
         activate_batch(three, "r", 20)
 
 
-def test_a_rolling_fault_that_lasts_ends_with_its_last_batch():
+def test_rolling_fault_with_a_duration_ends_with_its_last_batch():
     one = plan(step("r", "pause", ["n1", "n2"], "10s", "4s", roll=Roll(next=CONDITION)))
     assert times(activate_batch(one, "r", 20)) == {"r": (10, 24)}
     stopped = finish(one, "r", 12)
@@ -146,7 +146,7 @@ def test_a_rolling_fault_that_lasts_ends_with_its_last_batch():
     assert stopped.trials[0].pending == ()
 
 
-def test_editing_one_step_leaves_the_choices_of_others_alone():
+def test_editing_one_step_does_not_change_the_targets_of_other_steps():
     def chosen(**crash):
         one = plan(
             step("split", "partition", "halves", "10s", "20s"),
@@ -161,7 +161,7 @@ def test_editing_one_step_leaves_the_choices_of_others_alone():
     assert one["crash"] != two["crash"]
 
 
-def test_choices_of_a_former_run_are_reused():
+def test_replay_reuses_the_targets_of_the_earlier_run():
     former = {"split": Chosen(("n1", "n2", "n3"), {"a": ("n1",), "b": ("n2", "n3")}), "skew": Chosen(("n9",))}
     one = plan(
         step("split", "partition", "halves", "10s", "20s"),
@@ -175,20 +175,20 @@ def test_choices_of_a_former_run_are_reused():
         plan(step("skew", "kill", "n1", "1s", "5s"), choices={"skew": Chosen(("n77",))})
 
 
-def test_a_reused_choice_lets_a_step_with_where_be_planned():
+def test_replayed_targets_let_a_where_step_be_scheduled_in_advance():
     one = plan(step("x", "isolate", {"where": "leader"}, "10s", "5s"), choices={"x": Chosen(("n4",))})
     assert one.open_steps == ()
     assert one.trials[0].chosen.targets == ("n4",)
 
 
-def test_draws_that_were_not_kept_are_drawn_again_by_the_seed():
+def test_unrecorded_random_values_are_regenerated_from_the_seed():
     written = step("skew", "clock", {"pick": 3, "offset": "-2s..+2s"}, "10s", "5s")
     first = plan(written)
     bare = {t.name: Chosen(t.chosen.targets, t.chosen.sides) for t in first.trials}
     assert plan(written, choices=bare).trials == first.trials
 
 
-def test_busy_nodes_are_avoided_by_an_overlapping_step_of_the_kind():
+def test_overlapping_steps_of_the_same_kind_pick_different_nodes():
     for seed in range(12):
         one = plan(
             step("a", "kill", {"pick": 4}, "10s", "20s"),

@@ -38,7 +38,7 @@ def refused(*steps, **rest):
     return [p.text for p in error.value.problems]
 
 
-def test_the_normal_links_are_there_when_nothing_else_is():
+def test_base_link_conditions_apply_before_during_and_after_a_fault():
     made = linked(step("slow", "link", {"of": "n1", "delay": "100ms"}, "10s", "20s"))
     normal = healthy_model(made, 0)
     assert normal.link("n1", "n2") == EU_US.condition()
@@ -51,12 +51,12 @@ def test_the_normal_links_are_there_when_nothing_else_is():
     assert changes(made)[-1].model.describe() == normal.describe()
 
 
-def test_items_of_links_add_up():
+def test_delays_of_overlapping_links_entries_add_up():
     more = Links(between=(Targets(of=("n1",)), Targets(of=("n2",))), delay="10ms")
     assert healthy_model(linked(links=[EU_US, more]), 0).link("n2", "n1").delay_s == 0.05
 
 
-def test_nodes_that_start_later_have_normal_links_then():
+def test_late_starting_node_gets_the_base_link_conditions():
     start = step("join", "start", "j1", "10s")
     late = Links(between=(Targets(), Targets()), delay="20ms")
     whole = scenario(start, waits=["j1"])
@@ -65,7 +65,7 @@ def test_nodes_that_start_later_have_normal_links_then():
     assert model_at(made, 11).link("j1", "n1").delay_s == 0.02
 
 
-def test_region_sets_follow_the_zones():
+def test_region_set_assigns_delays_by_node_zone():
     made = linked(links=[Links(use="europe")], zones=["eu-west-1", "eu-north-1"])
     assert healthy_model(made, 0).link("n1", "n2").delay_s == 0.0205
     assert healthy_model(made, 0).link("n1", "n3") == LinkCondition()
@@ -75,12 +75,12 @@ def test_region_sets_follow_the_zones():
     assert "n1, n2, n3 and 1 more: no zone" in said
 
 
-def test_links_of_nobody_are_refused():
+def test_links_entry_that_matches_no_node_is_rejected():
     nobody = Links(between=(Targets(zone=("mars",)), Targets()), loss="10%")
     assert refused(links=[nobody]) == ["links: {zone: mars}: no node matches"]
 
 
-def test_shaping_leaves_the_parts_of_the_network_alone():
+def test_link_resource_and_dns_faults_do_not_change_components_or_quorum():
     made = linked(
         step("bad", "link", {"loss": "50%", "delay": "1s"}, "10s", "20s"),
         step("poor", "starve", {"cpu": "5%", "memory": "64MiB", "disk": "full"}, "10s", "20s"),
@@ -90,7 +90,7 @@ def test_shaping_leaves_the_parts_of_the_network_alone():
     assert all(p.quorate for p in phases(made))
 
 
-def test_a_reset_is_an_event():
+def test_connection_reset_is_planned_as_an_event_without_state_change():
     made = plan(step("r", "reset", {"between": ["n1", ["n2", "n3"]]}, "10s"))
     [change] = [c for c in changes(made) if c.events]
     assert (change.at_s, change.model.describe()) == (10, {})
@@ -100,7 +100,7 @@ def test_a_reset_is_an_event():
     assert [c.at_s for c in changes(rolled) if c.events] == [10, 15]
 
 
-def test_links_that_are_cut_cannot_be_slow():
+def test_delay_on_fully_partitioned_links_warns_of_no_effect():
     split = step("split", "partition", {"sides": [["n1", "n2"], "rest"]}, "10s", "20s")
     between = {"between": [["n1", "n2"], ["n3", "n4"]], "delay": "50ms"}
     within = step("slow", "link", between, "12s", "10s")
@@ -114,14 +114,14 @@ def test_links_that_are_cut_cannot_be_slow():
         assert not plan(split, other, count=4).warnings
 
 
-def test_a_rate_that_another_has_already_bounded_changes_nothing():
+def test_bandwidth_limit_under_a_stricter_limit_warns_of_no_effect():
     narrow = step("narrow", "link", {"rate": "1mbit"}, "10s", "20s")
     wide = step("wide", "link", {"of": "n1", "rate": "10mbit"}, "10s", "20s")
     [told] = plan(narrow, wide).warnings
     assert told == "wide: the fault has no effect: overlapping faults already have the same effect"
 
 
-def test_long_delays_are_told_with_what_they_mean_for_evidence():
+def test_long_delay_warns_that_heartbeats_are_delayed_too():
     def late(*steps, **rest):
         return [w for w in linked(*steps, **rest).warnings if "are delayed by" in w]
 
@@ -141,7 +141,7 @@ def test_long_delays_are_told_with_what_they_mean_for_evidence():
     )
 
 
-def test_what_is_too_rare_or_too_little_is_told():
+def test_very_low_loss_rate_or_memory_limit_warns():
     def told(kind, written):
         return plan(step("x", kind, written, "10s", "20s")).warnings
 
@@ -154,7 +154,7 @@ def test_what_is_too_rare_or_too_little_is_told():
     assert not told("starve", {"memory": "64MiB", "cpu": "1%"})
 
 
-def test_times_too_short_to_be_measured_are_told():
+def test_fault_too_short_to_measure_warns():
     for kind, written in (
         ("link", {"loss": "5%"}),
         ("starve", {"cpu": "5%"}),
@@ -165,7 +165,7 @@ def test_times_too_short_to_be_measured_are_told():
         assert not plan(step("x", kind, written, "10s", "1s")).warnings
 
 
-def test_bad_links_are_counted_against_the_normal_ones():
+def test_degraded_links_are_counted_relative_to_the_base_conditions():
     made = linked(
         step("slow", "link", {"of": "n1", "delay": "100ms"}, "10s", "20s"),
         step("jam", "link", {"from": "n2", "to": "n4", "rate": "1mbit"}, "20s", "20s"),
@@ -199,7 +199,7 @@ EVERYTHING = [
 ]
 
 
-def test_every_amount_is_printed_in_full():
+def test_plan_text_shows_every_fault_parameter():
     said = " ".join(text(linked(*EVERYTHING), 100).split())
     for words in (
         "between {zone: eu} and {zone: us}: delay 40ms, jitter 4ms, loss 0.1% one way (8 links)",
@@ -219,7 +219,7 @@ def test_every_amount_is_printed_in_full():
         assert words in said
 
 
-def test_the_amounts_of_open_steps_are_printed_too():
+def test_plan_text_shows_the_parameters_of_unscheduled_steps():
     waits = {"when": object(), "within": "5s"}
     poor = step("poor", "starve", {"cpu": "10%..30%", "memory": "1GiB"}, None, "5s", **waits)
     wrong = step("wrong", "clock", {"offset": "-2s..+3s", "drift": "+500ppm"}, None, "5s", **waits)
@@ -228,11 +228,11 @@ def test_the_amounts_of_open_steps_are_printed_too():
         assert f"      {line}\n" in said
 
 
-def test_plans_with_everything_as_text(snapshot):
+def test_plan_text_with_all_shaping_faults_matches_the_snapshot(snapshot):
     assert text(linked(*EVERYTHING), 100) == snapshot
 
 
-def test_a_region_set_is_printed_in_full():
+def test_plan_text_lists_every_delay_between_the_regions_in_use():
     made = linked(links=[Links(use="europe")], zones=["eu-west-1", "eu-north-1", "eu-south-1"])
     said = " ".join(text(made).split())
     assert (
@@ -243,7 +243,7 @@ def test_a_region_set_is_printed_in_full():
     assert "all nodes in eu-west-1" in text(one)
 
 
-def test_machines_and_pictures_take_them():
+def test_shaping_faults_render_as_json_and_svg():
     made = linked(*EVERYTHING)
     told = as_json(made)
     assert told["phases"][0]["state"] == healthy_model(made, 0).describe()
@@ -251,7 +251,7 @@ def test_machines_and_pictures_take_them():
     assert svg(made).count("<rect") > 10
 
 
-def test_links_that_came_in_one_after_another_are_folded_together():
+def test_link_rules_from_a_gradual_onset_are_merged():
     made = plan(
         step("x", "link", {"between": ["nodes", "nodes"], "loss": "5%"}, "10s", "20s", onset="10s"), count=12
     )
@@ -263,6 +263,6 @@ def test_links_that_came_in_one_after_another_are_folded_together():
     assert all(half.link(b, a).loss == 0.05 for a, b in links)
 
 
-def test_bad_links_within_a_block_are_counted_without_those_to_oneself():
+def test_degraded_link_count_excludes_self_links():
     made = plan(step("x", "link", {"loss": "5%"}, "10s", "20s"), count=4)
     assert [count_degraded_links(p, made) for p in phases(made)] == [0, 12, 0]

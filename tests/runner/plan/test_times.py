@@ -12,7 +12,7 @@ from runner.plan.times import resolve_protocol_time
 from tests.builders.plans import FREE, plan, step, times
 
 
-def test_moments_hang_on_starts_and_ends():
+def test_step_times_can_be_relative_to_the_start_or_end_of_other_steps():
     one = plan(
         step("split", "partition", "halves", "10s", "20s"),
         step("crash", "kill", "n1", "end of split + 10s", "5s"),
@@ -32,7 +32,7 @@ def test_steps_may_be_listed_in_any_order():
     assert [t.name for t in one.trials] == ["late", "split"]
 
 
-def test_an_event_starts_where_the_scenario_says_whatever_lasts_how_long():
+def test_start_times_do_not_drift_with_the_durations_of_other_steps():
     steps = [
         step(f"s{i}", "cut", {"from": "n1", "to": f"n{i % 8 + 2}"}, f"{i * 100}ms", f"{50 + i}ms")
         for i in range(100)
@@ -56,7 +56,7 @@ def test_an_event_starts_where_the_scenario_says_whatever_lasts_how_long():
         ("next epoch", 30, 30),
     ],
 )
-def test_boundaries_of_protocol_time(moment, genesis, expected):
+def test_protocol_time_expressions_resolve_to_boundaries_from_genesis(moment, genesis, expected):
     assert resolve_protocol_time(parse_moment(moment), {"layer": 15, "epoch": 60}, genesis) == expected
 
 
@@ -65,14 +65,14 @@ def spans(one, name=None):
     return [(s.start_s, s.end_s, None if s.units is None else sorted(s.units)) for s in trial.spans]
 
 
-def test_a_flap_is_on_and_off_within_its_time():
+def test_flap_toggles_the_fault_within_the_step_duration():
     one = plan(step("f", "isolate", "n1", "10s", "10s", flap=("4s", "1s")))
     assert spans(one) == [(10, 11, None), (14, 15, None), (18, 19, None)]
     assert times(one)["f"] == (10, 20)
     assert spans(plan(step("f", "isolate", "n1", "10s", "9s", flap=("4s", "2s"))))[-1] == (18, 19, None)
 
 
-def test_onset_and_heal_spread_the_targets():
+def test_onset_and_heal_stagger_the_targets():
     one = plan(
         step(
             "s", "isolate", ["n1", "n2", "n3"], "10s", "40s", onset=("20s", "listed"), heal=("10s", "reverse")
@@ -85,7 +85,7 @@ def test_onset_and_heal_spread_the_targets():
 
 
 @given(st.integers(0, 50))
-def test_random_orders_are_by_the_seed(seed):
+def test_random_onset_and_heal_order_is_determined_by_the_seed(seed):
     def once():
         return plan(step("s", "isolate", {"pick": 5}, "10s", "40s", onset="20s", heal="20s"), seed=seed)
 
@@ -96,7 +96,7 @@ def test_random_orders_are_by_the_seed(seed):
     assert sorted(s.end_s for s in one.trials[0].spans) == [50, 55, 60, 65, 70]
 
 
-def test_links_come_in_one_by_one():
+def test_onset_cuts_links_one_at_a_time():
     one = plan(step("s", "cut", {"between": [["n1", "n2"], "n3"]}, "10s", "10s", onset=("4s", "listed")))
     assert spans(one) == [(10, 20, [("n1", "n3")]), (14, 20, [("n2", "n3")])]
     model = model_at(one, 12)
@@ -104,13 +104,13 @@ def test_links_come_in_one_by_one():
     assert not model.is_cut("n2", "n3")
 
 
-def test_a_spread_over_very_many_links_comes_in_steps():
+def test_onset_over_many_links_is_batched_into_200_changes():
     one = plan(step("s", "cut", {"between": ["nodes", "nodes"]}, "10s", "60s", onset="20s"), count=60)
     assert len({s.start_s for s in one.trials[0].spans}) == 200
     assert sum(len(s.units) for s in one.trials[0].spans) == 60 * 59 / 2
 
 
-def test_a_roll_hits_one_after_another():
+def test_roll_faults_one_node_at_a_time():
     one = plan(step("r", "pause", ["n1", "n2", "n3"], "10s", "4s", roll="10s"))
     assert spans(one) == [(10, 14, ["n1"]), (20, 24, ["n2"]), (30, 34, ["n3"])]
     assert times(one)["r"] == (10, 34)
@@ -119,7 +119,7 @@ def test_a_roll_hits_one_after_another():
     assert times(restart)["r"] == (10, 30)
 
 
-def test_drift_counts_from_when_each_node_came_in():
+def test_clock_drift_starts_at_each_nodes_onset_time():
     one = plan(
         step("d", "clock", {"of": ["n1", "n2"], "drift": "+500ppm"}, "10s", "40s", onset=("20s", "listed"))
     )
@@ -128,7 +128,7 @@ def test_drift_counts_from_when_each_node_came_in():
     assert clocks["n2"].drifts == ((30.0, 500.0),)
 
 
-def test_repeats_are_trials_of_their_own():
+def test_repeat_creates_separate_occurrences():
     steady = plan(step("s", "partition", "halves", "10s", "20s", repeat=(3, "80s", False)))
     assert times(steady) == {"s.1": (10, 30), "s.2": (90, 110), "s.3": (170, 190)}
     assert len({str(t.chosen) for t in steady.trials}) == 1
@@ -137,7 +137,7 @@ def test_repeats_are_trials_of_their_own():
     assert redrawn.trials[0].chosen == steady.trials[0].chosen
 
 
-def test_moments_and_selectors_may_name_one_trial():
+def test_times_and_selectors_can_refer_to_a_single_occurrence():
     one = plan(
         step("s", "partition", "halves", "10s", "20s", repeat=(3, "80s", True)),
         step("x", "kill", {"of": "s.2.a", "pick": 1}, "s.2 + 5s", "5s"),
@@ -154,14 +154,14 @@ def test_moments_and_selectors_may_name_one_trial():
     assert set(trials["y"].chosen.targets) <= set(trials["s.1"].chosen.sides["a"])
 
 
-def test_for_rest_lasts_to_the_end():
+def test_fault_with_duration_rest_lasts_until_the_end_of_the_run():
     one = plan(step("s", "kill", "n1", "10s", "rest"), step("t", "kill", "n2", "20s", "5s"))
     assert one.trials[0].permanent
     assert model_at(one, 1e9).running() == tuple(f"n{i}" for i in range(2, 10))
     assert phases(one)[-1].end_s is None
 
 
-def test_equal_instants_are_one_change_and_an_end_is_no_longer_on():
+def test_simultaneous_end_and_start_merge_into_one_change():
     one = plan(step("a", "kill", "n1", "10s", "10s"), step("b", "pause", "n2", "end of a", "10s"))
     found = changes(one)
     assert [(c.at_s, c.starts, c.ends) for c in found] == [
@@ -180,7 +180,7 @@ def test_equal_instants_are_one_change_and_an_end_is_no_longer_on():
         max_size=6,
     )
 )
-def test_the_model_is_the_fold_of_what_is_on(drawn):
+def test_network_model_reflects_exactly_the_active_faults(drawn):
     steps = [
         step(f"s{i}", kind, f"n{i + 1}", f"{at}s", f"{length}s") for i, (at, length, kind) in enumerate(drawn)
     ]
@@ -193,7 +193,7 @@ def test_the_model_is_the_fold_of_what_is_on(drawn):
         assert change.model == model_at(one, change.at_s)
 
 
-def test_nodes_that_wait_are_there_once_they_are_started():
+def test_standby_nodes_enter_the_model_when_started():
     one = plan(
         step("go", "start", "joiners", "20s"),
         step("split", "partition", "halves", "10s", "20s"),
@@ -227,13 +227,13 @@ def test_nodes_that_wait_are_there_once_they_are_started():
         (step("x", "kill", "y.c", "1s", "9s"), "no side 'c'"),
     ],
 )
-def test_what_can_never_be_is_refused(one, said):
+def test_step_that_can_never_be_scheduled_is_rejected(one, said):
     with pytest.raises(PlanError, match=said) as refused:
         plan(step("y", "partition", "halves", "0s", "5s"), step("z", "pause", "n9", "0s", "rest"), one)
     assert [p.step for p in refused.value.problems] == ["x"]
 
 
-def test_all_problems_are_told_at_once_with_their_lines():
+def test_all_plan_errors_are_reported_together_with_line_numbers():
     with pytest.raises(PlanError) as refused:
         plan(step("b", "kill", "n11", "1s", "9s", line=7), step("a", "kill", "n1", "1s", "3 slots", line=5))
     assert [(p.step, p.line) for p in refused.value.problems] == [("a", 5), ("b", 7)]

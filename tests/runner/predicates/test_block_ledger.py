@@ -39,7 +39,7 @@ def known(ledger):
 
 
 @pytest.mark.parametrize("seed", range(60))
-def test_all_at_once_is_one_by_one(seed):
+def test_batch_recording_equals_recording_node_by_node(seed):
     together, single = Ledger(), Ledger()
     for t, nodes, points, tip in looks(seed):
         replaced = list(together.record_all(t, nodes, points, tip))

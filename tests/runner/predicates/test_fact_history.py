@@ -15,7 +15,7 @@ def memory():
     return made
 
 
-def test_what_was_asked_about_is_there(memory):
+def test_history_of_a_requested_fact_is_retained(memory):
     assert memory.number("height", "n1", 1.0) == 7
     assert memory.falls.get("height", ()) == ()
 
@@ -30,7 +30,7 @@ def test_what_was_asked_about_is_there(memory):
         lambda memory: memory.paces.get("final"),
     ],
 )
-def test_the_past_of_anything_else_is_no_empty_one(memory, ask):
+def test_reading_unretained_history_raises_instead_of_returning_empty(memory, ask):
     with pytest.raises(HistoryNotRetained):
         ask(memory)
     everything = FactHistory()

@@ -121,7 +121,7 @@ def mistake(answer, chains, before, nodes, lag):
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("lag", [1, 3])
 @pytest.mark.parametrize("speed", [(0, 0, 0, 1), (0, 1, 2), (3, 4, 5, 6)], ids=["slow", "quick", "fast"])
-def test_a_fork_is_no_agreement_and_a_node_that_is_late_no_fork(form, lag, speed):
+def test_fork_violates_agreement_and_a_lagging_node_is_not_a_fork(form, lag, speed):
     counts = dict.fromkeys(Answer, 0)
     for seed in range(12):
         for look, found, chains, before, nodes in simulate(seed, form, speed, lag):

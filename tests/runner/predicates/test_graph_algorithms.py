@@ -27,7 +27,7 @@ def observed(seed):
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_components_and_cut_vertices_are_those_of_networkx(seed):
+def test_components_and_cut_vertices_match_networkx(seed):
     edges, nodes, graph = observed(seed)
     first = {n: i for i, n in enumerate(nodes)}
     parts = sorted(nx.connected_components(graph), key=lambda part: (-len(part), min(map(first.get, part))))
@@ -35,7 +35,7 @@ def test_components_and_cut_vertices_are_those_of_networkx(seed):
     assert graph_algorithms.cut_vertices(edges, nodes) == set(nx.articulation_points(graph)), f"seed {seed}"
 
 
-def test_a_graph_that_is_told_again_is_not_looked_at_again():
+def test_cut_vertices_are_cached_for_an_identical_graph():
     told = [(f"n{i}", f"n{i + 1}") for i in range(5)]
     nodes = tuple(f"n{i}" for i in range(6))
     first = graph_algorithms.cut_vertices(graph_algorithms.Edges(told), nodes)

@@ -50,7 +50,7 @@ ASKED = [
 
 
 @pytest.mark.parametrize(("expression", "fact"), ASKED, ids=[f"{e}-{f}" for e, f in ASKED])
-def test_what_is_said_no_longer_is_unknown(expression, fact):
+def test_fact_that_is_no_longer_reported_makes_the_result_unknown(expression, fact):
     assert found(gone("nothing"), expression).answer is HELD, "it holds as long as it is said"
     now = found(gone(fact), expression)
     assert (now.answer, "n2" in now.reason) == (UNKNOWN, True), now.reason
@@ -58,7 +58,7 @@ def test_what_is_said_no_longer_is_unknown(expression, fact):
 
 
 @pytest.mark.parametrize(("expression", "fact"), ASKED, ids=[f"{e}-{f}" for e, f in ASKED])
-def test_it_counts_again_once_it_is_said_again(expression, fact):
+def test_result_is_known_again_once_the_fact_is_reported_again(expression, fact):
     def says(t, n):
         return {k: v for k, v in everything(t).items() if n != "n2" or not 9.5 <= t < 11 or k != fact}
 
@@ -66,7 +66,7 @@ def test_it_counts_again_once_it_is_said_again(expression, fact):
     assert found(network(says), expression).answer is HELD
 
 
-def test_a_sample_that_tells_everything_tells_what_is_gone():
+def test_fact_absent_from_a_full_sample_becomes_unknown():
     journal = gone("nothing").events()
     last = [e for e in journal if e["event"] == "sample"][-1]
     last["key"] = True
@@ -82,7 +82,7 @@ def test_a_sample_that_tells_everything_tells_what_is_gone():
 
 
 @pytest.mark.parametrize("expression", [{"no_conflict": "finalized"}, {"never_back": "finalized"}])
-def test_a_node_that_never_said_it_is_not_left_out_but_one_that_never_ran_is(expression):
+def test_fact_never_reported_is_unknown_unless_the_node_was_always_down(expression):
     mute = network(lambda t, n: {"height": int(t)} if n == "n3" else chain(t))
     assert found(mute, expression).answer is UNKNOWN
     assert "n3 does not report finalized" in found(mute, expression).reason
@@ -92,7 +92,7 @@ def test_a_node_that_never_said_it_is_not_left_out_but_one_that_never_ran_is(exp
 
 
 @pytest.mark.parametrize("expression", [{"no_conflict": "finalized"}, {"never_back": "finalized"}])
-def test_what_a_node_did_after_it_fell_silent_is_unknown_unless_it_was_taken_down(expression):
+def test_node_that_stops_responding_is_unknown_unless_a_fault_killed_it(expression):
     def mute(t, n):
         return "timeout" if n == "n3" and t >= 8 else chain(t)
 
@@ -103,14 +103,14 @@ def test_what_a_node_did_after_it_fell_silent_is_unknown_unless_it_was_taken_dow
     assert found(killed, expression).answer is HELD
 
 
-def test_finality_that_is_told_again_is_as_old_as_it_was():
+def test_finality_age_is_not_reset_by_a_reporting_gap():
     def says(t, n):
         return {} if n == "n2" and 9 <= t < 11 else chain(min(t, 7))
 
     assert found(network(says), "finality_age < 5s").answer is VIOLATED
 
 
-def test_why_a_fact_is_missing_is_said():
+def test_reason_explains_why_a_fact_is_missing():
     journal = gone("head").events()
     for event in journal:
         if event["event"] == "sample" and event["t"] >= 10:
@@ -133,7 +133,7 @@ def test_why_a_fact_is_missing_is_said():
         ("refused", "n2 does not respond (refused)"),
     ],
 )
-def test_who_answered_with_nothing_of_use_did_answer(why, words):
+def test_unusable_response_violates_up_and_the_reason_describes_it(why, words):
     finding = found(network(lambda t, n: why if n == "n2" else chain(t)), "up")
     assert (finding.answer, finding.reason) == (VIOLATED, words)
 
@@ -148,7 +148,7 @@ def test_who_answered_with_nothing_of_use_did_answer(why, words):
         "clock_error > 1s",
     ],
 )
-def test_a_node_that_says_nothing_does_not_say_the_opposite(asked):
+def test_negated_predicate_is_unknown_if_nodes_report_no_facts(asked):
     journal = network(lambda t, n: "status 500" if n == "n2" else everything(t))
     assert found(journal, asked, phase="after").answer is VIOLATED
     alone = network(lambda t, n: "status 500")

@@ -24,33 +24,33 @@ def asked(journal, start, end, met=True, every=1.0, takes=0.1, **more):
     return journal
 
 
-def test_the_key_goes_by_content():
+def test_probe_key_depends_on_content_not_on_field_order():
     one = Probe.model_validate(API)
     assert one.key == Probe.model_validate(dict(reversed(API.items()))).key
     assert one.key != Probe.model_validate({**API, "tolerance": 204}).key
     assert one.key.startswith("api-")
 
 
-def test_the_latest_answer_counts_and_only_from_its_time_on():
+def test_latest_response_applies_only_from_its_arrival_time():
     journal = asked(network(), 6.0, 9.0).probe(API, 10.2, 10.0, False, {"status": 503})
     assert found(journal, PROBE, at=10.1).answer is HELD
     assert found(journal, PROBE, at=10.6).answer is VIOLATED
 
 
-def test_an_answer_to_what_was_asked_before_the_window_says_nothing():
+def test_response_to_a_request_sent_before_the_window_is_ignored():
     journal = asked(network(), 6.0, 12.0).probe(API, 12.4, 11.9, False)
     finding = found(journal, PROBE, at=12.6, since=12.0)
     assert (finding.answer, finding.neutral, finding.early) == (UNKNOWN, True, True)
     assert "has not responded yet" in finding.reason
 
 
-def test_one_that_never_answers_is_no_longer_early_after_a_while():
+def test_probe_that_never_responds_is_unknown_after_the_grace_period():
     finding = found(network(), PROBE, at=11.0)
     assert (finding.answer, finding.neutral) == (UNKNOWN, False)
     assert "api has not responded for 6.0 s" in finding.reason
 
 
-def test_an_old_answer_is_unknown():
+def test_stale_response_makes_the_result_unknown():
     journal = asked(network(), 6.0, 9.2)
     assert found(journal, PROBE, at=12.0).answer is HELD
     old = found(journal, PROBE, at=12.6)
@@ -58,13 +58,13 @@ def test_an_old_answer_is_unknown():
     assert "did not respond for 2.4 s" in old.reason
 
 
-def test_one_slow_answer_tells_that_the_next_may_take_as_long():
+def test_slow_response_extends_the_staleness_limit():
     journal = network().probe(API, 8.0, 5.0, True)
     assert found(journal, PROBE, at=15.0).answer is HELD
     assert found(journal, PROBE, at=15.5).answer is UNKNOWN
 
 
-def test_what_always_takes_long_is_not_old():
+def test_consistently_slow_probe_is_not_stale():
     journal = asked(network(), 1.0, 13.2, every=4.0, takes=4.0)
     assert found(journal, PROBE, at=20.0).answer is HELD
 
@@ -78,7 +78,7 @@ def test_what_always_takes_long_is_not_old():
         (None, "api returned null"),
     ],
 )
-def test_the_output_is_told_in_words(output, words):
+def test_probe_output_is_summarised_in_the_reason(output, words):
     finding = found(network().probe(API, 11.0, 10.9, False, output), PROBE, at=12.0)
     assert words in finding.reason
     assert len(finding.reason) < 200
@@ -91,7 +91,7 @@ def answer(journal, expectation):
     return one.verdict, one.reason
 
 
-def test_a_window_is_held_by_answers_alone():
+def test_window_holds_only_if_the_probe_responds():
     after = expect("after", "connected", PROBE, of="split", within="4s", hold="2s")
     assert answer(asked(network(), 5.0, 20.0), after)[0] == "held"
     verdict, reason = answer(network(), after)
@@ -105,8 +105,8 @@ def test_a_window_is_held_by_answers_alone():
     ids=["nothing", "met", "not met", "time-out"],
 )
 @pytest.mark.parametrize("phase", ["during", "after", "always"])
-def test_a_question_that_stays_open_does_not_prolong_the_last_answer(phase, later):
-    """It stops to answer in the middle of the window; what comes long afterwards says nothing of then."""
+def test_pending_request_does_not_extend_the_validity_of_the_last_response(phase, later):
+    """The probe stops responding mid-window. A much later response is not evidence for that period."""
     window = {"during": (8.0, 15.0), "after": (7.0, 9.0), "always": (7.0, 9.0)}[phase]
     times = {"within": "2s", "hold": "4s"} if phase == "after" else {}
     wanted = expect(phase, "connected", PROBE, of="" if phase == "always" else "split", **times)
@@ -126,7 +126,7 @@ def test_a_question_that_stays_open_does_not_prolong_the_last_answer(phase, late
 
 @pytest.mark.parametrize("takes", [0.1, 0.9, 2.0, 4.0])
 @pytest.mark.parametrize("phase", ["during", "after", "always"])
-def test_a_probe_that_always_takes_its_time_is_as_good_as_a_quick_one(phase, takes):
+def test_consistently_slow_probe_can_satisfy_every_window_type(phase, takes):
     times = {"within": "9s", "hold": "4s"} if phase == "after" else {}
     of = "" if phase == "always" else "split"
     for begun in (0.0, 0.3, 0.7, 1.1):
@@ -137,20 +137,20 @@ def test_a_probe_that_always_takes_its_time_is_as_good_as_a_quick_one(phase, tak
         assert (found.verdict, begun) == ("held", begun), found.reason
 
 
-def test_what_is_open_for_a_moment_longer_than_usual_makes_nothing_unknown():
+def test_slightly_delayed_response_does_not_make_the_window_unknown():
     journal = asked(network(), 1.0, 9.2).probe(API, 11.9, 10.0, True)
     assert answer(asked(journal, 12.0, 20.0), expect("during", PROBE, of="split"))[0] == "held"
 
 
-def test_a_window_is_violated_by_answers_that_are_not_met():
+def test_responses_outside_the_tolerance_violate_the_window():
     after = expect("after", "connected", PROBE, of="split", within="4s", hold="2s")
     verdict, reason = answer(asked(asked(network(), 5.0, 10.0), 10.0, 20.0, met=False), after)
     assert verdict == "violated"
     assert "status 503, not 200" in reason
 
 
-def test_a_slow_probe_is_part_of_the_steady_state():
-    """Its answers take longer than the interval for which the steady state must hold."""
+def test_slow_probe_can_satisfy_the_steady_state():
+    """Each response takes longer than the steady state's hold period."""
     slow = asked(network(), 1.0, 20.0, every=3.7, takes=3.7)
     slow.zero, slow.learnt = 9.0, {"hold_s": 3.0}
     before = expect("before", PROBE, of="faults")
@@ -159,7 +159,7 @@ def test_a_slow_probe_is_part_of_the_steady_state():
 
 
 @pytest.mark.parametrize("phase", ["during", "always"])
-def test_each_sample_of_a_window_counts(phase):
+def test_probe_must_hold_at_every_sample_of_the_window(phase):
     expectation = expect(phase, PROBE, of="split" if phase == "during" else "")
     held, _ = answer(asked(network(), 5.0, 20.0), expectation)
     once = asked(network(), 5.0, 9.2).probe(API, 10.1, 10.0, False, {"status": 503})
@@ -172,14 +172,13 @@ def test_each_sample_of_a_window_counts(phase):
     assert "KeyError: 'x'" in why
 
 
-def test_a_probe_that_never_answers_is_not_covered_by_what_else_is_asked():
-    """The other predicate holds all the time: that is no answer of the probe's."""
+def test_unresponsive_probe_is_unknown_even_if_other_predicates_hold():
     for phase, of in (("during", "split"), ("always", "")):
         verdict, reason = answer(network(), expect(phase, "up", PROBE, of=of))
         assert (verdict, "api has not responded" in reason) == ("unknown", True)
 
 
-def test_what_else_is_asked_violates_before_the_first_answer():
+def test_other_predicate_can_be_violated_before_the_first_probe_response():
     def silent(t, n):
         return "timeout" if 7.5 < t < 10 else {"height": 1}
 
@@ -189,7 +188,7 @@ def test_what_else_is_asked_violates_before_the_first_answer():
     assert "does not respond" in reason
 
 
-def test_not_is_the_opposite_at_each_sample():
+def test_negation_is_applied_to_each_sample():
     bad = expect("during", {"not": PROBE}, of="split")
     assert answer(asked(network(), 5.0, 20.0, met=False), bad)[0] == "held"
     mixed = asked(asked(network(), 5.0, 10.0, met=False), 10.0, 20.0)

@@ -265,13 +265,13 @@ CASES = [
     CASES,
     ids=[f"{i}-{str(c[0])[:40]}-{c[2].value}" for i, c in enumerate(CASES)],
 )
-def test_answer_and_reason(expression, journal, answer, words):
+def test_predicate_returns_the_expected_result_and_reason(expression, journal, answer, words):
     finding = found(journal, expression)
     assert (finding.answer, finding.reason) == (answer, finding.reason)
     assert words in finding.reason
 
 
-def test_every_predicate_has_all_three():
+def test_every_predicate_has_held_violated_and_unknown_test_cases():
     answers: dict[str, set[Answer]] = {}
     for expression, _, answer, _ in CASES:
         name = expression if isinstance(expression, str) else next(iter(expression))
@@ -283,13 +283,13 @@ def test_every_predicate_has_all_three():
         assert answers.get(name, set()) >= wanted, name
 
 
-def test_components_mean_reach_during_a_fault_and_the_overlay_else():
+def test_components_uses_reachability_during_a_fault_and_the_peer_graph_after():
     journal = network(edges=RING, reach=CUT)
     assert found(journal, "components == 2", phase="during").answer is HELD
     assert found(journal, "components == 2", phase="after").answer is VIOLATED
 
 
-def test_a_node_that_the_model_has_paused_is_neutral():
+def test_paused_node_is_ignored_unless_named_explicitly():
     journal = network(of("n4", silent)).model(6.0, {"status": {"n4": {"is": "paused"}}})
     assert found(journal, {"agree": "head"}).answer is HELD
     assert found(journal, {"up": {"of": "n4"}}).answer is VIOLATED, "named, it is not up"
@@ -297,7 +297,7 @@ def test_a_node_that_the_model_has_paused_is_neutral():
     assert (only.answer, only.neutral) == (UNKNOWN, True)
 
 
-def test_a_wiped_disk_starts_anew_but_a_lost_one_goes_back():
+def test_height_regression_violates_never_back_unless_the_disk_was_wiped():
     def facts(t, n):
         if n == "n1" and 8 <= t < 9.5:
             return "refused"
@@ -309,7 +309,7 @@ def test_a_wiped_disk_starts_anew_but_a_lost_one_goes_back():
     assert found(lost, {"never_back": "finalized"}).answer is VIOLATED
 
 
-def test_what_rose_before_the_fault_ended_is_no_recovery():
+def test_progress_before_the_heal_does_not_count_as_recovery():
     journal = network(lambda t, n: chain(min(t, 10)), until=13)
     assert found(journal, {"progress": "height"}, phase="during").answer is HELD
     assert found(journal, {"progress": "height"}, phase="after", since=10.2).answer is VIOLATED
@@ -317,7 +317,7 @@ def test_what_rose_before_the_fault_ended_is_no_recovery():
     assert (soon.answer, soon.early) == (UNKNOWN, True), "the next block is not due yet"
 
 
-def test_targets_are_steps_sides_groups_globs_and_nodes():
+def test_targets_can_be_steps_sides_groups_globs_or_nodes():
     journal = network(of("n5", silent)).step(
         "split", "partition", 6, 9, sides={"a": ["n1", "n2"], "b": ["n4", "n5"]}
     )
@@ -337,7 +337,7 @@ def test_targets_are_steps_sides_groups_globs_and_nodes():
         assert found(journal, {"up": targets}).answer is answer, targets
 
 
-def test_a_predicate_that_fails_is_unknown():
+def test_predicate_that_raises_is_unknown():
     from runner.predicates.predicate import Predicate
 
     class Broken(Predicate):
@@ -351,8 +351,8 @@ def test_a_predicate_that_fails_is_unknown():
     assert "'broken' could not be judged: RuntimeError: no" in finding.reason
 
 
-def test_the_depth_of_a_fork_is_known_while_it_is_there():
-    """And is that of the shorter side, which would be replaced."""
+def test_fork_depth_is_measured_while_the_fork_exists():
+    """The depth is that of the shorter branch, which a reorg would replace."""
 
     def facts(t, n):
         return chain(t, "x", 8) if n in ("n4", "n5") else chain(max(t, 2 * t - 9))

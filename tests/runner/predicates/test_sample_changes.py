@@ -11,11 +11,11 @@ SAID = [
 ]
 
 
-def test_who_says_a_number_stands_in_the_order_of_the_network():
+def test_nodes_reporting_the_same_number_are_grouped_in_node_order():
     assert SampleChanges(SAID, frozenset(["height"])).numbers() == {("height", 5): ["n1", "n2", "n3"]}
 
 
-def test_texts_and_points_come_with_their_nodes():
+def test_strings_and_blocks_are_listed_with_their_nodes():
     look = SampleChanges(SAID, frozenset(["head", "version"]))
     assert list(look.texts()) == [("version", "n1", "v1"), ("version", "n2", "v2"), ("version", "n3", "v1")]
     found = [(alike.tip, alike.points(), alike.nodes) for alike in look.points()]
@@ -25,16 +25,16 @@ def test_texts_and_points_come_with_their_nodes():
     ]
 
 
-def test_what_is_said_no_longer_is_not_what_was_never_said():
+def test_withdrawn_fact_is_distinguished_from_a_fact_never_reported():
     assert SampleChanges(SAID, None).gone == [("head", "n4")]
     assert SampleChanges(SAID, frozenset(["head", "finalized"])).gone == [("head", "n4")]
 
 
-def test_all_facts_count_where_nobody_says_which():
+def test_all_facts_are_included_without_a_filter():
     assert [said[1] for said in SampleChanges(SAID, None).numbers()] == [5, 3, 4, 5]
 
 
-def test_any_value_can_be_said():
+def test_fact_of_an_arbitrary_type_does_not_break_grouping():
     assert [a.nodes for a in SampleChanges([("n1", {"head": A, "x": object()}, {})], None).points()] == [
         ["n1"]
     ]

@@ -29,14 +29,14 @@ def sent(**more):
     return Load(list(N), until=38.0, **more)
 
 
-def test_all_that_was_acknowledged_is_there():
+def test_nothing_lost_holds_if_all_acknowledged_writes_are_stored():
     assert always(sent(), "nothing_lost") == (
         "held",
         "payments: all 1650 acknowledged writes are at n1, n2, n3, n4",
     )
 
 
-def test_a_lost_one_is_named_in_every_window():
+def test_lost_write_is_reported_by_key_in_every_window():
     load = sent(stored=lambda reader, node, number, due: reader != "n3" or (node, number) != ("n2", 100))
     by = run(
         load,
@@ -55,7 +55,7 @@ def test_a_lost_one_is_named_in_every_window():
 
 
 @pytest.mark.parametrize("what", ["refused", "unknown"])
-def test_what_was_not_acknowledged_is_neither_lost_nor_doubled(what):
+def test_unacknowledged_write_does_not_count_as_lost(what):
     load = sent(
         answer=lambda node, due: (what, "why") if 15 < due < 25 else ("ok", 3.0),
         stored=lambda reader, node, number, due: not 15 < due < 25,
@@ -83,16 +83,16 @@ def holds_at(*readers):
         (Load(list(N), until=18.0), "nothing was sent to n1 from 13.0 s on"),
     ],
 )
-def test_what_nobody_can_tell_is_unknown(load, why):
+def test_nothing_lost_is_unknown_without_writes_or_a_complete_read_back(load, why):
     answer, reason = always(load, "nothing_lost")
     assert (answer, why in reason) == ("unknown", True), reason
 
 
-def test_another_load_says_nothing():
+def test_predicate_on_a_workload_that_sent_nothing_is_unknown():
     assert always(sent(), {"nothing_lost": "others"}) == ("unknown", "nothing of others was sent")
 
 
-def test_the_worst_of_several_loads_counts():
+def test_worst_result_of_several_workloads_applies():
     journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES)
     sent(name="calm").write(journal)
     sent(name="writes", seeks=False).write(journal)
@@ -100,20 +100,20 @@ def test_the_worst_of_several_loads_counts():
     assert always(None, {"nothing_lost": "calm"}, journal=journal)[0] == "held"
 
 
-def test_what_is_lost_elsewhere_is_lost_though_a_reader_is_silent():
+def test_lost_write_is_a_violation_even_if_another_node_cannot_be_read():
     load = sent(read={"n4": "refused"}, stored=holds_at("n1", "n2"))
     answer, reason = always(load, "nothing_lost")
     assert answer == "violated"
     assert "is missing at n3;" in reason
 
 
-def test_a_reader_that_is_down_at_the_end_need_not_have_it():
+def test_node_that_is_down_at_the_end_is_excluded_from_the_read_back():
     journal = Journal(World(list(N)), until=45.0).split(15, 25, SIDES).kill(30.0, 60.0, ["n4"])
     load = Load(list(N), until=43.0, stored=holds_at("n1", "n2", "n3"))
     assert always(load, "nothing_lost", journal=journal)[1].endswith("are at n1, n2, n3")
 
 
-def test_answers_that_were_never_told_may_have_been_yes():
+def test_unrecorded_responses_make_nothing_lost_unknown():
     journal = sent().write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
     load = next(e for e in journal.extra if e["event"] == "load" and e["t"] > 20)
     load["nodes"]["n2"].update(acked="", ms=[])
@@ -129,11 +129,11 @@ def chain(**more):
     return sent(walks=True, looks_s=8.0, **more)
 
 
-def test_a_chain_that_went_on_has_it_all():
+def test_advancing_chain_with_all_writes_has_no_loss_or_duplicates():
     assert always(chain(), "nothing_lost", "nothing_twice")[0] == "held"
 
 
-def test_one_that_a_chain_passed_by_is_lost():
+def test_write_missing_from_an_advancing_chain_is_lost():
     gone = ("n2", 100)
     load = chain(stored=lambda reader, node, number, due: None if (node, number) == gone else due + 2.0)
     answer, reason = always(load, "nothing_lost")
@@ -143,7 +143,7 @@ def test_one_that_a_chain_passed_by_is_lost():
     )
 
 
-def test_what_is_read_anew_on_another_host_did_not_get_into_the_chain_late():
+def test_writes_reread_on_another_host_do_not_count_as_late_inclusions():
     gone = ("n2", 300)
     load = chain(stored=lambda reader, node, number, due: None if (node, number) == gone else due + 2.0)
     journal = load.write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
@@ -153,7 +153,7 @@ def test_what_is_read_anew_on_another_host_did_not_get_into_the_chain_late():
     assert always(None, "nothing_lost", journal=journal)[0] == "violated"
 
 
-def test_what_a_chain_that_stands_still_lacks_may_still_come():
+def test_write_missing_from_a_stalled_chain_is_unknown():
     load = chain(
         stored=lambda reader, node, number, due: due + 2.0 if due < 30 else None,
         height=lambda t: min(int(t), 32),
@@ -166,26 +166,26 @@ def test_what_a_chain_that_stands_still_lacks_may_still_come():
     assert "may still be included" in always(load, "nothing_twice")[1]
 
 
-def test_blocks_that_were_read_before_a_disk_was_wiped_tell_nothing():
+def test_blocks_read_before_a_disk_wipe_leave_the_result_unknown():
     journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES).kill(27.0, 30.0, ["n4"], wipe=True)
     journal.world.facts = lambda t, node: {} if node == "n4" and t > 27 else facts_of_chain(t)
     answer, reason = always(chain(), "nothing_lost", journal=journal)
     assert (answer, "the disk of n4 was wiped at 22.0 s" in reason) == ("unknown", True), reason
 
 
-def test_a_node_that_has_the_chain_again_has_what_was_read():
+def test_blocks_read_before_a_disk_wipe_count_once_the_node_has_resynced():
     journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES).kill(27.0, 30.0, ["n4"], wipe=True)
     assert always(chain(), "nothing_lost", journal=journal)[0] == "held"
 
 
-def test_a_final_chain_that_changed_is_another_than_was_read():
+def test_change_of_the_finalized_chain_invalidates_the_read_back():
     world = World(list(N), lambda t, n: {"finalized": [int(t) if t < 30 or n != "n2" else 12, "x"]})
     journal = Journal(world, until=40.0).split(15, 25, SIDES)
     answer, reason = always(chain(), "nothing_lost", journal=journal)
     assert (answer, "the final chain of n2 changed at 25.0 s" in reason) == ("unknown", True), reason
 
 
-def test_one_that_is_there_twice_is_named():
+def test_duplicated_write_is_reported_by_key():
     def stored(reader, node, number, due):
         return 2 if (reader, node, number) == ("n3", "n2", 100) else 1
 
@@ -194,11 +194,11 @@ def test_one_that_is_there_twice_is_named():
     assert "n000000100, acknowledged by n2 at 8.0 s, is stored twice at n3; duplicated: 1" in reason
 
 
-def test_asking_for_one_after_the_other_cannot_tell_whether_it_is_there_twice():
+def test_per_key_read_back_cannot_detect_duplicates():
     assert "cannot detect duplicates" in always(sent(), "nothing_twice")[1]
 
 
-def test_serves_compares_with_the_time_before_the_first_fault():
+def test_serves_compares_against_the_pre_fault_baseline():
     def answer(node, due):
         if 15 <= due < 25 and node in SIDES[1]:
             return "unknown", "timeout"
@@ -233,7 +233,7 @@ def during(load, **more):
     return found.verdict, found.reason
 
 
-def test_nothing_is_held_against_a_network_while_our_own_sender_was_late():
+def test_high_latency_is_unknown_if_the_load_generator_was_late():
     assert during(sent(answer=slow))[0] == "violated"
     for late_s in (0.3, 1.0):
         answer, reason = during(sent(answer=slow, late_s=lambda t, by=late_s: by if 16 < t < 26 else 0.0))
@@ -243,17 +243,17 @@ def test_nothing_is_held_against_a_network_while_our_own_sender_was_late():
 
 
 @pytest.mark.parametrize(("busy", "answer"), [(0.5, "violated"), (0.95, "unknown")])
-def test_a_busy_machine_is_no_slow_network(busy, answer):
+def test_high_latency_is_unknown_under_high_cpu_pressure(busy, answer):
     found, reason = during(sent(answer=slow, busy=lambda t: busy))
     assert (found, "CPU pressure 95%" in reason) == (answer, busy > 0.9)
 
 
-def test_whoever_refuses_does_so_on_a_busy_machine_too():
+def test_refused_requests_are_a_violation_even_under_cpu_pressure():
     load = sent(answer=lambda n, due: ("refused", "no") if 15 < due < 25 else ("ok", 4.0), busy=lambda t: 1.0)
     assert during(load)[0] == "violated"
 
 
-def test_how_slow_our_own_sender_was_before_is_not_what_the_network_may_be():
+def test_latency_baseline_excludes_periods_when_the_load_generator_was_late():
     def answer(node, due):
         return "ok", 400.0 if due < 12 or 15 <= due < 25 else 4.0
 
@@ -263,7 +263,7 @@ def test_how_slow_our_own_sender_was_before_is_not_what_the_network_may_be():
     assert "the baseline is unreliable" in reason
 
 
-def test_how_slow_a_busy_machine_was_before_is_not_what_the_network_may_be():
+def test_latency_baseline_excludes_periods_of_cpu_pressure():
     def answer(node, due):
         return "ok", 400.0 if due < 12 or 15 <= due < 25 else 4.0
 
@@ -273,7 +273,7 @@ def test_how_slow_a_busy_machine_was_before_is_not_what_the_network_may_be():
     assert (found, "short of CPU before the faults" in reason) == ("unknown", True)
 
 
-def test_a_network_that_is_fast_enough_for_any_time_before_is_served_on_a_busy_machine():
+def test_serves_holds_under_cpu_pressure_if_latency_passes_for_any_baseline():
     def slow_before(node, due):
         return "ok", 90.0 if due < 15 else 8.0
 
@@ -281,7 +281,7 @@ def test_a_network_that_is_fast_enough_for_any_time_before_is_served_on_a_busy_m
 
 
 @pytest.mark.parametrize(("what", "answer"), [("refused", "held"), ("unknown", "unknown")])
-def test_who_had_no_answer_before_on_a_busy_machine_may_have_one_else(what, answer):
+def test_unanswered_baseline_requests_under_cpu_pressure_make_serves_unknown(what, answer):
     def half(node, due):
         return (what, "why") if round(due * 50) // 4 % 2 else ("ok", 4.0)
 
@@ -289,14 +289,14 @@ def test_who_had_no_answer_before_on_a_busy_machine_may_have_one_else(what, answ
     assert during(sent(answer=half, busy=lambda t: 1.0))[0] == answer
 
 
-def test_without_a_time_before_the_faults_nothing_can_be_compared():
+def test_serves_reports_a_missing_pre_fault_baseline():
     journal = Journal(World(list(N)), until=40.0).split(5.1, 15, SIDES)
     assert "requests were due before the first fault, 10 are needed" in during(sent(), journal=journal)[1]
     load = sent(answer=lambda node, due: ("ok", 4.0) if due > 15 else ("refused", "status 400"))
     assert "nothing was acknowledged by n1, n2 before the first fault" in during(load)[1]
 
 
-def test_a_node_that_was_down_is_asked_for_what_came_since_it_is_back():
+def test_restarted_node_is_judged_only_on_requests_since_it_recovered():
     journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES).kill(27.0, 30.0, ["n4"])
     load = sent(
         answer=lambda node, due: ("refused", "no") if node == "n4" and 27 <= due < 30.4 else ("ok", 4.0)
@@ -304,12 +304,12 @@ def test_a_node_that_was_down_is_asked_for_what_came_since_it_is_back():
     assert always(load, {"serves": {"share": "100%"}}, journal=journal)[0] == "held"
 
 
-def test_a_node_that_nothing_is_sent_to_serves_nobody():
+def test_serves_reports_a_target_that_receives_no_requests():
     load = Load(["n1", "n2"], until=38.0)
     assert always(load, {"serves": {"of": "n3"}})[1].endswith("payments: no requests are sent to n3")
 
 
-def test_too_few_requests_tell_nothing():
+def test_serves_is_unknown_with_too_few_requests():
     answer, reason = during(sent(rate=1.0))
     assert (answer, "only 4 requests were due yet" in reason) == ("unknown", True), reason
 
@@ -318,13 +318,13 @@ def test_too_few_requests_tell_nothing():
     ("latency", "share", "answer"),
     [("5s", "99%", "held"), ("1s", "99%", "violated"), ("3s", "99%", "unknown"), ("1s", "40%", "held")],
 )
-def test_included_counts_what_was_in_the_chain_in_time(latency, share, answer):
+def test_included_checks_the_fraction_of_writes_included_within_the_latency(latency, share, answer):
     # Half of them take 3.4 s; what is in the chain is seen up to 2 s later.
     load = chain(stored=lambda reader, node, number, due: due + (3.4 if number % 2 else 0.01))
     assert always(load, {"included": {"latency": latency, "share": share}})[0] == answer
 
 
-def test_included_is_unknown_where_answers_were_not_heard_or_nothing_was_sent():
+def test_included_is_unknown_if_responses_are_unrecorded_or_sending_stopped():
     journal = chain().write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
     for load in journal.extra:
         if load["event"] == "load" and 18 < load["t"] < 22:
@@ -348,7 +348,7 @@ def reading(*stale_from):
     return journal
 
 
-def test_reads_that_end_long_before_the_run_hold_nothing():
+def test_no_stale_read_is_unknown_if_reads_stop_long_before_the_run_ends():
     journal = reading()
     assert always(None, "no_stale_read", journal=journal)[0] == "held"
     journal.extra = [e for e in journal.extra if e["event"] != "read" or e["t"] < 20]
@@ -356,7 +356,7 @@ def test_reads_that_end_long_before_the_run_hold_nothing():
     assert (answer, "nothing was read back since 14.0 s" in reason) == ("unknown", True), reason
 
 
-def test_a_stale_read_is_named_in_the_window_in_which_it_came():
+def test_stale_read_violates_only_the_windows_in_which_it_occurred():
     found = run(
         None,
         expect("always", "no_stale_read"),
@@ -373,13 +373,13 @@ def test_a_stale_read_is_named_in_the_window_in_which_it_came():
     assert "1 of 385 reads were stale" in found["always"].reason
 
 
-def test_what_was_never_read_back_is_unknown():
+def test_no_stale_read_is_unknown_without_reads():
     assert always(sent(), "no_stale_read")[0] == "unknown"
     [found] = run(None, expect("always", "no_stale_read"), journal=reading()).values()
     assert found.verdict == "held"
 
 
-def test_what_never_came_into_the_chain_was_not_in_time():
+def test_writes_that_never_reach_the_chain_violate_included():
     load = chain(stored=lambda reader, node, number, due: None if node == "n2" else due + 0.5)
     answer, reason = always(load, {"included": {"latency": "3s"}})
     assert (answer, "% of 1" in reason and "99% wanted" in reason) == ("violated", True), reason

@@ -19,7 +19,7 @@ def journal(tmp_path):
     return file
 
 
-def test_it_is_read_by_its_own_name(journal):
+def test_compressed_journal_is_readable_under_its_original_path(journal):
     before = list(Reader(journal))
     compression.compress(journal)
     assert [p.name for p in journal.parent.iterdir()] == ["journal.jsonl.xz"]
@@ -28,7 +28,7 @@ def test_it_is_read_by_its_own_name(journal):
     assert RunDirectory(journal.parent).has_journal
 
 
-def test_who_is_stopped_in_the_middle_has_lost_nothing(journal, monkeypatch):
+def test_interrupted_compression_keeps_the_original_journal(journal, monkeypatch):
     monkeypatch.setattr(compression.os, "fsync", lambda _: (_ for _ in ()).throw(KeyboardInterrupt))
     with pytest.raises(KeyboardInterrupt):
         compression.compress(journal)
@@ -36,7 +36,7 @@ def test_who_is_stopped_in_the_middle_has_lost_nothing(journal, monkeypatch):
 
 
 @pytest.mark.parametrize("damaged", [lzma.compress(TEXT.encode())[:-40], b"no such thing"])
-def test_a_damaged_one_is_named(journal, damaged):
+def test_corrupt_compressed_journal_gives_an_error_naming_the_file(journal, damaged):
     journal.unlink()
     compression.compressed_path(journal).write_bytes(damaged)
     with pytest.raises(JournalError, match=r"journal\.jsonl: the journal cannot be read: .* is damaged"):

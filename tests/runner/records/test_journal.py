@@ -21,12 +21,12 @@ def written(path, *events):
     return path
 
 
-def test_what_is_written_is_read(tmp_path):
+def test_written_events_are_read_back_in_order(tmp_path):
     path = written(tmp_path / "j", {"t": 1.5, "event": "sample", "nodes": {"n1": {"facts": {"height": 3}}}})
     assert [e["event"] for e in Reader(path).events()] == ["run", "sample"]
 
 
-def test_samples_can_be_read_without_what_nodes_said(tmp_path):
+def test_brief_reading_omits_node_facts_unless_a_sample_has_a_version(tmp_path):
     silent = {"t": 1.0, "event": "sample", "n": 1, "nodes": {"n1": {"facts": {"height": 3}}}, "swept": 0.9}
     telling = {**silent, "nodes": {"n1": {"facts": {"version": "v2"}}}}
     path = written(tmp_path / "j", silent, telling, {**silent, "event": "other"})
@@ -35,7 +35,7 @@ def test_samples_can_be_read_without_what_nodes_said(tmp_path):
     assert list(Reader(path).events(brief=lambda: True)) == [head, {**every[0], "nodes": {}}, *every[1:]]
 
 
-def test_what_nodes_say_alike_is_read_once(tmp_path, monkeypatch):
+def test_identical_node_reports_in_a_sample_share_one_parsed_object(tmp_path, monkeypatch):
     same, other = ({"facts": {"head": [height, "a"], "text": 'a "b" \\'}} for height in (3, 4))
     event = {"t": 1.0, "event": "sample", "n": 1, "nodes": {"n1": same, "n2": other, "n3": same}}
     path = written(tmp_path / "j", event, {**event, "nodes": None}, {"t": 2.0, "event": "sample"})
@@ -47,19 +47,19 @@ def test_what_nodes_say_alike_is_read_once(tmp_path, monkeypatch):
     assert list(Reader(path)) == every
 
 
-def test_an_event_may_be_written_by_its_name(tmp_path):
+def test_event_can_be_written_as_a_name_and_keyword_fields(tmp_path):
     with Writer(tmp_path / "j") as journal:
         journal.write("run", t=0.0, schema=0)
     assert next(Reader(tmp_path / "j").events())["schema"] == 0
 
 
-def test_time_and_name_come_first_and_json_has_no_nan(tmp_path):
+def test_time_and_event_keys_come_first_and_nan_is_written_as_null(tmp_path):
     path = written(tmp_path / "j", {"event": "x", "b": math.nan, "c": {1.0, 2.0}, "t": 1.0, "d": math.inf})
     line = path.read_text().splitlines()[1]
     assert line == '{"t":1.0,"wall":null,"event":"x","b":null,"c":[1.0,2.0],"d":null}'
 
 
-def test_lines_of_many_threads_stay_whole(tmp_path):
+def test_concurrent_writes_do_not_interleave_lines(tmp_path):
     with Writer(tmp_path / "j") as journal:
         journal.write(HEAD)
 
@@ -75,7 +75,7 @@ def test_lines_of_many_threads_stay_whole(tmp_path):
     assert len(list(Reader(tmp_path / "j").events())) == 601
 
 
-def test_a_torn_last_line_is_left_out(tmp_path):
+def test_truncated_last_line_is_skipped(tmp_path):
     path = written(tmp_path / "j", {"t": 1.0, "event": "x"})
     path.write_bytes(path.read_bytes() + b'{"t":2.0,"wall":nul')
     reader = Reader(path)
@@ -83,7 +83,7 @@ def test_a_torn_last_line_is_left_out(tmp_path):
     assert reader.torn
 
 
-def test_damage_in_the_middle_is_named_with_its_line(tmp_path):
+def test_corrupt_line_is_reported_with_its_line_number(tmp_path):
     path = written(tmp_path / "j", {"t": 1.0, "event": "x"})
     lines = path.read_text().splitlines()
     path.write_text("\n".join([lines[0], lines[1][:10], lines[1]]) + "\n")
@@ -105,14 +105,14 @@ def test_damage_in_the_middle_is_named_with_its_line(tmp_path):
         ('{"t": "x", "event": "run", "schema": 0}\n', "no time 't'"),
     ],
 )
-def test_foreign_files_are_refused_in_words(tmp_path, text, words):
+def test_file_that_is_not_a_journal_is_rejected_with_a_specific_error(tmp_path, text, words):
     (tmp_path / "j").write_text(text)
     with pytest.raises(JournalError) as error:
         list(Reader(tmp_path / "j").events())
     assert words in str(error.value)
 
 
-def test_a_place_that_cannot_be_written_says_so(tmp_path):
+def test_unwritable_or_unreadable_path_raises_a_journal_error(tmp_path):
     with pytest.raises(JournalError, match="cannot be written: No such file"):
         Writer(tmp_path / "none" / "j")
     with pytest.raises(JournalError, match="cannot be read"):
@@ -135,7 +135,7 @@ PLAIN = st.recursive(
 
 
 @given(PLAIN)
-def test_anything_is_one_line_of_strict_json(value):
+def test_any_value_is_encoded_as_one_line_of_strict_json(value):
     line = encode({"t": 0.0, "event": "x", "value": value})
     assert "\n" not in line
     json.loads(line, parse_constant=lambda c: pytest.fail(c))

@@ -24,7 +24,7 @@ from runner.records.verdict import (
 MOMENT = time.strptime("2026-11-24 10:15:00", "%Y-%m-%d %H:%M:%S")
 
 
-def test_two_runs_of_the_same_second_have_folders_of_their_own(tmp_path):
+def test_runs_started_in_the_same_second_get_separate_directories(tmp_path):
     first, second = (RunDirectory.create(tmp_path / "runs", "my net/x", moment=MOMENT) for _ in range(2))
     assert first.path.name == "20261124-101500-my-net-x"
     assert second.path.name == "20261124-101500-my-net-x-2"
@@ -32,18 +32,18 @@ def test_two_runs_of_the_same_second_have_folders_of_their_own(tmp_path):
 
 
 @pytest.mark.parametrize("name", ["..", "", "/", "../../x", "a" * 300])
-def test_a_name_cannot_lead_out_of_the_folder(tmp_path, name):
+def test_scenario_name_cannot_cause_path_traversal(tmp_path, name):
     made = RunDirectory.create(tmp_path, name, moment=MOMENT)
     assert made.path.parent == tmp_path
 
 
-def test_a_place_where_none_can_be_made_says_so(tmp_path):
+def test_failure_to_create_the_run_directory_is_reported(tmp_path):
     (tmp_path / "file").write_text("")
     with pytest.raises(DirectoryError, match="cannot create the run directory"):
         RunDirectory.create(tmp_path / "file", "x")
 
 
-def test_files_are_written_in_one_step(tmp_path):
+def test_writing_results_leaves_no_temporary_files(tmp_path):
     made = RunDirectory.create(tmp_path, "x")
     made.write_verdict(VERDICT)
     made.write_junit("<testsuites/>")
@@ -52,7 +52,7 @@ def test_files_are_written_in_one_step(tmp_path):
     assert sorted(p.name for p in made.path.iterdir()) == ["junit.xml", "logs", "plan.json", "verdict.json"]
 
 
-def test_the_scenario_is_written_as_resolved(tmp_path):
+def test_resolved_scenario_is_written_as_plain_yaml(tmp_path):
     import yaml
 
     class Scenario:
@@ -87,12 +87,12 @@ VERDICT = Verdict(
 )  # fmt: skip
 
 
-def test_a_verdict_is_what_it_was_after_json():
+def test_verdict_round_trips_through_json():
     assert Verdict.from_json(json.loads(VERDICT.to_text())) == VERDICT
     assert list(VERDICT.to_json())[:4] == ["seatrial", "schema", "run", "scenario"]
 
 
-def test_unknown_keys_are_passed_over_and_other_schemas_refused():
+def test_unknown_keys_are_ignored_and_other_schema_versions_rejected():
     data = json.loads(VERDICT.to_text())
     assert Verdict.from_json({**data, "later": 1}) == VERDICT
     with pytest.raises(VerdictError, match="schema 0"):
@@ -104,13 +104,13 @@ def test_unknown_keys_are_passed_over_and_other_schemas_refused():
 
 
 @given(st.floats())
-def test_times_are_finite_and_in_milliseconds(value):
+def test_verdict_json_never_contains_nan_or_infinity(value):
     e = ExpectationVerdict("e", "after", "held", "r", recovery_s=value)
     text = Verdict("0", "r", {}, None, "held", 0, expectations=(e,)).to_text()
     json.loads(text, parse_constant=lambda c: pytest.fail(c))
 
 
-def test_records_import_nothing_heavy():
+def test_records_modules_import_no_heavy_dependencies():
     code = (
         "import sys, runner.records.journal, runner.records.run_directory, runner.records.verdict as v;"
         "print([m for m in ('pydantic', 'networkx', 'yaml', 'numpy') if m in sys.modules])"

@@ -42,7 +42,7 @@ WRITTEN = {
 
 @pytest.mark.parametrize("how", WRITTEN)
 @pytest.mark.parametrize("secret", SECRETS)
-def test_a_secret_is_hidden_however_it_is_written(secret, how):
+def test_secret_is_redacted_in_every_encoding(secret, how):
     written = WRITTEN[how]
     found = Redactor({"door": {"key": secret}}).text(f"before {written(secret)} after")
     assert found.startswith("before ")
@@ -52,18 +52,18 @@ def test_a_secret_is_hidden_however_it_is_written(secret, how):
     assert len(found) <= around + 6, f"something of it is left: {found}"
 
 
-def test_what_is_no_secret_stays():
+def test_text_without_secrets_is_unchanged():
     text = json.dumps({"a": "hunter2", "b": ["Tok/en", 'x "y"', "\\"]})
     assert Redactor({"k": SECRETS[0], "no": None, "flag": True, "empty": " "}).text(text) == text
 
 
-def test_json_stays_json():
+def test_redacted_json_is_still_valid_json():
     for secret in SECRETS:
         text = json.dumps({"a": f"\\{secret}\\", "b": [secret, "c"]})
         assert json.loads(Redactor([secret]).text(text))["b"] == ["***", "c"]
 
 
-def test_many_backslashes_take_no_time():
+def test_long_run_of_backslashes_is_processed_quickly():
     since = time.monotonic()
     Redactor(['\\"x', "\\\\ y", '"z', "'"]).text("\\" * 16_000)
     assert time.monotonic() - since < 2

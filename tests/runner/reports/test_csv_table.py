@@ -13,7 +13,7 @@ def rows(*trials):
     return list(csv.DictReader(io.StringIO(render_csv({"trials": trials}), newline=""), strict=True))
 
 
-def test_a_row_for_each_trial_and_expectation():
+def test_csv_has_one_row_per_trial_and_expectation():
     found = rows(
         trial({"lasting": "10s"}, [expectation("after split", "after", "held", 2.5, 15.0)]),
         trial({"lasting": "2m"}, [
@@ -35,7 +35,7 @@ def test_a_row_for_each_trial_and_expectation():
     assert found[-1]["reason"] == "it never began"
 
 
-def test_it_is_what_the_standard_says():
+def test_quoting_and_line_endings_follow_rfc_4180():
     said = 'he said "no", and\nleft'
     written = render_csv({"trials": [trial(expectations=[expectation("a", "after", "held", reason=said)])]})
     assert written.endswith('"he said ""no"", and left"\r\n')
@@ -53,11 +53,11 @@ def test_it_is_what_the_standard_says():
         ("lag <= 20, 3 - 1 = 2", "lag <= 20, 3 - 1 = 2"),
     ],
 )
-def test_text_is_no_formula(given, written):
+def test_text_that_looks_like_a_formula_is_escaped(given, written):
     assert escape_formula(given) == written
 
 
-def test_no_text_gets_in_past_that():
+def test_every_text_column_is_protected_against_formula_injection():
     """Text from nodes, the scenario and the host is all escaped."""
     bad = "=cmd|' /C calc'!A0"
     machine = {"kernel": bad, "name": bad, "processors": 2}
@@ -69,6 +69,6 @@ def test_no_text_gets_in_past_that():
     assert [k for k, v in rows(one)[0].items() if v.startswith("=")] == []
 
 
-def test_a_parameter_may_be_called_as_a_column_of_ours():
+def test_parameter_named_like_a_built_in_column_gets_a_prefix():
     found = rows(trial({"seed": "3", "few": "1"}))[0]
     assert (found["parameter_seed"], found["seed"], found["few"]) == ("3", "7", "1")

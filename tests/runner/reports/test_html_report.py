@@ -70,7 +70,7 @@ class Tags(HTMLParser):
 
 
 @pytest.mark.parametrize("name", [name for release, name in RUNS if release == RUNS[0][0]])
-def test_every_stored_run_makes_a_page_that_says_why(stored, name):
+def test_every_stored_run_renders_a_report_with_its_reasons_and_faults(stored, name):
     scenario, events, verdict = stored(name)
     page = render_run_report(scenario, events, verdict, f"runs/{name}")
     assert len(page) < 1_000_000
@@ -82,7 +82,7 @@ def test_every_stored_run_makes_a_page_that_says_why(stored, name):
     assert len(data["names"]) == len(next(e for e in events if e["event"] == "run")["nodes"])
 
 
-def test_it_shows_what_nodes_said(stored):
+def test_time_series_match_the_facts_that_nodes_reported(stored):
     scenario, events, _ = stored("devnet-halves-forgets-peers")
     data = time_series.record(scenario, events, index_of(events)[0])
     facts = {}
@@ -103,7 +103,7 @@ def test_it_shows_what_nodes_said(stored):
     assert set(split["sides"]["a"]) in heads.values()
 
 
-def test_of_samples_that_are_one_the_worst_state_stays(stored, monkeypatch):
+def test_downsampling_keeps_the_worst_state_of_each_node(stored, monkeypatch):
     scenario, events, _ = stored("devnet-rolling")
     whole = json.loads(json.dumps(time_series.record(scenario, events, index_of(events)[0])))
     monkeypatch.setattr(time_series, "MAX_BUCKETS", 12)
@@ -117,7 +117,7 @@ def test_of_samples_that_are_one_the_worst_state_stays(stored, monkeypatch):
     assert worst(few) == worst(whole)
 
 
-def test_a_track_keeps_what_was_told():
+def test_track_encoding_preserves_the_recorded_values():
     track = Track("weight", "weight", "number")
     told = {"a": [1, 1, None, 2.5, 2.5, 0], "b": [None, 7, 7, 7, None, None]}
     for at in range(6):
@@ -127,7 +127,7 @@ def test_a_track_keeps_what_was_told():
     assert {n: [value(data, "weight", n, at) for at in range(6)] for n in told} == told
 
 
-def test_no_word_acts(stored):
+def test_untrusted_text_cannot_inject_html_or_scripts(stored):
     scenario, events, verdict = stored("first")
     verdict["reasons"] = [HOSTILE]
     verdict["scenario"]["name"] = HOSTILE
@@ -144,7 +144,7 @@ def test_no_word_acts(stored):
     assert "default-src 'none'" in page
 
 
-def test_the_page_of_a_gate_leads_to_its_trials():
+def test_gate_report_links_to_its_trial_reports():
     trial = {
         "series": "halves", "number": 1, "undisturbed": False, "run": "20261124-101500-halves",
         "verdict": "violated", "reasons": ["after split: <b>n3</b> is behind"],
@@ -179,7 +179,7 @@ def loaded():
     return render_run_report(given, events, verdict, "runs/x"), verdict
 
 
-def test_it_shows_what_clients_saw(loaded):
+def test_report_shows_workload_statistics(loaded):
     page, verdict = loaded
     words = unescape(page)
     assert verdict["workload"]["payments"]["lost"] == 4
@@ -194,7 +194,7 @@ def test_it_shows_what_clients_saw(loaded):
     assert not any(tag == "img" for tag, _ in Tags(page).found)
 
 
-def test_answers_are_drawn_on_the_scale_of_the_faults(loaded):
+def test_workload_responses_are_plotted_on_the_same_time_axis_as_faults(loaded):
     paths = dict(re.findall(r'<path class="(\w+)" d="([^"]*)"', loaded[0]))
     ends = {kind: [int(x) for x in re.findall(r"M(\d+) ", path)] for kind, path in paths.items()}
     bar = re.search(r'class="bar fault" style="left:([\d.]+)%;width:([\d.]+)%', loaded[0])

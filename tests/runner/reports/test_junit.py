@@ -34,7 +34,7 @@ def check_shape(root):
                 assert set(inner.attrib) == {"message", "type"}
 
 
-def test_held(held, snapshot):
+def test_held_run_has_no_failures_and_matches_the_snapshot(held, snapshot):
     root = parsed(held)
     check_shape(root)
     assert root.get("tests") == "8"
@@ -42,7 +42,7 @@ def test_held(held, snapshot):
     assert junit([held], took_s=[37.5]) == snapshot
 
 
-def test_violated_is_a_failure_unknown_and_unproved_are_errors(violated):
+def test_violated_is_a_failure_and_unknown_or_unverified_is_an_error(violated):
     root = parsed(violated)
     check_shape(root)
     found = {c.get("name"): [i.tag for i in c] for c in root.iter("testcase")}
@@ -53,7 +53,7 @@ def test_violated_is_a_failure_unknown_and_unproved_are_errors(violated):
     assert found["split (partition) took effect and is gone"] == []
 
 
-def test_text_from_the_network_is_escaped_and_legal(violated):
+def test_untrusted_text_is_escaped_and_illegal_xml_characters_are_removed(violated):
     violated["expectations"][2]["reason"] = '</failure><x a="1">&\x00\x1b\ufffe\ud800"'
     root = parsed(violated)
     check_shape(root)
@@ -70,14 +70,14 @@ def test_a_run_that_did_not_hold_never_passes(held, verdict, code):
     assert root.get("errors") == "1"
 
 
-def test_permanent_fault_is_not_missed_at_the_end(held):
+def test_unverified_heal_is_an_error_unless_the_fault_is_permanent(held):
     held["faults"][0].update(permanent=True, healed=None)
     assert parsed(held).get("errors") == "0"
     held["faults"][0].update(permanent=False)
     assert parsed(held).get("errors") == "1"
 
 
-def test_several_runs(held, violated):
+def test_each_run_is_a_separate_test_suite(held, violated):
     root = parsed(held, violated)
     check_shape(root)
     assert [s.get("failures") for s in root] == ["0", "1"]
@@ -85,7 +85,7 @@ def test_several_runs(held, violated):
 
 
 @pytest.mark.parametrize(("effective", "errors"), [(True, []), (None, ["it failed: no such worker"])])
-def test_an_activity_is_a_case_of_its_own(held, effective, errors):
+def test_activity_is_a_separate_test_case(held, effective, errors):
     reason = errors[0] if errors else ""
     held["faults"][0].update(name="drain", kind="activity", targets=[], effective=effective, reason=reason)
     (case,) = [c for c in parsed(held).iter("testcase") if "drain" in c.get("name")]

@@ -22,18 +22,18 @@ def seen(events, until, *, width=80, height=24, now=None):
 
 
 @pytest.mark.parametrize("until", [-3.9, -3.3, -1.0, 5.0, 12.0, 25.0, 29.0, 33.0, 40.0])
-def test_always_fits(run, until):
+def test_view_always_fits_the_terminal_size(run, until):
     for width, height in ((80, 22), (60, 10), (120, 24), (60, 3)):
         lines = seen(run, until, width=width, height=height)
         assert len(lines) <= height
         assert max(map(len, lines)) <= width
 
 
-def test_golden_in_the_middle_of_the_split(run, snapshot):
+def test_view_during_a_partition_matches_the_snapshot(run, snapshot):
     assert "\n".join(seen(run, 12.0)) == snapshot
 
 
-def test_phases(run):
+def test_header_shows_the_current_phase(run):
     assert "starting nodes" in seen(run, -3.4)[0]
     assert "waiting for the steady state" in seen(run, -1.0)[0]
     assert "no fault" in seen(run, 5.0)[0]
@@ -42,7 +42,7 @@ def test_phases(run):
     assert "ended" in seen(run, 40.0)[0]
 
 
-def test_nodes_and_components(run):
+def test_view_shows_node_states_and_components(run):
     text = "\n".join(seen(run, 29.0))
     assert "5 running" in text
     assert "1 down (n2)" in text
@@ -51,14 +51,14 @@ def test_nodes_and_components(run):
     assert "components  2 (3 + 3)" in "\n".join(seen(run, 12.0))
 
 
-def test_the_marker_moves(run):
+def test_timeline_marker_advances_with_time(run):
     def column(until):
         return next(line for line in seen(run, until) if line.startswith(" split")).index("│")
 
     assert column(2.0) < column(6.0) < column(26.0)
 
 
-def test_what_is_missing_for_recovery(run):
+def test_pending_expectation_is_shown_with_its_reason_and_time_left(run):
     rows = [
         {"name": "after-split", "answer": "violated", "reason": "n4 is 3 behind", "settled": False,
          "closes": ZERO + 35.0, "opens": ZERO + 20.0, "recovery_s": None},
@@ -70,7 +70,7 @@ def test_what_is_missing_for_recovery(run):
     assert "results     1 held so far" in text
 
 
-def test_comes_and_goes(run, monkeypatch):
+def test_view_hides_the_cursor_and_restores_it_on_exit(run, monkeypatch):
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.delenv("NO_COLOR", raising=False)
     reading, writing = pty.openpty()
@@ -88,7 +88,7 @@ def test_comes_and_goes(run, monkeypatch):
     assert text.count("\x1b[?25l") == text.count("\x1b[?25h") == 1, "the cursor is hidden and shown again"
 
 
-def test_no_color(run, monkeypatch):
+def test_no_color_environment_variable_disables_colours(run, monkeypatch):
     monkeypatch.setenv("NO_COLOR", "1")
     stream = io.StringIO()
     with LiveView(stream) as view:

@@ -21,7 +21,7 @@ def drawn(*groups):
     return svg, [w for w in words if w]
 
 
-def test_each_trial_is_there_and_who_never_recovered_too():
+def test_plot_shows_every_trial_including_those_that_never_recovered():
     svg, words = drawn(group({"lasting": "10s"}), group({"lasting": "30s"}, (4.0, None, None)))
     assert (svg.count(RING), svg.count(NEVER), svg.count(">×2<")) == (4, 1, 1)
     assert "> 15" in words
@@ -31,12 +31,12 @@ def test_each_trial_is_there_and_who_never_recovered_too():
     assert "Sampling interval: 0.5 s" in note
 
 
-def test_different_limits_are_not_called_one():
+def test_unrecovered_trials_with_different_deadlines_are_labelled_never():
     words = drawn(group({"a": "1"}, (None, 2.0)), group({"a": "2"}, (None, 9.0), within=30.0))[1]
     assert "never" in words
 
 
-def test_a_second_parameter_makes_series_and_a_third_panels():
+def test_second_parameter_becomes_series_and_third_becomes_panels():
     cells = product(("10s", "20s", "40s"), ("10%", "30%"), ("halves", "ring"))
     svg, words = drawn(*(group({"lasting": a, "small": b, "where": c}) for a, b, c in cells))
     assert words[:2] == ["small = 10%", "small = 30%"]
@@ -45,24 +45,24 @@ def test_a_second_parameter_makes_series_and_a_third_panels():
     assert svg.count("stroke-dasharray") > 1, "grey paper tells series apart"
 
 
-def test_scenarios_stand_side_by_side():
+def test_several_scenarios_are_plotted_side_by_side():
     words = drawn(group(), group(scenario="crash", each=(1.0,)))[1]
     assert {"split: after split", "crash: after split"} <= set(words)
 
 
-def test_without_recoveries_the_share_that_held_is_drawn():
+def test_percentage_of_held_trials_is_plotted_without_recovery_times():
     words = drawn(group({"few": "1"}, recoveries={}), group({"few": "2"}, recoveries={}))[1]
     assert "trials that held (%)" in words
     assert "There are no trials to show." in drawn()[1]
 
 
-def test_words_of_others_are_only_words():
+def test_parameter_names_and_values_are_escaped():
     svg, words = drawn(group({"<script>": "1"}), group({"<script>": "</text><script>x"}))
     assert "<script" not in svg
     assert "<script>" in words
 
 
-def test_nothing_is_loaded():
+def test_plot_references_no_external_resources():
     assert re.findall(r"https?://[^\"]+", drawn(group())[0]) == ["http://www.w3.org/2000/svg"]
 
 
@@ -78,13 +78,13 @@ def test_nothing_is_loaded():
         (["halves", "2"], [], "x"),
     ],
 )
-def test_values_as_numbers(texts, numbers, column):
+def test_parameter_values_with_units_are_converted_to_sorted_numbers(texts, numbers, column):
     found = factor("x", texts)
     assert [found.numbers[t] for t in found.texts if found.is_number] == numbers
     assert found.column == column
 
 
-def test_ticks():
+def test_y_axis_has_round_ticks_on_linear_and_log_scales():
     assert y_axis([1.0, 9.0], 100, 0).ticks() == [0, 2, 4, 6, 8]
     assert y_axis([0.3], 100, 0).ticks() == pytest.approx([0, 0.1, 0.2, 0.3])
     assert y_axis([0.0, 0.0], 100, 0).ticks()[0] == 0

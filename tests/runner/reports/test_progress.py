@@ -15,18 +15,18 @@ def told(events):
     return [line.show(Paint()) for e in events for line in narrator.feed(e)]
 
 
-def test_whole_run(run, snapshot):
+def test_progress_of_a_whole_run_matches_the_snapshot(run, snapshot):
     assert "\n".join(told(run)) == snapshot
 
 
-def test_in_force_only_when_every_watched_pair_is_silent(run):
+def test_partition_is_reported_active_only_when_every_monitored_pair_is_cut(run):
     silent = [e for e in run if e["event"] == "beat" and not e["through"]]
     lines = told([e for e in run if e is not silent[-1]])
     assert not any("split active" in line for line in lines)
     assert any("split active (verified: 4 of 4 monitored pairs cut)" in line for line in told(run))
 
 
-def test_a_cut_that_is_not_complete_is_said(run):
+def test_incomplete_partition_is_reported(run):
     for e in run:
         if e["event"] == "sweep":
             e["reach"] = {"blocks": [["n1", "n2", "n3"], ["n4", "n5"], ["n6"]], "cut": [[0, 1], [1, 0]]}
@@ -40,7 +40,7 @@ def test_probes_that_never_passed_are_not_reported_as_cut(run):
     assert "are cut" not in text
 
 
-def test_healed_is_not_said_while_another_fault_goes_on(run):
+def test_heal_is_not_reported_while_another_fault_keeps_the_node_down(run):
     """A node that two faults hold down is not expected to start when one of them ends."""
     from tests.runner.reports.example_run import model, step
 
@@ -51,7 +51,7 @@ def test_healed_is_not_said_while_another_fault_goes_on(run):
     assert not any("crash healed" in line for line in told(events))
 
 
-def test_setup_is_heard_of_now_and_then_only():
+def test_node_startup_progress_is_throttled():
     names = [f"n{i}" for i in range(200)]
     events = [event(0.0, "run", scenario={"name": "big"}, seed=1, nodes=[{"name": n} for n in names])]
     events += [event(0.1 * i, "started", node=n, pid=i, why="first") for i, n in enumerate(names)]
@@ -60,7 +60,7 @@ def test_setup_is_heard_of_now_and_then_only():
     assert lines[-1].endswith("all 200 nodes started; waiting for the steady state")
 
 
-def test_who_is_isolated_is_said_beside_those_who_are_not():
+def test_isolate_line_lists_the_isolated_and_the_remaining_nodes():
     from tests.runner.reports.example_run import NAMES, model, step
 
     alone = step(ZERO, "alone", "isolate", ["n2"], 5.0, 9.0, ["cut"], sides={"rest": ["n1", *NAMES[2:]]})
@@ -69,7 +69,7 @@ def test_who_is_isolated_is_said_beside_those_who_are_not():
     assert any(line.endswith("alone: isolate n2: rest = n1 n3–n6") for line in lines)
 
 
-def test_a_cut_of_some_ports_says_which():
+def test_port_block_line_lists_the_blocked_ports():
     from tests.runner.reports.example_run import NAMES, model, step
 
     sides = {"from": ["n1"], "to": ["n2"]}
@@ -81,7 +81,7 @@ def test_a_cut_of_some_ports_says_which():
     assert any(line.endswith("quiet: cut: from = n1, to = n2; blocked ports: p2p, 26657") for line in lines)
 
 
-def test_an_activity_is_told_when_it_begins_and_when_it_is_over():
+def test_activity_start_and_end_are_reported():
     from tests.runner.reports.example_run import model, step
 
     start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": "n1"}])
@@ -107,7 +107,7 @@ def test_an_activity_is_told_when_it_begins_and_when_it_is_over():
     ]
 
 
-def test_a_probe_is_told_where_its_answer_changes():
+def test_probe_is_reported_only_when_its_result_changes():
     answers = [(True, 200), (True, 200), (False, 503), (False, 503), (None, 0), (True, 200)]
     probes = [
         event(float(t), "probe", key="a-1", name="api", met=met, output={"status": n}, why="x", **{"from": t})
@@ -120,7 +120,7 @@ def test_a_probe_is_told_where_its_answer_changes():
     ]
 
 
-def test_waiting_says_why_nobody_answers():
+def test_steady_state_wait_shows_why_nodes_do_not_respond():
     start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": "n1"}])
     silent = {"n1": {"answers": False, "why": "refused"}}
     samples = [event(float(t), "sample", n=t, key=True, nodes=silent) for t in range(1, 9)]
@@ -128,7 +128,7 @@ def test_waiting_says_why_nobody_answers():
     assert any("0 of 1 node responding (n1: refused)" in line for line in told([start, started, *samples]))
 
 
-def test_waiting_says_what_is_missing_where_all_answer():
+def test_steady_state_wait_shows_the_unmet_condition_when_all_nodes_respond():
     start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": "n1"}])
     row = {"name": "before", "settled": False, "reason": "api could not be asked: Connection refused"}
     events = [start, event(0.1, "started", node="n1", pid=1, why="first")]
@@ -170,11 +170,11 @@ def test_waiting_says_what_is_missing_where_all_answer():
         ),
     ],
 )
-def test_notable_events(given, said):
+def test_notable_events_produce_a_progress_line(given, said):
     assert said in "\n".join(told([given]))
 
 
-def test_what_is_expected_is_not_told():
+def test_routine_and_unknown_events_produce_no_output():
     quiet = [
         event(1, "exited", node="n1", pid=1, code=-9, expected=True),
         event(2, "heal", why="plan"),
@@ -184,7 +184,7 @@ def test_what_is_expected_is_not_told():
     assert told(quiet) == []
 
 
-def test_what_was_drawn_is_told_with_its_unit(run):
+def test_randomly_chosen_fault_values_are_shown_with_units(run):
     from tests.runner.reports.example_run import model, step
 
     poor = step(ZERO, "poor", "starve", ["n2", "n5"], 26.0, 40.0, ["starved"])
@@ -198,7 +198,7 @@ def test_what_was_drawn_is_told_with_its_unit(run):
     assert "wrong: clock n1, offset +30 s, drift -5ppm" in said
 
 
-def test_who_leaves_and_who_joins_is_told_one_by_one(run):
+def test_each_leave_join_and_upgrade_is_reported(run):
     from tests.runner.reports.example_run import model, step
 
     churn = step(ZERO, "churn", "churn", ["n2", "n5"], 26.0, 40.0, ["down", "started"])
@@ -218,7 +218,7 @@ def test_who_leaves_and_who_joins_is_told_one_by_one(run):
     assert lines[1:] == ["n2 left", "n2 joined", "n5 joined", "n1 was started as v2"]
 
 
-def test_what_is_known_at_the_end_is_not_called_unknown_before():
+def test_expectation_that_needs_the_final_read_back_is_not_settled_early():
     journal = Journal(World(names(4)), until=40.0).split(15, 25, [["n1", "n2"], ["n3", "n4"]])
     Load(names(4), until=38.0).write(journal)
     asked = (

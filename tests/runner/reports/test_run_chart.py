@@ -19,11 +19,11 @@ def bars(root, kind):
     return [r for r in root.iter(f"{SVG}rect") if kind in (r.get("class") or "").split()]
 
 
-def test_golden(run, held, snapshot):
+def test_chart_matches_the_snapshot(run, held, snapshot):
     assert render_run_chart(run, held) == snapshot
 
 
-def test_bars_stand_where_the_faults_were(run, held):
+def test_bar_order_and_width_match_the_fault_intervals(run, held):
     _, root = drawn(run, held)
     commanded = [(float(r.get("x")), float(r.get("width"))) for r in bars(root, "fault")]
     proved = bars(root, "force")
@@ -33,7 +33,7 @@ def test_bars_stand_where_the_faults_were(run, held):
     assert split_x < crash_x
 
 
-def test_no_scripts_nothing_from_elsewhere_and_text_stays_text(run, violated):
+def test_chart_has_no_scripts_or_external_urls_and_escapes_text(run, violated):
     violated["scenario"]["name"] = '<script>alert(1)</script> & "x"'
     violated["expectations"][0]["name"] = "<b>"
     violated["faults"][0]["name"] = "\x1b<i>"
@@ -45,20 +45,20 @@ def test_no_scripts_nothing_from_elsewhere_and_text_stays_text(run, violated):
     assert "prefers-color-scheme" in text
 
 
-def test_components_over_time_are_drawn(run, held):
+def test_component_count_is_plotted_over_time(run, held):
     _, root = drawn(run, held)
     curve = root.find(f".//{SVG}polyline")
     heights = {p.split(",")[1] for p in curve.get("points").split()}
     assert len(heights) == 2, "one component, two, and one again"
 
 
-def test_verdicts_have_their_colours(run, violated):
+def test_expectation_windows_are_coloured_by_result(run, violated):
     _, root = drawn(run, violated)
     assert len([r for r in bars(root, "window") if "violated" in r.get("class")]) == 1
     assert len([r for r in bars(root, "window") if "unknown" in r.get("class")]) == 1
 
 
-def test_many_nodes_become_a_band(run, held):
+def test_heights_of_many_nodes_are_drawn_as_a_band(run, held):
     names = [f"m{i}" for i in range(60)]
     run.insert(-3, sample(35.0, 9, dict.fromkeys(names, 5)))
     run.insert(-3, sample(35.5, 10, {n: 6 + i % 3 for i, n in enumerate(names)}))
@@ -66,20 +66,20 @@ def test_many_nodes_become_a_band(run, held):
     assert root.find(f".//{SVG}polygon") is not None
 
 
-def test_any_number_of_lanes(run, held):
+def test_chart_height_is_bounded_with_many_faults_and_expectations(run, held):
     held["faults"] = [{**copy.deepcopy(held["faults"][0]), "name": f"f{i}"} for i in range(50)]
     held["expectations"] = [{**held["expectations"][0], "name": f"e{i}"} for i in range(50)]
     _, root = drawn(run, held)
     assert float(root.get("height")) < 1000
 
 
-def test_a_run_that_never_became_steady(held):
+def test_run_without_a_steady_state_renders_valid_svg(held):
     held.update(faults=[], expectations=[], verdict="inconclusive")
     ET.fromstring(render_run_chart([], held))
     ET.fromstring(render_run_chart([{"t": 0, "event": "run", "nodes": NAMES}, sample(1, 1, all_at(1))], held))
 
 
-def test_windows(held):
+def test_window_bounds_are_computed_for_each_expectation_phase(held):
     faults, rows = held["faults"], {r["name"]: r for r in held["expectations"]}
     assert window(rows["before-faults"], faults, -2.0, 40.0) == (-2.0, 0.0)
     assert window(rows["during-split"], faults, -2.0, 40.0) == (10.02, 20.0)

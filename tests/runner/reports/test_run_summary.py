@@ -12,11 +12,11 @@ def lines_of(verdict, **options):
     return summary(verdict, directory="runs/20261124-100000-halves", **options).splitlines()
 
 
-def test_held(held, snapshot):
+def test_held_summary_matches_the_snapshot(held, snapshot):
     assert "\n".join(lines_of(held)) == snapshot
 
 
-def test_violated(violated, snapshot):
+def test_violated_summary_matches_the_snapshot(violated, snapshot):
     assert "\n".join(lines_of(violated)) == snapshot
 
 
@@ -30,7 +30,7 @@ def many(verdict, expectations, faults):
 
 
 @pytest.mark.parametrize(("expectations", "faults"), [(5, 3), (12, 3), (40, 2), (3, 40), (60, 60)])
-def test_fits_one_screen_and_never_drops_what_did_not_hold(held, expectations, faults):
+def test_summary_fits_one_screen_and_always_shows_violations(held, expectations, faults):
     lines = lines_of(many(held, expectations, faults))
     assert len(lines) <= 23
     assert max(map(len, lines)) <= 80
@@ -40,7 +40,7 @@ def test_fits_one_screen_and_never_drops_what_did_not_hold(held, expectations, f
         assert any(f"{expectations - 1 - shown} more" in line for line in lines)
 
 
-def test_narrow_and_long_names(held):
+def test_long_names_fit_a_narrow_terminal_and_the_run_path_stays_whole(held):
     held["scenario"]["name"] = "x" * 200
     held["expectations"][0]["name"] = "y" * 200
     held["reasons"] = ["z" * 500]
@@ -55,17 +55,17 @@ def test_control_characters_do_not_reach_the_terminal(violated):
     assert not set(text) & set("\x1b\x07\r\u202e")
 
 
-def test_colours_only_when_wanted(held):
+def test_colours_are_used_only_when_enabled(held):
     assert "\x1b[" in summary(held, directory="d", paint=Paint(on=True))
     assert "\x1b[" not in summary(held, directory="d")
 
 
-def test_without_expectations_and_faults(held):
+def test_summary_notes_a_run_without_expectations(held):
     held.update(expectations=[], faults=[], recovery={})
     assert any("no expectations" in line for line in lines_of(held))
 
 
-def test_permanent_and_unmeasured_faults(held):
+def test_permanent_and_unverified_faults_are_labelled(held):
     held["faults"][0].update(permanent=True, healed=None)
     held["faults"][1].update(effective=None, healed=None, reason="no heartbeat crossed the cut")
     text = "\n".join(lines_of(held))
@@ -74,7 +74,7 @@ def test_permanent_and_unmeasured_faults(held):
     assert "no heartbeat crossed the cut" in text
 
 
-def test_a_reason_is_said_once(violated):
+def test_violation_reason_is_printed_only_once(violated):
     row = next(r for r in violated["expectations"] if r["verdict"] == "violated")
     violated["reasons"] = [f"{row['name']}: {row['reason']}"]
     assert "\n".join(lines_of(violated)).count(row["reason"][:30]) == 1
@@ -82,7 +82,7 @@ def test_a_reason_is_said_once(violated):
     assert "\n".join(lines_of(violated)).count(row["reason"][:30]) == 1
 
 
-def test_a_fault_that_never_began(held):
+def test_fault_that_never_began_is_not_labelled_as_unverified(held):
     held["faults"][1].update(
         effective=None, healed=None, intervals=[], reason="the run ended before it began"
     )
@@ -91,18 +91,18 @@ def test_a_fault_that_never_began(held):
     assert "not verified" not in line
 
 
-def test_a_long_run_directory_is_named_in_full(held):
+def test_long_run_directory_is_not_truncated(held):
     lines = summary(many(held, 60, 60), directory="x" * 90).splitlines()
     assert lines[-1].endswith("judge (or replay) " + "x" * 90)
     assert len(lines) + 1 <= 23, "the terminal breaks the last one"
 
 
-def test_one_line(held, violated):
+def test_one_line_summary_shows_the_verdict_with_recovery_time_or_reason(held, violated):
     assert one_line(held, "runs/x", Paint()) == "halves: HELD (seed 7, recovered after 2.4 s; runs/x)"
     assert one_line(violated, "runs/x", Paint()).startswith("halves: VIOLATED: after-split: n4 and n5")
 
 
-def test_many_runs(held, violated, snapshot):
+def test_table_of_several_runs_matches_the_snapshot(held, violated, snapshot):
     rows = [
         ("halves.yaml", held, 0, ""),
         ("halves.yaml", violated, 1, ""),
@@ -111,7 +111,7 @@ def test_many_runs(held, violated, snapshot):
     assert runs_table(rows) == snapshot
 
 
-def test_counts_give_least_median_and_most(held):
+def test_run_counts_include_min_median_and_max_recovery_time(held):
     runs = []
     for seconds in (1.0, 4.0, 2.0):
         one = copy.deepcopy(held)
@@ -121,19 +121,19 @@ def test_counts_give_least_median_and_most(held):
     assert counts(runs) == "3 runs: 3 held\n  recovered after 1.0 s / 2.0 s / 4.0 s (min / median / max)"
 
 
-def test_recovery_is_of_what_comes_after_a_fault(held):
+def test_slowest_recovery_considers_only_after_expectations(held):
     held["expectations"][0]["recovery_s"] = 50.0
     assert slowest_recovery(held) == 2.4
 
 
-def test_an_activity_hits_nobody(held):
+def test_activity_row_shows_no_targets(held):
     held["faults"][0].update(name="drain", kind="activity", targets=[])
     (line,) = [line for line in summary(held, directory="r").splitlines() if "drain" in line]
     assert line.split()[:3] == ["drain", "(activity)", "–"]
 
 
 @pytest.mark.parametrize(("healed", "word"), [(True, "failed"), (None, "unfinished")])
-def test_an_activity_that_failed_is_neither_in_force_nor_healed(held, healed, word):
+def test_failed_or_unfinished_activity_is_not_shown_as_active_or_healed(held, healed, word):
     held["faults"][0].update(name="drain", kind="activity", targets=[], effective=None, healed=healed)
     (line,) = [line for line in summary(held, directory="r").splitlines() if "drain (" in line]
     assert line.split()[2:-2] == ["–", *word.split(), "–"]
@@ -146,7 +146,7 @@ LOAD = {
 }  # fmt: skip
 
 
-def test_what_clients_saw(held):
+def test_summary_shows_workload_counts_outages_and_latency(held):
     held["workload"] = {"payments": LOAD}
     text = "\n".join(lines_of(held, width=180))
     assert "payments: 1650 requests, 1363 acknowledged, 137 refused, 150 unknown, 3 lost\n" in text
@@ -156,7 +156,7 @@ def test_what_clients_saw(held):
     )
 
 
-def test_many_loads_leave_room(held):
+def test_long_workload_list_is_truncated_to_fit_one_screen(held):
     held["workload"] = {f"load{i}": {**LOAD, "lost": None, "outage": None} for i in range(5)}
     text = "\n".join(lines_of(held))
     assert "load1: 1650 requests, 1363 acknowledged, 137 refused, 150 unknown, lost" in text

@@ -15,7 +15,7 @@ def said(nodes, more=""):
     return [p.message for p in loaded(nodes, more).problems]
 
 
-def test_nodes_are_found_by_a_text_with_their_names():
+def test_find_accepts_a_template_with_the_node_name():
     group = "{count: 3, find: {pidfile: /run/$name.pid}, ports: {rpc: 80}, log: $name.log, run: [go, $index]}"
     scenario = loaded(group).scenario
     (made,) = scenario.network.groups
@@ -24,7 +24,7 @@ def test_nodes_are_found_by_a_text_with_their_names():
     assert (made.log, made.run, made.stay_down) == ("$name.log", ("go", "$index"), frozenset())
 
 
-def test_a_group_without_a_command_cannot_be_started_again():
+def test_group_without_a_run_command_cannot_be_restarted():
     (made,) = loaded("{find: {netns: lab}}").scenario.network.groups
     assert made.stay_down == {"n1"}
 
@@ -42,14 +42,14 @@ def test_a_group_without_a_command_cannot_be_started_again():
         ("{find: {netns: lab}, restarts: always}", "supervisor"),
     ],
 )
-def test_what_does_not_go_with_nodes_that_are_found(nodes, words):
+def test_invalid_settings_for_attached_nodes_are_rejected(nodes, words):
     assert any(words in text for text in said(nodes)), said(nodes)
 
 
-def test_an_attached_network_has_no_setup():
+def test_setup_is_rejected_for_an_attached_network():
     assert any("'setup'" in t for t in said("{find: {netns: lab}}", "  setup: [{run: [x]}]\n"))
 
 
-def test_only_found_nodes_have_addresses_of_their_own():
+def test_addresses_key_is_rejected_for_the_local_driver():
     local = HEAD.replace("attach", "local") + "  nodes: {run: [x], addresses: [10.0.0.1]}\n"
     assert any("driver: attach" in p.message for p in load(local, file="x.yaml").problems)

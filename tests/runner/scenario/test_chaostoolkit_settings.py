@@ -148,7 +148,7 @@ def cases():
 
 
 @pytest.mark.parametrize("name", cases())
-def test_says_what_is_wrong_and_where(name):
+def test_error_has_the_expected_message_and_position(name):
     text, said = cases()[name]
     plain, places = marked(text)
     loaded = load(plain, file="x.yaml")
@@ -173,7 +173,7 @@ WRITTEN = """\
 """
 
 
-def test_text_is_left_as_it_is():
+def test_parameters_are_not_substituted_inside_an_activity():
     more = "parameters: {lasting: 5s, more: x}\n"
     made = good(
         scenario(
@@ -192,7 +192,7 @@ def test_text_is_left_as_it_is():
     assert again.timeline[0].fault.activity == activity
 
 
-def test_probes_are_the_toolkits_wherever_they_stand():
+def test_probes_are_collected_verbatim_from_every_scenario_section():
     probe = "{probe: {name: p%d, tolerance: '$x', provider: {type: http, url: '${base}/%d'}}}"
     text = scenario(
         more=f"define: {{d: {probe % (1, 1)}}}\nabort: [{{when: {probe % (2, 2)}}}]\n",
@@ -206,13 +206,13 @@ def test_probes_are_the_toolkits_wherever_they_stand():
     assert all(key.startswith(p["name"] + "-") for key, p in found.items())
 
 
-def test_a_name_that_is_probe_is_no_probe():
+def test_partition_side_named_probe_is_not_parsed_as_a_probe():
     sides = "{at: 1s, for: 5s, partition: {sides: {probe: {of: $whom}, others: rest}}}"
     made = good(scenario(more="parameters: {whom: n1}\n", step=sides))
     assert made.timeline[0].fault.sides["probe"].of == ("n1",)
 
 
-def test_files_that_others_may_read_have_no_secret_that_is_written_out():
+def test_inline_secrets_are_redacted_from_the_saved_scenario():
     elsewhere = "key: {type: env, key: KEY}, all: {type: vault, path: apps/shop}"
     more = f"chaostoolkit: {{secrets: {{door: {{pin: 90210, {elsewhere}}}, plain: sesame}}, controls: []}}\n"
     made = good(scenario(more=more))
@@ -224,7 +224,7 @@ def test_files_that_others_may_read_have_no_secret_that_is_written_out():
     assert list(redacted_secrets(made.chaostoolkit.secrets)) == []
 
 
-def test_parameters_are_part_of_the_configuration():
+def test_scenario_parameters_are_merged_into_the_toolkit_configuration():
     more = "parameters: {lasting: 5s, base: x}\nchaostoolkit: {configuration: {base: y, other: '$z'}}\n"
     step = "{at: 1s, activity: {provider: {type: process, path: '${lasting}', configuration: [base]}}}"
     made = good(scenario(more=more, step=step))
@@ -232,13 +232,13 @@ def test_parameters_are_part_of_the_configuration():
     assert good(scenario()).chaostoolkit.configuration == {}
 
 
-def test_a_parameter_that_the_toolkit_does_not_take_is_never_used():
+def test_parameter_referenced_without_braces_in_an_activity_counts_as_unused():
     step = "{at: 1s, activity: {provider: {type: process, path: $lasting}}}"
     problems = load(scenario(more="parameters: {lasting: 5s}\n", step=step), file="x.yaml").problems
     assert ["parameter 'lasting' is never used" in str(p) for p in problems] == [True]
 
 
-def test_rollbacks_have_names_and_types():
+def test_rollbacks_get_default_names_and_types():
     made = good(
         scenario(more=f"chaostoolkit: {{rollbacks: [{{{RUN}}}, {{name: back, type: probe, {RUN}}}]}}\n")
     )
@@ -248,7 +248,7 @@ def test_rollbacks_have_names_and_types():
     ]
 
 
-def test_what_is_started_beside_the_network_is_known_with_its_place():
+def test_external_programs_are_listed_with_their_source_lines():
     text = scenario(
         more="chaostoolkit:\n  controls: [{name: c, provider: {type: python, module: m}}]\n"
         f"  rollbacks:\n    - {{{RUN}}}\n  configuration: {{d: {{type: probe, {RUN}}}}}\n",
@@ -278,7 +278,7 @@ def test_what_is_started_beside_the_network_is_known_with_its_place():
         ({"timeout": 3, "pauses": {"before": 10, "after": 5}}, 18),
     ],
 )
-def test_how_long_an_activity_may_take(activity, seconds):
+def test_activity_timeout_is_derived_from_its_type_and_settings(activity, seconds):
     assert activity_timeout_s(activity) == seconds
 
 
@@ -296,5 +296,5 @@ def test_how_long_an_activity_may_take(activity, seconds):
         ({"type": "process", "path": "x" * 500}, "x" * 97 + "..."),
     ],
 )
-def test_what_is_run_in_words(provider, words):
+def test_activity_description_summarises_its_provider(provider, words):
     assert describe_activity({"provider": provider}) == words

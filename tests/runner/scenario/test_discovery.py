@@ -48,7 +48,7 @@ def said(loaded):
     return [str(p) for p in loaded.problems]
 
 
-def test_a_file_is_checked_without_looking():
+def test_scenario_loads_without_running_discovery():
     network = load(TEXT, file="x.yaml").scenario.network
     assert not network.surveyed
     assert network.place == {"context": "test", "namespace": "chain", "agent": {"image": "tools:1"}}
@@ -58,7 +58,7 @@ def test_a_file_is_checked_without_looking():
     assert (boot.name, boot.members) == ("boot", ())
 
 
-def test_who_was_found_is_part_of_the_scenario():
+def test_discovered_nodes_are_added_to_the_scenario():
     loaded, asked = looked()
     assert said(loaded) == []
     assert [network.surveyed for network, _ in asked] == [False]
@@ -73,14 +73,14 @@ def test_who_was_found_is_part_of_the_scenario():
     assert nodes[0].labels == {"app": "miner", "price": "$5"}
 
 
-def test_what_a_run_writes_down_is_read_without_looking_again():
+def test_resolved_scenario_reloads_without_rediscovery():
     first = looked()[0].scenario
     again = load(first.resolved)
     assert said(again) == []
     assert again.scenario.network == first.network
 
 
-def test_names_are_checked_once_they_are_known():
+def test_node_names_are_validated_after_discovery():
     text = TEXT.replace("isolate: boot-0", "isolate: boot-7")
     assert load(text, file="x.yaml").problems == []
     assert said(looked(text)[0]) == [
@@ -88,19 +88,19 @@ def test_names_are_checked_once_they_are_known():
     ]
 
 
-def test_choices_are_checked_once_nodes_are_known():
+def test_selectors_are_validated_after_discovery():
     text = TEXT.replace("zone: eu}", "zone: mars}")
     (problem,) = said(looked(text)[0])
     assert problem.startswith("x.yaml:12:")
 
 
-def test_nobody_is_found():
+def test_group_with_no_discovered_nodes_is_an_error():
     assert said(looked(boot=())[0]) == [
         "x.yaml:10:27: no nodes were discovered: no running pod matches 'find'"
     ]
 
 
-def test_a_node_of_two_groups():
+def test_node_matched_by_two_groups_is_an_error():
     (problem,) = said(looked(QUIET, boot=MINERS[:1])[0])
     assert (
         problem == "x.yaml:10:21: 'miner-0' is matched by two groups: "
@@ -108,7 +108,7 @@ def test_a_node_of_two_groups():
     )
 
 
-def test_a_node_that_is_called_like_a_group():
+def test_node_with_the_same_name_as_a_group_is_an_error():
     (problem,) = said(looked(QUIET, boot=(NodeInfo("miners", "boot", 0),))[0])
     assert "discovered node 'miners' has the same name as a group" in problem
 
@@ -122,7 +122,7 @@ def test_a_node_that_is_called_like_a_group():
         ({"labels": {"zone": "eu"}, "annotations": {"a/b": "0"}}, "is '0', which is not a valid stake"),
     ],
 )
-def test_nodes_that_do_not_say_what_is_asked(marks, words):
+def test_missing_or_invalid_zone_or_stake_metadata_is_an_error(marks, words):
     def survey(network, *, folder):
         return {"miners": (discovered_node(network.groups[0], "v1", **marks),), "boot": BOOT}
 
@@ -131,7 +131,7 @@ def test_nodes_that_do_not_say_what_is_asked(marks, words):
     assert words in said(loaded)[0]
 
 
-def test_nodes_say_their_zone_and_stake():
+def test_zone_and_stake_are_read_from_labels_and_annotations():
     (group, _) = load(TEXT, file="x.yaml").scenario.network.groups
     labels = {"zone": "eu", "com.docker.compose.config-hash": "0123"}
     node = discovered_node(group, "v1", labels=labels, annotations={"a/b": "2.5"}, host="h")
@@ -139,7 +139,7 @@ def test_nodes_say_their_zone_and_stake():
     assert node.labels == {"zone": "eu"}
 
 
-def test_what_cannot_be_asked_is_no_problem_of_the_file():
+def test_unreachable_cluster_raises_a_network_error_not_a_scenario_error():
     def survey(network, *, folder):
         raise NetworkError("no cluster answers")
 
@@ -147,25 +147,25 @@ def test_what_cannot_be_asked_is_no_problem_of_the_file():
         load(TEXT, file="x.yaml", survey=survey)
 
 
-def test_a_problem_without_a_place_is_the_networks():
+def test_discovery_error_without_a_group_points_at_the_network_section():
     def survey(network, *, folder):
         raise Missing("no such namespace")
 
     assert said(load(TEXT, file="x.yaml", survey=survey)) == ["x.yaml:4:3: no such namespace"]
 
 
-def test_networks_that_say_who_there_is_are_not_asked():
+def test_local_network_skips_discovery():
     local = TEXT[: TEXT.index("network:")] + "network: {driver: local, nodes: {count: 3, use: devnet}}\n"
     assert looked(local)[1] == []
 
 
-def test_one_group_needs_no_brackets():
+def test_single_group_can_be_written_without_a_list():
     text = TEXT[: TEXT.index("  nodes:")] + "  nodes: {find: {pod: v*}}\n"
     loaded = load(text, file="x.yaml", survey=lambda network, folder: {"nodes": MINERS})
     assert [n.name for n in nodes_of(loaded.scenario.network)] == ["miner-0", "miner-1"]
 
 
-def test_nodes_that_nobody_starts_again_are_not_kept_down():
+def test_kill_of_a_node_that_cannot_be_restarted_is_rejected():
     text = TEXT.replace("{of: miners, zone: eu}", "boot")
     scenario = looked(text)[0].scenario
     with pytest.raises(PlanError, match="boot-1 cannot be restarted"):
@@ -173,7 +173,7 @@ def test_nodes_that_nobody_starts_again_are_not_kept_down():
 
 
 @pytest.mark.parametrize("fault", ["kill: {of: boot-0, wipe: true}", "restart: {of: boot-0, wipe: true}"])
-def test_disks_of_pods_are_not_wiped(fault):
+def test_wiping_a_pod_warns_that_its_data_directory_is_unknown(fault):
     lasts = "for: 5s, " if "kill" in fault else ""
     scenario = looked(f"{QUIET}timeline:\n  - {{at: 5s, {lasts}{fault}}}\n")[0].scenario
     (warning,) = make(scenario, nodes_of(scenario.network), 1).warnings
@@ -181,7 +181,7 @@ def test_disks_of_pods_are_not_wiped(fault):
     assert "set 'wipe: false'" in warning
 
 
-def test_numbers_in_names_are_sorted_by_their_size():
+def test_node_names_are_sorted_in_natural_order():
     names = ["v10", "v2", "v-1", "v", "a3"]
     assert [n.name for n in sorted((NodeInfo(n, "", 0) for n in names), key=natural_sort_key)] == [
         "a3",

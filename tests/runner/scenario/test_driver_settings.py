@@ -52,13 +52,13 @@ def said(old="", new=""):
     return [str(problem) for problem in load(TEXT.replace(old, new), file="x.yaml").problems]
 
 
-def test_its_keys_and_groups_are_read():
+def test_custom_driver_keys_and_groups_are_parsed():
     network = load(TEXT, file="x.yaml").scenario.network
     assert network.place == {"port": "Kiel"}
     assert [group.find for group in network.groups] == [{"fleet": "north*"}]
 
 
-def test_its_mistakes_are_told():
+def test_custom_driver_validation_errors_are_reported_with_positions():
     assert said("  port: Kiel\n") == [
         "x.yaml:3:3: 'port' is missing in the network: where the ships are, such as port: Kiel"
     ]
@@ -73,7 +73,7 @@ def test_its_mistakes_are_told():
     ]
 
 
-def test_others_do_not_have_its_keys():
+def test_custom_driver_key_is_rejected_for_other_drivers():
     assert "x.yaml:4:3: 'port' belongs to driver ships, not to docker" in said(
         "driver: ships", "driver: docker"
     )

@@ -28,7 +28,7 @@ def problems(text, folder):
     return [problem.message for problem in load(text, file=str(folder / "s.yaml")).problems]
 
 
-def test_nodes_are_dealt_to_the_hosts_that_their_group_names(tmp_path):
+def test_nodes_are_assigned_round_robin_to_the_hosts_of_their_group(tmp_path):
     find = 'find: {unit: "chain@$index"}'
     text = network(f"[{{group: v, count: 3, {find}}}, {{group: w, names: w, count: 2, host: eu, {find}}}]")
     assert hosts(text, tmp_path) == [("east", "west", "east"), ("west", "west")]
@@ -47,7 +47,7 @@ def test_a_shortage_of_hosts_is_named_as_the_cause(tmp_path):
     assert problem.startswith("only 2 hosts were found for 3 nodes (east, west)")
 
 
-def test_a_run_keeps_the_hosts_and_not_the_name_of_their_file(tmp_path):
+def test_resolved_scenario_embeds_the_hosts_instead_of_the_inventory_path(tmp_path):
     (tmp_path / "hosts.ini").write_text("[eu]\na ansible_host=192.0.2.1\nb\n")
     text = network("{count: 2, host: eu, find: {unit: chain}}", "hosts.ini")
     loaded = load(text, file=str(tmp_path / "s.yaml"))
@@ -83,7 +83,7 @@ def of_state(folder, more):
     )
 
 
-def test_of_a_state_only_what_is_allowed_is_touched(tmp_path):
+def test_only_allowlisted_machines_of_a_terraform_state_become_hosts(tmp_path):
     loaded = load(of_state(tmp_path, ("host: v", ", allow: [t-1]")), file=str(tmp_path / "s.yaml"))
     assert loaded.problems == []
     assert loaded.told == [
@@ -116,7 +116,7 @@ def test_of_a_state_only_what_is_allowed_is_touched(tmp_path):
         (("host: v", ", allow: [t-1], inventory: [prod]"), "'inventory' and 'terraform' cannot be combined"),
     ],
 )
-def test_nothing_else_of_a_state_is_touched(tmp_path, more, said):
+def test_missing_or_invalid_terraform_allowlist_or_host_is_rejected(tmp_path, more, said):
     found = problems(of_state(tmp_path, more), tmp_path)
     assert len(found) == 1, found
     assert said in found[0]
@@ -127,7 +127,7 @@ def test_a_missing_address_is_not_reported_as_an_exclusion(tmp_path):
     assert (len(loaded.problems), loaded.told) == (1, [])
 
 
-def test_the_token_of_consul_stands_elsewhere(tmp_path, monkeypatch):
+def test_consul_token_source_and_destination_are_validated(tmp_path, monkeypatch):
     monkeypatch.delenv("CHAIN_TOKEN", raising=False)
     text = network("{find: {unit: chain}}").replace(
         "inventory: [east, {name: west, address: 192.0.2.7, groups: [eu]}]",
@@ -163,11 +163,11 @@ def test_the_token_of_consul_stands_elsewhere(tmp_path, monkeypatch):
         ),
     ],
 )
-def test_what_is_wrong_with_hosts_is_said(tmp_path, text, said):
+def test_invalid_host_settings_are_rejected_with_a_specific_error(tmp_path, text, said):
     assert any(said in message for message in problems(text, tmp_path)), problems(text, tmp_path)
 
 
-def test_a_run_is_read_again_where_its_ssh_config_is_gone(tmp_path):
+def test_resolved_scenario_reloads_after_its_ssh_config_is_deleted(tmp_path):
     config, scenario = tmp_path / "config", tmp_path / "one.yaml"
     config.touch()
     find = "find: {pidfile: /run/$name.pid}, ports: {p2p: 7000}"

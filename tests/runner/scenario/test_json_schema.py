@@ -20,7 +20,7 @@ def validator():
     return Draft202012Validator(schema())
 
 
-def test_it_is_a_schema():
+def test_schema_is_valid_draft_2020_12():
     Draft202012Validator.check_schema(schema())
 
 
@@ -44,12 +44,12 @@ def test_a_sweep_is_valid(validator):
 
 
 @pytest.mark.parametrize("sample", SAMPLES, ids=lambda p: p.stem)
-def test_what_is_accepted_is_valid(sample, validator):
+def test_scenarios_accepted_by_the_loader_pass_the_schema(sample, validator):
     assert load(sample).scenario is not None
     assert [e.message for e in validator.iter_errors(read(sample.read_bytes(), "x").data)] == []
 
 
-def test_the_first_scenario_is_valid(validator):
+def test_starter_template_passes_the_schema(validator):
     assert list(validator.iter_errors(read(starter_template.text(), "x").data)) == []
 
 
@@ -83,6 +83,6 @@ def test_the_first_scenario_is_valid(validator):
         scenario(network="network: {driver: lokal, nodes: {count: 3}}\n"),
     ],
 )
-def test_what_is_wrong_in_itself_is_not_valid(text, validator):
+def test_structurally_invalid_scenarios_fail_the_schema(text, validator):
     assert load(text, file="x").scenario is None
     assert list(validator.iter_errors(read(text, "x").data))

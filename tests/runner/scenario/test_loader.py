@@ -32,7 +32,7 @@ def bad(text, **options):
 
 
 @pytest.mark.parametrize("sample", SAMPLES, ids=lambda p: p.stem)
-def test_samples_are_accepted(sample):
+def test_sample_scenarios_load_without_errors(sample):
     assert [str(p) for p in load(sample).problems] == []
 
 
@@ -40,7 +40,7 @@ def test_samples_are_accepted(sample):
 @pytest.mark.parametrize(
     "write", [json.dumps, partial(yaml.safe_dump, sort_keys=False)], ids=["json", "yaml"]
 )
-def test_what_was_resolved_is_the_same_scenario(sample, write, tmp_path):
+def test_resolved_scenario_round_trips_through_json_and_yaml(sample, write, tmp_path):
     scenario = load(sample).scenario
     assert scenario is not None
     copy = tmp_path / "scenario.yaml"
@@ -51,12 +51,12 @@ def test_what_was_resolved_is_the_same_scenario(sample, write, tmp_path):
     assert load(scenario.resolved).scenario == scenario
 
 
-def test_the_first_scenario_is_right():
+def test_starter_template_loads_with_its_three_steps():
     made = good(starter_template.text())
     assert [s.name for s in made.timeline] == ["split", "skew", "crash"]
 
 
-def test_values():
+def test_step_times_durations_and_ranges_are_parsed():
     made = good(
         scenario(
             step=(
@@ -75,7 +75,7 @@ def test_values():
     assert step.line == 4
 
 
-def test_modifiers():
+def test_onset_heal_and_flap_modifiers_are_parsed():
     made = good(
         scenario(
             step=(
@@ -90,7 +90,7 @@ def test_modifiers():
     assert made.timeline[1].flap.lasting == Duration(2)
 
 
-def test_expressions():
+def test_definitions_negations_and_bounds_are_parsed():
     made = good(
         scenario(
             more="define: {healthy: [connected, {agree: head}]}\n",
@@ -106,7 +106,7 @@ def test_expressions():
     assert is_ == Is(bound="synced", of="n1", share="3")
 
 
-def test_steps_and_expectations_without_a_name_get_one_that_nobody_has():
+def test_unnamed_steps_and_expectations_get_unique_names():
     made = good(
         scenario(
             step=(
@@ -127,7 +127,7 @@ def test_steps_and_expectations_without_a_name_get_one_that_nobody_has():
     assert [e.name for e in made.expect] == ["after kill-3", "after kill-3 2", "always"]
 
 
-def test_groups():
+def test_node_groups_and_network_settings_are_parsed():
     made = load(COMMANDS).scenario
     boot, validators = made.network.groups
     assert boot.members == ("boot",)
@@ -143,7 +143,7 @@ def test_groups():
     assert (again.folder, again.home) == (made.folder, made.home)
 
 
-def test_another_network_leaves_the_scenario_where_it_is(tmp_path):
+def test_network_override_does_not_change_the_scenario_directory(tmp_path):
     elsewhere = tmp_path / "elsewhere" / "network.yaml"
     elsewhere.parent.mkdir()
     elsewhere.write_text("driver: local\nnodes: {count: 2, use: devnet}\n")
@@ -152,24 +152,24 @@ def test_another_network_leaves_the_scenario_where_it_is(tmp_path):
     assert (Path(made.folder), Path(made.home)) == (elsewhere.parent, tmp_path)
 
 
-def test_words_of_commands_stay_as_they_were_written():
+def test_command_arguments_are_kept_as_literal_strings():
     boot, validators = load(COMMANDS).scenario.network.groups
     assert boot.run[-6:] == ("--version", "1.10", "--hex", "0x1F", "--debug", "true")
     assert validators.env == {"GOMAXPROCS": "2", "EMPTY": ""}
 
 
-def test_facts_of_a_node_are_left_for_its_commands_and_parameters_are_put_in():
+def test_commands_substitute_parameters_but_keep_node_variables():
     _, validators = load(COMMANDS, params={"level": "deb$$ug"}).scenario.network.groups
     assert validators.run[-4:] == ("--level", "deb$$ug", "--tag", "a$$b")
     assert validators.run[5] == "$boot.id@$boot.address:26656"
 
 
-def test_parameters_in_texts():
+def test_parameters_are_substituted_inside_strings():
     that = load(COMMANDS).scenario.expect[1].that.parts[1]
     assert that.inner.predicate.text == "panic: info $"
 
 
-def test_units_and_the_layer_of_the_built_in_network():
+def test_protocol_time_units_resolve_from_the_devnet_layer_duration():
     assert good(scenario()).network.units == {"layer": 1.0}
     own = (
         "network: {driver: local, units: {epoch: 4 layers, day: 2 epochs}, nodes: {count: 3, "
@@ -180,7 +180,7 @@ def test_units_and_the_layer_of_the_built_in_network():
     assert made.network.groups[0].options == {"layer": Duration(500, "ms")}
 
 
-def test_numbers_of_yaml_1_2():
+def test_yaml_1_2_octal_and_hex_numbers_are_parsed():
     made = good(scenario(more="seed: 0o17\n"))
     assert made.seed == 15
     assert good(scenario(more="seed: 0x1F\n")).seed == 31
@@ -189,7 +189,7 @@ def test_numbers_of_yaml_1_2():
 # -- parameters
 
 
-def test_a_parameter_from_the_command_line():
+def test_command_line_parameter_overrides_the_default():
     text = scenario(
         more="parameters: {lasting: 5s, many: 1}\n", step="{at: 1s, for: $lasting, kill: {pick: $many}}"
     )
@@ -200,7 +200,7 @@ def test_a_parameter_from_the_command_line():
     assert made.parameters == {"lasting": "9s", "many": "40%"}
 
 
-def test_a_bad_parameter_is_named_where_it_is_used():
+def test_invalid_parameter_value_is_reported_where_it_is_used():
     text = scenario(more="parameters: {lasting: 5}\n", step="{at: 1s, for: $lasting, kill: n1}")
     assert bad(text) == [
         "x.yaml:5:19: 5 is not a duration: write 500ms, 10s, 2m, 1h or protocol time such as '2 layers' "
@@ -208,14 +208,14 @@ def test_a_bad_parameter_is_named_where_it_is_used():
     ]
 
 
-def test_a_parameter_that_is_not_there():
+def test_unknown_command_line_parameter_is_rejected_with_a_suggestion():
     text = scenario(more="parameters: {lasting: 5s}\n", step="{at: 1s, for: $lasting, kill: n1}")
     assert bad(text, params={"lastin": "3s"}) == [
         "--param lastin: the scenario has no parameter 'lastin'; did you mean 'lasting'?"
     ]
 
 
-def test_a_parameter_that_stands_on_another():
+def test_parameter_cannot_refer_to_another_parameter():
     text = scenario(more="parameters: {a: 5s, b: $a}\n", step="{at: $b, for: $a, kill: n1}")
     assert any("cannot refer to another" in line for line in bad(text))
 
@@ -223,7 +223,7 @@ def test_a_parameter_that_stands_on_another():
 # -- overrides
 
 
-def test_any_value_can_be_set():
+def test_set_option_overrides_any_value_by_path():
     text = scenario(step=STEP)
     made = good(
         text, sets=["network.nodes.count=20", "timeline.0.for=1m", "seed=9", "limits.time=5m", "about='a: b'"]
@@ -233,7 +233,7 @@ def test_any_value_can_be_set():
     assert (made.seed, made.limits.time, made.about) == (9, Duration(5, "m"), "a: b")
 
 
-def test_a_name_where_a_list_stands_goes_on_in_each_of_its_items():
+def test_set_path_without_an_index_applies_to_every_list_item():
     groups = "[{group: a, names: n, count: 4, use: devnet}, {group: b, names: m, count: 2, use: devnet}]"
     text = scenario(step=STEP, network=f"network: {{driver: local, nodes: {groups}}}\n")
     made = good(text, sets=["network.nodes.bugs=[forgets-peers]", "network.nodes.1.count=3"])
@@ -241,7 +241,7 @@ def test_a_name_where_a_list_stands_goes_on_in_each_of_its_items():
     assert [len(g.members) for g in made.network.groups] == [4, 3]
 
 
-def test_an_item_can_be_added_to_a_list():
+def test_set_option_can_append_a_list_item():
     made = good(scenario(step=STEP), sets=["timeline.1={at: 50s, for: 5s, pause: n2}"])
     assert [s.kind for s in made.timeline] == ["kill", "pause"]
 
@@ -268,12 +268,12 @@ def test_an_item_can_be_added_to_a_list():
         ("timeline.0.kill.of=[n1, n9]", "--set timeline.0.kill.of: there is no node, group or step 'n9'"),
     ],
 )
-def test_what_is_set_is_checked_like_the_file(override, said):
+def test_set_values_are_validated_like_file_values(override, said):
     (found,) = bad(scenario(step=STEP), sets=[override])
     assert found.startswith(said)
 
 
-def test_a_value_that_is_no_yaml():
+def test_set_value_with_invalid_yaml_is_rejected():
     (found,) = bad(scenario(), sets=["seed=[1"])
     assert found.startswith("--set seed: invalid YAML")
 
@@ -281,14 +281,14 @@ def test_a_value_that_is_no_yaml():
 # -- the network's file
 
 
-def test_a_network_of_another_file():
+def test_set_option_applies_to_a_network_from_another_file():
     made = load(
         COMMANDS, network=COMMANDS.parent / "networks" / "chain.yaml", sets=["network.nodes.1.count=4"]
     )
     assert made.problems == []
 
 
-def test_a_mistake_in_the_network_is_at_its_file(tmp_path):
+def test_error_in_a_network_file_is_reported_at_that_file(tmp_path):
     (tmp_path / "net.yaml").write_text("driver: local\nnodes: {cuont: 3, use: devnet}\n")
     main = tmp_path / "x.yaml"
     main.write_text("seatrial: 1\nnetwork: net.yaml\nseeed: 1\n")
@@ -299,7 +299,7 @@ def test_a_mistake_in_the_network_is_at_its_file(tmp_path):
     ]
 
 
-def test_a_network_given_instead(tmp_path):
+def test_network_option_replaces_the_scenario_network(tmp_path):
     other = tmp_path / "other.yaml"
     other.write_text("driver: local\nnodes: {count: 3, use: devnet}\n")
     made = good(scenario(step=STEP), network=str(other))
@@ -309,7 +309,7 @@ def test_a_network_given_instead(tmp_path):
     ]
 
 
-def test_a_folder_of_bugs_is_found_from_the_file_or_from_where_one_stands(tmp_path, monkeypatch):
+def test_bugs_path_is_relative_to_the_file_or_to_the_cwd_when_overridden(tmp_path, monkeypatch):
     (tmp_path / "here").mkdir()
     (tmp_path / "file" / "mine").mkdir(parents=True)
     main = tmp_path / "file" / "x.yaml"
@@ -323,25 +323,25 @@ def test_a_folder_of_bugs_is_found_from_the_file_or_from_where_one_stands(tmp_pa
 # -- other ways in
 
 
-def test_a_file_that_is_not_there():
+def test_missing_scenario_file_is_reported():
     assert [str(p) for p in load("nowhere.yaml").problems] == [
         "nowhere.yaml: cannot be read: No such file or directory"
     ]
 
 
-def test_an_empty_file(tmp_path):
+def test_empty_scenario_file_is_reported(tmp_path):
     (tmp_path / "x.yaml").write_text("# nothing\n")
     (problem,) = load(tmp_path / "x.yaml").problems
     assert "the file is empty" in problem.message
 
 
-def test_the_hash_is_the_files():
+def test_scenario_hash_is_the_sha256_of_its_file():
     import hashlib
 
     assert load(COMMANDS).scenario.sha256 == hashlib.sha256(COMMANDS.read_bytes()).hexdigest()
 
 
-def test_a_step_keeps_its_line():
+def test_step_records_its_source_line():
     made = load(COMMANDS).scenario
     assert made.timeline[0].line == 6
 

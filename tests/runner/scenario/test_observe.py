@@ -34,7 +34,7 @@ def asks(observe):
     return loaded.scenario.network.observe
 
 
-def test_a_preset_is_asked_at_the_ports_and_as_often_as_is_said(preset):
+def test_preset_ports_and_polling_interval_can_be_overridden(preset):
     plain = asks("unheard")
     assert [(a.http, dict(a.ports)) for a in plain] == [
         ("/status", {"rpc": 26657}),
@@ -45,23 +45,23 @@ def test_a_preset_is_asked_at_the_ports_and_as_often_as_is_said(preset):
     assert [a.every.seconds() for a in changed] == [1, 2]
 
 
-def test_a_preset_and_questions_of_ones_own_in_one_list(preset):
+def test_presets_and_custom_queries_can_be_mixed_in_one_list(preset):
     found = asks("[unheard, {rpc: version, ports: {rpc: 1}, facts: {version: .}}]")
     assert [a.rpc for a in found] == [None, None, "version"]
 
 
-def test_a_preset_is_printed_as_its_file(preset):
+def test_explain_prints_the_preset_file(preset):
     assert PRESET in text(explain("unheard"))
     assert explain("unheard")["facts"] == ["height", "peers"]
 
 
-def test_every_preset_can_be_read():
+def test_every_preset_loads_with_usable_queries():
     for name, one in observe.all_presets().items():
         assert one.asks, name
         assert all(ask.ports or ask.command or ask.log or ask.is_derived for ask in one.asks), name
 
 
-def test_what_is_sent_is_left_as_it_is_and_reads_as_itself_again():
+def test_post_body_keeps_its_types_and_round_trips():
     text = NETWORK.replace("network:", "parameters: {n: 7}\nnetwork:", 1)
     sent = "{http: /, ports: {r: 1}, facts: {a: b}, post: {run: 5, log: 1.5, none: null, n: $n, t: 'x$n'}}"
     made = load(text + sent + "\n").scenario
@@ -107,26 +107,26 @@ def test_what_is_sent_is_left_as_it_is_and_reads_as_itself_again():
         ("[devnet, devnt]", "did you mean 'devnet'?"),
     ],
 )
-def test_a_mistake_is_said_once(observe, why):
+def test_invalid_observe_gives_exactly_one_error(observe, why):
     (problem,) = load(NETWORK + observe + "\n").problems
     assert why in problem.message
     assert problem.line == 5
 
 
-def test_facts_of_a_group_may_be_asked_for():
+def test_expectations_can_use_facts_from_a_group_observer():
     group = "{run: [x], ports: {r: 1}, observe: {http: /, facts: {leader: l}}}"
     text = f"seatrial: 1\nnetwork: {{driver: local, nodes: {group}}}\nexpect: [{{always: {{agree: FACT}}}}]\n"
     assert not load(text.replace("FACT", "leader")).problems
     assert "no observer provides the fact 'leder'" in load(text.replace("FACT", "leder")).problems[0].message
 
 
-def test_a_command_is_a_program_that_has_to_be_allowed():
+def test_observer_command_is_listed_as_an_external_program():
     (program,) = load(NETWORK + "{command: [redis-cli, info], facts: {role: role}}\n").scenario.programs
     assert (program.kind, program.name, program.runs) == ("question", "redis-cli", "redis-cli info")
     assert program.at.line == 5
 
 
-def test_a_point_that_is_asked_for_by_its_height_is_known():
+def test_block_queried_by_height_is_recognised_as_a_block_fact():
     (ask,) = asks("{rpc: getblockhash, params: [$height], ports: {r: 1}, facts: {head: [$height, .]}}")
     assert ask.facts == {"head": ["$height", "."]}
     assert observe.points_in([ask]) == {"head"}
@@ -136,7 +136,7 @@ PAGE = Path(__file__).resolve().parents[3] / "docs" / "observing.md"
 
 
 @pytest.mark.parametrize("example", re.findall(r"```yaml\n(.+?)```", PAGE.read_text(), re.S))
-def test_what_the_guide_shows_is_accepted(example):
+def test_documented_examples_load_without_errors(example):
     if not example.startswith("seatrial"):
         nodes = "  driver: local\n  nodes: {run: [x]}\n"
         example = "seatrial: 1\nnetwork:\n" + nodes + textwrap.indent(example, "  ")

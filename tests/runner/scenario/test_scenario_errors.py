@@ -479,7 +479,7 @@ def cases() -> dict[str, tuple[str, str]]:
 
 
 @pytest.mark.parametrize("name", cases())
-def test_says_what_is_wrong_and_where(name):
+def test_error_has_the_expected_message_and_position(name):
     text, said = cases()[name]
     plain, places = marked(text)
     loaded = load(plain, file="x.yaml")
@@ -489,12 +489,12 @@ def test_says_what_is_wrong_and_where(name):
     assert said in loaded.problems[0].message
 
 
-def test_the_texts_around_the_mistakes_are_right():
+def test_base_scenario_of_the_error_cases_is_valid():
     good = load(scenario(step=SPLIT, expect="{during: split, that: connected}"), file="x.yaml")
     assert good.problems == []
 
 
-def test_a_file_full_of_mistakes(snapshot):
+def test_errors_of_a_file_with_many_mistakes_match_the_snapshot(snapshot):
     text = """\
 seatrial: 1
 name: halves
@@ -527,7 +527,7 @@ limits: {time: 30, hit: 40}
     assert "\n".join(map(str, load(text, file="bad.yaml").problems)) == snapshot
 
 
-def test_networks_of_containers_and_pods_full_of_mistakes(snapshot):
+def test_docker_and_kubernetes_network_errors_match_the_snapshot(snapshot):
     text = """\
 seatrial: 1
 name: testnet

@@ -30,19 +30,19 @@ def expectation(phase, **times):
         ("always", {}, WindowTimes(10.0, 10.0, 30.0, 0.0)),
     ],
 )
-def test_a_window(phase, times, window):
+def test_window_times_are_computed_for_each_phase(phase, times, window):
     assert window_times(expectation(phase, **times), {"layer": 2.0}, 10.0, 30.0) == window
 
 
-def test_what_lasts_to_the_end_of_the_run_closes_with_it():
+def test_during_window_of_a_permanent_fault_has_no_closing_time():
     assert window_times(expectation("during"), {}, 10.0, None).closes is None
 
 
-def test_what_a_run_learnt_counts_where_nothing_is_said():
+def test_learned_hold_period_applies_unless_hold_is_set():
     assert within_and_hold(expectation("before"), {}, 7.5) == (BEFORE_WITHIN_S, 7.5)
     assert within_and_hold(expectation("before", hold="2s"), {}, 7.5) == (BEFORE_WITHIN_S, 2.0)
 
 
-def test_a_condition_is_waited_for_as_long_as_the_scenario_says():
+def test_wait_deadline_follows_within_and_is_infinite_without_it():
     assert wait_deadline(parse_duration("2 layers"), {"layer": 2.0}, 10.0) == 14.0
     assert wait_deadline(None, {}, 10.0) == inf

@@ -40,16 +40,16 @@ def said(text, **options):
         ("? [a]\n: b\n", "x.yaml:1:3: a key must be plain text"),
     ],
 )
-def test_text_that_is_no_yaml(text, expected):
+def test_invalid_yaml_is_reported_with_its_position(text, expected):
     assert any(line.startswith(expected) for line in said(text)), said(text)
 
 
-def test_bytes_that_are_no_text():
+def test_non_utf8_input_is_reported_with_its_position():
     assert said(b"seatrial: 1\nname: \xff\n") == ["x.yaml:2:7: not UTF-8 text: save it as UTF-8"]
     assert said("seatrial: 1\n".encode("utf-16")) == ["x.yaml:1:1: not UTF-8 text: save it as UTF-8"]
 
 
-def test_a_mark_of_the_byte_order_is_no_text():
+def test_utf8_byte_order_mark_is_ignored():
     assert load(b"\xef\xbb\xbf" + scenario().encode(), file="x.yaml").problems == []
 
 
@@ -66,11 +66,11 @@ def test_a_mark_of_the_byte_order_is_no_text():
     ],
     ids=["bytes", "depth", "mappings", "values", "aliases", "itself", "tag"],
 )
-def test_bombs(text, expected):
+def test_oversized_or_deeply_nested_yaml_aliases_and_tags_are_rejected(text, expected):
     assert any(expected in line for line in said(text))
 
 
-def test_definitions_that_double_each_time():
+def test_exponentially_expanding_definitions_are_rejected():
     names = "abcdefghijklmnopqrstuvwxyz"
     doubled = ", ".join(f"{x}{x}: [{y}{y}, {y}{y}]" for x, y in pairwise(names))
     text = scenario(more=f"define: {{{doubled}, zz: connected}}\n", expect="{before: faults, that: aa}")
@@ -78,7 +78,7 @@ def test_definitions_that_double_each_time():
 
 
 @pytest.mark.parametrize("forward", [True, False])
-def test_definitions_that_stand_on_each_other_without_end(forward):
+def test_very_deep_definition_chain_is_rejected(forward):
     lines = [f"d{i}: d{i - 1}" for i in range(1, 2000)]
     defined = ", ".join(["d0: connected", *lines] if forward else [*reversed(lines), "d0: connected"])
     text = scenario(more=f"define: {{{defined}}}\n", expect="{before: faults, that: d1999}")
@@ -86,14 +86,14 @@ def test_definitions_that_stand_on_each_other_without_end(forward):
 
 
 @pytest.mark.parametrize("forward", [True, False])
-def test_steps_that_wait_for_each_other_in_a_long_row(forward):
+def test_long_step_dependency_chain_loads_without_errors(forward):
     lines = [f"{{at: end of k{i - 1}, for: 1s, kill: n1, name: k{i}}}" for i in range(1, 2000)]
     first = "{at: 1s, for: 1s, kill: n1, name: k0}"
     steps = [first, *lines] if forward else [*reversed(lines), first]
     assert load(scenario(step="\n".join(steps)), file="x.yaml").problems == []
 
 
-def test_no_place_is_lost():
+def test_every_value_records_its_line_and_column():
     document = read("a: {b: [1, x]}\nc:\n  - d\n", "x.yaml")
     marks = {loc: (mark.line, mark.column) for loc, mark in document.values.items()}
     assert marks == {
@@ -108,7 +108,7 @@ def test_no_place_is_lost():
     assert document.words == {("a", "b", 0): "1"}
 
 
-def test_two_thousand_steps_are_read():
+def test_scenario_with_2000_steps_loads():
     steps = "\n".join(f"{{at: {i}s, for: 5s, kill: {{pick: 1}}}}" for i in range(2000))
     assert load(scenario(step=steps), file="x.yaml").problems == []
 
@@ -171,13 +171,13 @@ WORDS = st.sampled_from(
 
 @given(st.lists(WORDS, max_size=40).map(" ".join))
 @settings(max_examples=150, deadline=None)
-def test_words_in_any_order_give_problems_or_a_scenario(text):
+def test_random_token_sequences_never_crash_the_loader(text):
     assert isinstance(load(text + "\n", file="x.yaml"), Loaded)
 
 
 @given(st.binary(max_size=60))
 @settings(max_examples=80, deadline=None)
-def test_any_bytes_give_problems_or_a_scenario(raw):
+def test_arbitrary_bytes_never_crash_the_loader(raw):
     assert isinstance(load(raw, file="x.yaml"), Loaded)
 
 
@@ -206,7 +206,7 @@ PIECES = [
 
 @given(st.integers(0, len(SAMPLES) - 1), st.integers(0, 2**32))
 @settings(max_examples=200, deadline=None)
-def test_right_files_with_something_changed_give_problems_or_a_scenario(which, seed):
+def test_mutated_scenario_text_yields_either_errors_or_a_scenario(which, seed):
     rng = random.Random(seed)
     text = SAMPLES[which]
     for _ in range(rng.randint(1, 4)):
@@ -262,7 +262,7 @@ def _change(value, rng):
 
 @given(st.integers(0, len(SAMPLES) - 1), st.integers(0, 2**32))
 @settings(max_examples=300, deadline=None)
-def test_right_data_with_another_kind_of_value_give_problems_or_a_scenario(which, seed):
+def test_mutated_value_types_yield_either_errors_or_a_scenario(which, seed):
     rng = random.Random(seed)
     data = read(SAMPLES[which], "x").data
     for _ in range(rng.randint(1, 3)):

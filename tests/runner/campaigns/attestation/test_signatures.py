@@ -34,7 +34,7 @@ def run(folder):
     return folder / GOOD
 
 
-def test_the_signer_is_named_where_a_list_vouches_for_it(run, signers, verify):
+def test_signer_is_named_only_if_an_allowed_signers_file_lists_the_key(run, signers, verify):
     evidence.write_manifest(run, signers.with_name("mine"))
     code, said = verify(run, "--no-judge", "--signers", signers)
     assert (code, said[-1].partition(" with ED25519 key SHA256:")[0]) == (0, "signed by release@example.org")
@@ -42,7 +42,7 @@ def test_the_signer_is_named_where_a_list_vouches_for_it(run, signers, verify):
     assert (code, "signer not verified" in said[-1]) == (0, True)
 
 
-def test_another_signer_or_none_is_not_enough(run, signers, verify, tmp_path):
+def test_unsigned_manifest_or_unlisted_signer_fails_verification(run, signers, verify, tmp_path):
     evidence.write_manifest(run)
     words = (run, "--no-judge", "--signers", signers)
     assert verify(*words) == (
@@ -55,7 +55,7 @@ def test_another_signer_or_none_is_not_enough(run, signers, verify, tmp_path):
     assert f"which {signers} does not allow" in said[0]
 
 
-def test_evidence_that_was_made_to_fit_is_not_what_was_signed(run, signers, verify):
+def test_manifest_regenerated_after_tampering_does_not_match_the_signature(run, signers, verify):
     evidence.write_manifest(run, signers.with_name("mine"))
     signature = (run / "evidence.json.sig").read_bytes()
     put(run / "verdict.json", '"held"', '"violated"')
@@ -67,7 +67,7 @@ def test_evidence_that_was_made_to_fit_is_not_what_was_signed(run, signers, veri
     assert said[0].startswith("evidence.json.sig: the signature does not match")
 
 
-def test_evidence_signed_by_hand_counts_too(run, signers, verify):
+def test_manifest_signed_directly_with_ssh_keygen_verifies(run, signers, verify):
     evidence.write_manifest(run)
     mine = str(signers.with_name("mine"))
     subprocess.run(
@@ -76,7 +76,7 @@ def test_evidence_signed_by_hand_counts_too(run, signers, verify):
     assert verify(run, "--no-judge", "--signers", signers)[0] == 0
 
 
-def test_a_key_that_cannot_sign_is_told_before_anything_starts(tmp_path, capsys):
+def test_locked_or_missing_signing_key_is_reported_up_front(tmp_path, capsys):
     locked = key(tmp_path / "locked", "secret")
     with pytest.raises(SignatureError, match=f"the key has a passphrase: .* 'ssh-add {locked}'"):
         sign(b"", locked)
@@ -86,7 +86,7 @@ def test_a_key_that_cannot_sign_is_told_before_anything_starts(tmp_path, capsys)
     assert "none: signing key not found" in capsys.readouterr().err
 
 
-def test_without_openssh_the_remedy_is_told(run, signers, verify, monkeypatch):
+def test_missing_openssh_is_reported_with_the_fix(run, signers, verify, monkeypatch):
     evidence.write_manifest(run, signers.with_name("mine"))
     monkeypatch.setenv("PATH", "/nowhere")
     code, said = verify(run, "--no-judge")

@@ -10,14 +10,14 @@ from runner.records.compression import compress
 from tests.runner.campaigns.builders import BAD, GOOD, put
 
 
-def test_what_nobody_touched_is_verified(folder, verify):
+def test_unmodified_folder_verifies(folder, verify):
     code, said = verify(folder)
     assert (code, said[0].partition(";")[0]) == (0, "verified: do not launch"), said
     assert "2 runs, verdicts reproduced" in said[0]
     assert said[-1].startswith("not signed")
 
 
-def test_a_packed_journal_is_still_the_same(folder, verify):
+def test_compressed_journal_verifies_unless_it_is_truncated(folder, verify):
     compress(folder / GOOD / "journal.jsonl")
     code, said = verify(folder)
     assert (code, "2 runs, verdicts reproduced" in said[0]) == (0, True), said
@@ -28,7 +28,7 @@ def test_a_packed_journal_is_still_the_same(folder, verify):
 
 
 @pytest.mark.parametrize("name", ["gate.json", "summary.md", *(f"{GOOD}/{n}" for n in manifest.RUN_FILES)])
-def test_each_file_that_was_changed_or_taken_away_is_named(folder, verify, name):
+def test_each_changed_or_deleted_file_is_reported(folder, verify, name):
     with (folder / name).open("a") as file:
         file.write("\n")
     code, said = verify(folder, "--no-judge")
@@ -37,7 +37,7 @@ def test_each_file_that_was_changed_or_taken_away_is_named(folder, verify, name)
     assert verify(folder, "--no-judge")[1][0] == f"{name}: missing"
 
 
-def test_runs_that_came_or_went_are_one_finding_each(folder, verify):
+def test_added_and_removed_runs_are_one_finding_each(folder, verify):
     (folder / BAD).rename(folder / "trials/better")
     assert verify(folder)[1][:2] == [
         f"{BAD}: missing",
@@ -45,7 +45,7 @@ def test_runs_that_came_or_went_are_one_finding_each(folder, verify):
     ]
 
 
-def test_a_verdict_that_does_not_follow_is_found_though_all_hashes_fit(folder, verify):
+def test_forged_verdict_is_detected_from_the_journal_even_if_all_hashes_match(folder, verify):
     put(folder / BAD / "verdict.json", '"verdict": "violated"', '"verdict": "held"')
     put(folder / "gate.json", '"verdict": "violated"', '"verdict": "held"')
     put(folder / "gate.json", '"answer": "do not launch"', '"answer": "launch"')
@@ -73,7 +73,7 @@ def test_a_verdict_that_does_not_follow_is_found_though_all_hashes_fit(folder, v
         ('"held": "1/2"', '"held": "many"', "not a valid gate result"),
     ],
 )
-def test_what_a_gate_says_must_follow_from_its_trials(folder, verify, old, new, found):
+def test_gate_result_that_contradicts_its_trials_fails_verification(folder, verify, old, new, found):
     put(folder / "gate.json", old, new)
     manifest.write_manifest(folder)
     code, said = verify(folder)
@@ -81,12 +81,12 @@ def test_what_a_gate_says_must_follow_from_its_trials(folder, verify, old, new, 
     assert any(line.startswith("gate.json: ") and found in line for line in said), said
 
 
-def test_what_the_evidence_says_beside_the_hashes_is_compared_too(folder, verify):
+def test_manifest_metadata_is_checked_against_the_files(folder, verify):
     put(folder / "evidence.json", '"name": "', '"name": "better ')
     assert verify(folder)[1][0] == "evidence.json: the manifest's 'scenarios' field does not match the files"
 
 
-def test_a_single_run_has_evidence_too(folder, verify):
+def test_single_run_can_be_verified_with_its_own_manifest(folder, verify):
     run = folder / GOOD
     assert verify(run) == (2, [f"seatrial: {run}/evidence.json: the manifest is missing: {manifest.REMEDY}"])
     manifest.write_manifest(run)
@@ -95,7 +95,7 @@ def test_a_single_run_has_evidence_too(folder, verify):
     assert verify(run, "--no-judge")[1][0] == "verdict.json: changed"
 
 
-def test_evidence_that_is_still_true_stays_as_it_is(folder):
+def test_up_to_date_manifest_is_not_rewritten(folder):
     put(folder / "evidence.json", '"made": "2', '"made": "1')
     before = (folder / "evidence.json").read_text()
     manifest.write_manifest(folder)
@@ -105,7 +105,7 @@ def test_evidence_that_is_still_true_stays_as_it_is(folder):
     assert (folder / "evidence.json").read_text() != before
 
 
-def test_programs_and_machines_come_from_the_journals(folder):
+def test_manifest_takes_programs_and_machines_from_the_journals(folder):
     journal = folder / GOOD / "journal.jsonl"
     first, rest = journal.read_text().split("\n", 1)
     machine = {"name": "here", "kernel": "Linux 6", "architecture": "x86_64", "processors": 2}
@@ -125,7 +125,7 @@ def test_programs_and_machines_come_from_the_journals(folder):
 @pytest.mark.parametrize(
     "name", ["../outside", "/etc/hostname", "trials/../gate.json", "trials//n1.log", "a\x1b[2J"]
 )
-def test_paths_that_are_none_of_the_folders_are_refused(folder, verify, name):
+def test_unsafe_paths_in_a_manifest_are_rejected(folder, verify, name):
     data = json.loads((folder / "evidence.json").read_text())
     data["files"][name] = "0" * 64
     (folder / "evidence.json").write_text(json.dumps(data))
@@ -138,7 +138,7 @@ def test_paths_that_are_none_of_the_folders_are_refused(folder, verify, name):
 @pytest.mark.parametrize(
     "text", ["", "[]", "{", "[" * 100_000, '{"schema": 7}', '{"schema": 0, "files": 3}', "\x00\xff"]
 )
-def test_what_is_no_evidence_is_one_clear_error(folder, verify, text):
+def test_malformed_manifest_gives_one_short_error(folder, verify, text):
     (folder / "evidence.json").write_text(text, encoding="latin-1")
     code, said = verify(folder)
     assert (code, len(said)) == (2, 1)
@@ -146,12 +146,12 @@ def test_what_is_no_evidence_is_one_clear_error(folder, verify, text):
     assert len(said[0]) < 500
 
 
-def test_giants_are_not_read(folder, verify):
+def test_oversized_manifest_is_rejected(folder, verify):
     os.truncate(folder / "evidence.json", 1 << 40)
     assert verify(folder) == (2, [f"seatrial: {folder}/evidence.json: the file is larger than 64 MiB"])
 
 
-def test_links_are_not_followed(folder, verify, tmp_path):
+def test_verification_does_not_follow_symlinks(folder, verify, tmp_path):
     (folder / GOOD).rename(tmp_path / "elsewhere")
     (folder / GOOD).symlink_to(tmp_path / "elsewhere")
     plan = folder / BAD / "plan.json"
@@ -162,7 +162,7 @@ def test_links_are_not_followed(folder, verify, tmp_path):
     assert f"{BAD}/plan.json: changed: damaged or not a regular file" in said
 
 
-def test_a_scenario_that_names_another_file_is_not_judged_by(folder, verify, tmp_path):
+def test_run_whose_scenario_refers_to_an_external_file_is_not_judged_again(folder, verify, tmp_path):
     (tmp_path / "network.yaml").write_text("driver: local\nnodes: {count: 4, use: devnet}\n")
     text = "seatrial: 1\nname: x\nnetwork: ../../../network.yaml\ntimeline: []\nexpect: []\n"
     (folder / GOOD / "scenario.yaml").write_text(text)
@@ -173,7 +173,7 @@ def test_a_scenario_that_names_another_file_is_not_judged_by(folder, verify, tmp
     )
 
 
-def test_a_giant_verdict_is_named(folder, verify):
+def test_oversized_verdict_file_is_reported(folder, verify):
     os.truncate(folder / GOOD / "verdict.json", 65 << 20)
     said = verify(folder)[1]
     assert f"{GOOD}/verdict.json: changed" in said

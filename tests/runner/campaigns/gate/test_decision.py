@@ -29,7 +29,7 @@ def still(asked, done, running=()):
         ("19/20", "", "cannot tell", False),
     ],
 )
-def test_counts_decide(held, outcomes, answer, settled):
+def test_decision_follows_from_the_counts_of_held_and_violated_trials(held, outcomes, answer, settled):
     asked = gate(("a", 20), held=held)
     found = decide(asked, results("a", outcomes))
     assert (found.answer, found.is_settled) == (answer, settled)
@@ -37,21 +37,21 @@ def test_counts_decide(held, outcomes, answer, settled):
         assert still(asked, results("a", outcomes))
 
 
-def test_what_must_never_happen_outweighs_all_counts():
+def test_violated_never_predicate_fails_the_gate_regardless_of_counts():
     done = results("a", "+" * 8) + results("a", "-", first=9, broken=("no_conflict",))
     found = decide(gate(("a", 10), held="1/2", never=("no_conflict",)), done)
     assert found.answer == "do not launch"
     assert "'no_conflict' must never be violated, and was in a 9" in found.reasons[0]
 
 
-def test_every_trial_is_run_where_something_must_never_happen():
-    """Enough have held, and yet the next could show it."""
+def test_gate_with_a_never_predicate_passes_only_after_all_trials():
+    """Enough trials have held, but the next one could still violate the predicate."""
     asked = gate(("a", 10), held="1/2", never=("no_conflict",))
     assert decide(asked, results("a", "+" * 9)).answer == "cannot tell"
     assert decide(asked, results("a", "+" * 10)).answer == "launch"
 
 
-def test_what_told_nothing_is_made_up_for_as_often_as_allowed():
+def test_inconclusive_trials_are_repeated_up_to_the_allowed_number():
     asked = gate(("a", 10), inconclusive=1)
     done = results("a", "+" * 9 + "?")
     assert [t.number for t in still(asked, done)] == [11]
@@ -63,24 +63,24 @@ def test_what_told_nothing_is_made_up_for_as_often_as_allowed():
     assert "2 trials were inconclusive, 1 allowed; a 9: because ?" in found.reasons[0]
 
 
-def test_inconclusive_trials_never_launch():
+def test_gate_does_not_pass_on_inconclusive_trials_alone():
     assert decide(gate(("a", 3), inconclusive=5), results("a", "???")).answer == "cannot tell"
 
 
-def test_a_series_that_never_tells_anything_is_given_up():
+def test_series_with_only_inconclusive_trials_is_abandoned():
     asked = gate(("a", 9), "b", inconclusive=9)
     done = results("a", "?" * MAX_INCONCLUSIVE_ATTEMPTS)
     assert [t.series for t in still(asked, done)] == ["b"]
 
 
-def test_who_found_the_network_unwell_counts_against_the_one_before():
+def test_unhealthy_network_at_trial_start_counts_against_the_previous_trial():
     held, unwell = results("a", "+"), results("a", "?", first=2, unwell=True)
     asked = gate(("a", 2))
     assert decide(asked, [replace(held[0], left_unwell=True), *unwell]).answer == "do not launch"
     assert [t.number for t in still(asked, [*held, *unwell])] == [3]
 
 
-def test_what_fails_without_any_fault_is_said_so():
+def test_violated_control_trial_fails_the_gate_with_its_own_reason():
     asked = gate("a", undisturbed=1)
     assert [str(t) for t in still(asked, [])] == ["a undisturbed 1", "a 1"]
     assert decide(asked, results("a", "+")).answer == "cannot tell"
@@ -91,7 +91,7 @@ def test_what_fails_without_any_fault_is_said_so():
     )
 
 
-def test_slower_than_before():
+def test_recovery_slower_than_the_baseline_fails_the_gate():
     rng = random.Random(1)
     before = Baseline("old", {"a": {"after split": [10 * rng.uniform(0.7, 1.4) for _ in range(20)]}})
     asked = gate(("a", 20), slower=0.5)
@@ -103,7 +103,7 @@ def test_slower_than_before():
     assert decide(asked, slow).answer == "launch", "there is nothing to compare with"
 
 
-def test_series_take_turns():
+def test_trials_of_different_series_are_interleaved():
     asked = gate(("a", 2), ("b", 4))
     assert [str(t) for t in still(asked, [])] == ["a 1", "b 1", "b 2", "a 2", "b 3", "b 4"]
     running = still(asked, [])[:2]
@@ -111,8 +111,8 @@ def test_series_take_turns():
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_whatever_comes_out_it_ends_and_says_why(seed):
-    """One trial after another with any outcome: no launch without what the rules ask for."""
+def test_gate_terminates_with_a_reason_for_random_outcomes(seed):
+    """The gate never passes unless its rules are met."""
     rng = random.Random(seed)
     asked = gate(
         ("a", rng.randint(1, 6)), ("b", rng.randint(1, 6)), held=str(Fraction(rng.randint(1, 4), 4)),

@@ -38,7 +38,7 @@ def read(tmp_path):
     return call
 
 
-def test_all_that_can_be_written(read, tmp_path):
+def test_gate_file_with_every_option_is_parsed(read, tmp_path):
     found = read("""
 seatrial: 1
 gate: launch
@@ -113,7 +113,7 @@ def gate(scenarios="[{file: split.yaml}]", more=""):
         (gate("[{file: split.yaml, times: 20000}]"), (3, 39), "must be <= 10000"),
     ],
 )
-def test_mistakes(read, text, place, said):
+def test_errors_are_reported_with_line_and_column(read, text, place, said):
     found = read(text)
     assert found.gate is None
     first = found.problems[0]
@@ -122,7 +122,7 @@ def test_mistakes(read, text, place, said):
     assert (first.line, first.column) == place
 
 
-def test_what_nobody_would_see_is_told(read):
+def test_unchecked_never_predicate_and_faultless_scenario_cause_warnings(read):
     found = read(gate("[{file: split.yaml}, {file: plain.yaml}]", "pass: {never: no_conflict}"))
     assert found.warnings == [
         "'never' predicate 'no_conflict' is not checked by plain",
@@ -130,13 +130,13 @@ def test_what_nobody_would_see_is_told(read):
     ]
 
 
-def test_what_is_written_and_does_nothing_is_told(read):
+def test_unused_network_and_reset_settings_cause_warnings(read):
     found = read(gate(more="network: small.yaml\nreset: {run: [nobody-has-this]}"))
     assert [w.partition(" is not used")[0] for w in found.warnings] == ["'network'", "'reset'"]
     assert not found.missing
 
 
-def test_paths_of_the_home_folder(read, tmp_path, monkeypatch):
+def test_tilde_is_expanded_in_paths(read, tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     (tmp_path / "bare.yaml").write_text("seatrial: 1\nnetwork: ~/small.yaml\n")
     assert read(gate("[{file: bare.yaml}]")).gate
@@ -148,7 +148,7 @@ def test_paths_of_the_home_folder(read, tmp_path, monkeypatch):
     assert found.reset.run == (str(tmp_path / "fresh.sh"), str(tmp_path / "data"))
 
 
-def test_the_last_gate_as_baseline(read, tmp_path):
+def test_baseline_last_is_a_keyword_unless_such_a_folder_exists(read, tmp_path):
     assert read(gate(more="baseline: last")).gate.baseline == "last"
     (tmp_path / "last").mkdir()
     assert read(gate(more="baseline: last")).gate.baseline == str(tmp_path / "last")
@@ -164,7 +164,7 @@ def test_the_last_gate_as_baseline(read, tmp_path):
         ("sh", ""),
     ],
 )
-def test_a_reset_that_this_machine_has_not(tmp_path, program, why):
+def test_missing_reset_program_is_reported(tmp_path, program, why):
     (tmp_path / "fresh.sh").write_text("#!/bin/sh\n")
     said = missing(Reset((program,)), str(tmp_path))
     assert why in said if why else not said

@@ -5,7 +5,7 @@ from runner.campaigns.watch.alert_deduplication import AlertDeduplicator
 WELL, UNWELL = ("run", "steady", "step", "exit"), ("run", "log", "exit")
 
 
-def test_who_is_told_hears_of_the_first_look_and_of_the_first_trial_after_it():
+def test_repeated_failed_health_checks_are_suppressed_until_recovery():
     told = []
     look = AlertDeduplicator(told.append)
     for number, trial in enumerate([WELL, UNWELL, UNWELL, UNWELL, WELL, WELL, UNWELL]):

@@ -37,38 +37,38 @@ def past(outcome="held", *, at=NOON, took_s=60.0, series="a", unwell=False, run=
         ("2026-10-24 23:00", "2026-10-25 06:00"),  # … and one more
     ],
 )
-def test_quiet_hours_are_those_of_the_clock_on_the_wall(moment, begins):
+def test_quiet_hours_use_local_time(moment, begins):
     assert NIGHT.next_window(berlin(moment), 3600).begins == berlin(begins)
 
 
-def test_summer_time_moves_quiet_hours_in_utc():
+def test_daylight_saving_time_shifts_quiet_hours_in_utc():
     winter, summer = (NIGHT.next_window(berlin(f"2026-{day} 23:00"), 60).begins for day in ("03-27", "03-29"))
     assert (winter.astimezone(UTC).hour, summer.astimezone(UTC).hour) == (5, 4)
 
 
-def test_trials_keep_to_their_days():
+def test_trials_run_only_on_the_allowed_weekdays():
     week = QuietHours(BERLIN, ((22 * 60, 6 * 60),), options.days("mon-fri"))
     found = week.next_window(berlin("2026-12-25 21:50"), 3600)  # a Friday
     assert (found.begins, found.ends) == (berlin("2026-12-28 06:00"), berlin("2026-12-28 22:00"))
 
 
-def test_what_is_longer_than_the_day_has_no_place():
+def test_trial_longer_than_the_daily_window_cannot_be_scheduled():
     assert NIGHT.next_window(NOON, 17 * 3600) is None
 
 
-def test_a_pause_varies_and_is_the_same_after_a_restart():
+def test_pause_between_trials_has_deterministic_jitter():
     pace, trials = Pace(1800), [past(at=NOON + timedelta(minutes=n)) for n in range(50)]
     pauses = [(pace.next([t], "a", t.ended).begins - t.ended).total_seconds() for t in trials]
     assert pauses == [(pace.next([t], "a", t.ended).begins - t.ended).total_seconds() for t in trials]
     assert 1620 <= min(pauses) < 1700 < 1900 < max(pauses) <= 1980
 
 
-def test_an_unwell_network_is_looked_at_sooner():
+def test_unhealthy_network_is_checked_again_after_one_minute():
     last = past("inconclusive", unwell=True)
     assert Pace(1800).next([last], "a", last.ended).begins == last.ended + timedelta(minutes=1)
 
 
-def test_a_clock_that_was_set_back_is_not_waited_for():
+def test_setting_the_clock_back_does_not_delay_the_next_trial():
     last = past()
     for hours, waits_s in ((0, 60), (-1, 0), (-24 * 365, 0)):
         now = last.ended + timedelta(hours=hours)
@@ -76,14 +76,14 @@ def test_a_clock_that_was_set_back_is_not_waited_for():
         assert (begins - now).total_seconds() == pytest.approx(waits_s, abs=6)
 
 
-def test_a_trial_begins_only_where_one_like_it_ends_before_quiet_hours():
+def test_trial_starts_only_if_its_usual_duration_ends_before_quiet_hours():
     long, short = past(took_s=7200, series="long"), past(took_s=60, series="short")
     now = berlin("2026-12-24 20:30")
     assert Pace(60, NIGHT).next([long, short], "short", now).begins == now
     assert Pace(60, NIGHT).next([long, short], "long", now).begins == berlin("2026-12-25 06:00")
 
 
-def test_series_take_turns_by_their_times_and_one_that_found_it_unwell_comes_again():
+def test_series_alternate_by_weight_and_a_failed_health_check_keeps_the_turn():
     series, done = [Series("a", "", 2), Series("b", "", 1)], []
     for _ in range(6):
         done.append(past(series=next_trial(series, done).series))
@@ -91,7 +91,7 @@ def test_series_take_turns_by_their_times_and_one_that_found_it_unwell_comes_aga
     assert next_trial(series, []) == next_trial(series, [past("inconclusive", unwell=True)])
 
 
-def test_so_many_violated_trials_in_a_window_spend_the_budget():
+def test_violated_trials_within_the_window_exhaust_the_error_budget():
     budget = options.error_budget("2 in 24h")
     done = [past("violated"), past("inconclusive"), past("violated", at=NOON + timedelta(hours=20))]
     assert budget.spent(done[:2], NOON) == ""
@@ -100,7 +100,7 @@ def test_so_many_violated_trials_in_a_window_spend_the_budget():
     assert budget.spent(done, NOON + timedelta(hours=25)) == ""
 
 
-def test_time_unwell_spends_the_budget_and_time_when_nobody_looked_does_not():
+def test_unhealthy_time_consumes_the_error_budget_but_unobserved_time_does_not():
     budget = options.error_budget("9m in 7d")
     looks = [past("inconclusive", unwell=True, at=NOON + timedelta(minutes=2 * n)) for n in range(5)]
     assert budget.spent(looks, NOON + timedelta(minutes=9)) == "the network was unhealthy for 9m in 168h"
@@ -109,7 +109,7 @@ def test_time_unwell_spends_the_budget_and_time_when_nobody_looked_does_not():
     assert budget.spent(apart, NOON + timedelta(hours=5)) == ""
 
 
-def test_old_journals_go_first_and_those_of_looks_before_them():
+def test_retention_drops_health_check_journals_first_and_then_the_oldest():
     runs = [StoredRun(f"r{n}", 40, NOON + timedelta(days=n), is_idle=n == 3) for n in range(5)]
     now = NOON + timedelta(days=5)
     assert Retention(most_bytes=200).to_drop(runs, now) == []
@@ -134,12 +134,12 @@ def test_old_journals_go_first_and_those_of_looks_before_them():
         (lambda text: options.retention([text]), "10"),
     ],
 )
-def test_what_cannot_be_meant_is_refused_with_an_example(how, text):
+def test_invalid_option_value_is_rejected_with_a_hint(how, text):
     with pytest.raises(ValueError, match=r"expected|write|never"):
         how(text)
 
 
-def test_what_is_written_is_what_is_meant():
+def test_hours_days_and_retention_options_are_parsed():
     assert options.hours("22:00-06:00") == (1320, 360)
     assert options.hours("18:00-24:00") == (1080, 1440)
     assert options.days("fri-mon,wed") == {4, 5, 6, 0, 2}

@@ -16,7 +16,7 @@ def run(monkeypatch, tmp_path):
         yield run
 
 
-def test_what_is_injected_begins_at_once_and_is_told_when_it_is_in_force(run):
+def test_injected_step_starts_immediately_and_is_confirmed_when_active(run):
     joined = run.ask(10.0, "inject", step=CUT)
     begun = run.ask(10.0, "begun", step="cut")
     healed = run.ask(15.0, "heal")
@@ -31,14 +31,14 @@ def test_what_is_injected_begins_at_once_and_is_told_when_it_is_in_force(run):
     assert len([m for m in run.events("model") if m["state"]]) == 2, "what was to come came"
 
 
-def test_what_is_injected_does_not_overtake_what_is_about_to_begin(run):
+def test_injected_step_starts_after_an_imminent_planned_change(run):
     run.ask(30.04, "inject", step=CUT)
     run.end()
     assert run.when("steady") == [0.1]
     assert run.when("model")[:2] == [30.1, pytest.approx(30.04 + INTERACTIVE_LEAD_S)]
 
 
-def test_a_step_can_come_as_text(run):
+def test_injected_step_can_be_given_as_yaml_text(run):
     joined = run.ask(10.0, "inject", step="{for: 2s, isolate: n2}")
     wrong = [run.ask(10.0, "inject", step=text) for text in ("{", "kill", "kill: n1\nkill: n2")]
     run.end()
@@ -49,7 +49,7 @@ def test_a_step_can_come_as_text(run):
     assert "step:2:1: " in wrong[2][0][1]["error"]
 
 
-def test_a_name_is_given_once_and_a_moment_that_has_passed_is_refused(run):
+def test_duplicate_name_past_start_time_and_unknown_step_are_rejected(run):
     twice = run.ask(10.0, "inject", step={**CUT, "name": "split"})
     late = run.ask(10.0, "inject", step={**CUT, "at": "1s"})
     unknown = run.ask(10.0, "begun", step="nobody")
@@ -60,7 +60,7 @@ def test_a_name_is_given_once_and_a_moment_that_has_passed_is_refused(run):
     assert unknown[0][1]["error"] == "there is no step 'nobody'"
 
 
-def test_a_moment_is_awaited_and_refused_when_it_does_not_come(run):
+def test_await_returns_when_its_condition_is_met_and_fails_on_timeout(run):
     comes = run.ask(10.0, "await", step={"when": "height >= 15", "within": "10s"})
     fails = run.ask(10.0, "await", step={"when": "height >= 900", "within": "5s"})
     run.end()
@@ -69,14 +69,14 @@ def test_a_moment_is_awaited_and_refused_when_it_does_not_come(run):
     assert fails[0][1]["error"].startswith("condition not met within 5 s: ")
 
 
-def test_an_expectation_is_answered_with_when_it_can_be_judged(run):
+def test_expect_request_returns_the_time_at_which_its_window_closes(run):
     recovers = {"after": "split", "within": "5s", "hold": "3s", "that": "connected"}
     told = run.ask(10.0, "expect", expect=recovers)
     run.end()
     assert told[0][1]["closes_s"] == 44.0, "healed at 35 s, 5 to recover, 3 to hold, a last look"
 
 
-def test_a_run_that_is_led_begins_and_ends_at_its_leaders_word(monkeypatch, tmp_path):
+def test_externally_controlled_run_begins_and_finishes_on_request(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, led=True, timeline=[{**SPLIT, "at": "1s"}]) as run:
         begun = run.ask(20.0, "begin")
         run.ask(50.0, "finish")
@@ -88,7 +88,7 @@ def test_a_run_that_is_led_begins_and_ends_at_its_leaders_word(monkeypatch, tmp_
         assert run.when("heal") == [pytest.approx(50.0, abs=0.1)]
 
 
-def test_who_leaves_takes_along_what_is_his_alone(monkeypatch, tmp_path):
+def test_leaving_client_cancels_only_its_own_steps(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, timeline=[{**SPLIT, "at": "12s", "for": "20s"}]) as run:
         run.ask(5.0, "begin", whose="me")
         run.ask(6.0, "inject", step={**CUT, "at": "1s"}, since_s=5.0, whose="me")

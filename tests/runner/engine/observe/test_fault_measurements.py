@@ -92,7 +92,7 @@ class Run:
         return [f for e, f in self.journal if e == name]
 
 
-def test_links_are_measured_before_at_begin_and_end_of_the_phase_and_after():
+def test_links_are_measured_before_a_fault_at_its_start_and_end_and_after_it():
     run = Run(step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "10s", "8s"))
     run.play(9.0)
     (base,) = run.requests("measure")
@@ -109,7 +109,7 @@ def test_links_are_measured_before_at_begin_and_end_of_the_phase_and_after():
     assert len(run.requests("measure")) == 4
 
 
-def test_a_phase_is_measured_again_only_if_the_links_are_others():
+def test_links_are_measured_again_only_if_their_impairments_change():
     run = Run(
         step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "5s", "20s"),
         step("off", "pause", "n4", "8s", "3s"),
@@ -124,7 +124,7 @@ def test_a_phase_is_measured_again_only_if_the_links_are_others():
     assert without == {"bad": {"delay_s": 0.05}, "more": {"loss": 0.3}}
 
 
-def test_a_measurement_that_failed_is_journalled_and_made_in_the_next_phase():
+def test_failed_measurement_is_journalled_and_retried_in_the_next_phase():
     run = Run(
         step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "5s", "20s"),
         step("off", "pause", "n4", "8s", "3s"),
@@ -138,7 +138,7 @@ def test_a_measurement_that_failed_is_journalled_and_made_in_the_next_phase():
     assert [c["trial"] for c in run.events("links_check")] == [None, "bad"]
 
 
-def test_a_phase_that_is_too_short_is_said_to_be():
+def test_phase_too_short_to_measure_links_is_journalled():
     run = Run(step("bad", "link", {"from": "n1", "to": "n2", "rate": "1mbit"}, "10s", "1s"))
     run.play(12.0)
     assert [m["why"] for m in run.events("missed")] == [
@@ -146,7 +146,7 @@ def test_a_phase_that_is_too_short_is_said_to_be():
     ]
 
 
-def test_a_rate_that_is_gone_is_looked_for_with_a_train():
+def test_rate_is_probed_in_every_measurement_including_after_heal():
     run = Run(step("bad", "link", {"from": "n1", "to": "n2", "rate": "1mbit"}, "10s", "8s"))
     run.play(25.0)
     assert [r["rate"] for r in run.requests("measure")] == [1e6] * 4
@@ -158,7 +158,7 @@ def test_a_flapping_link_is_measured_each_time():
     assert [c["trial"] for c in run.events("links_check")] == [None, *["bad"] * 6]
 
 
-def test_what_a_run_ends_with_is_measured_after_the_last_healing():
+def test_fault_active_at_the_end_of_a_run_is_measured_after_the_final_heal():
     run = Run(step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "5s", "rest"))
     run.play(9.0)
     run.measurements.end()
@@ -172,7 +172,7 @@ def test_what_a_run_ends_with_is_measured_after_the_last_healing():
     assert last["over"] <= 2.5
 
 
-def test_use_is_looked_at_before_at_begin_and_end_of_the_phase_and_twice_after():
+def test_resource_usage_is_sampled_once_before_twice_during_and_twice_after():
     run = Run(step("slow", "starve", {"of": "n1", "cpu": "20%"}, "10s", "8s"))
     seen = []
     for until in (9.0, 11.0, 17.0, 18.0, 18.6, 25.0):
@@ -183,7 +183,7 @@ def test_use_is_looked_at_before_at_begin_and_end_of_the_phase_and_twice_after()
     assert run.events("usage_check")[0]["nodes"] == {"n1": {"at": 1.0, "cpu_s": 0.5}}
 
 
-def test_the_speed_of_a_disk_is_measured_within_the_phase():
+def test_disk_throughput_is_measured_while_the_fault_is_active():
     run = Run(step("slow", "starve", {"of": "n1", "disk": "1MiB/s"}, "10s", "8s"))
     seen = []
     for until in (9.0, 11.0, 16.0, 17.0, 18.0, 18.6, 25.0):
@@ -194,7 +194,7 @@ def test_the_speed_of_a_disk_is_measured_within_the_phase():
     assert run.requests("usage")[0]["speeds"] == {"n1": 1 << 20}
 
 
-def test_a_phase_that_is_too_short_for_the_speed_of_a_disk_is_journalled():
+def test_phase_too_short_to_measure_disk_throughput_is_journalled():
     run = Run(step("slow", "starve", {"of": "n1", "disk": "1MiB/s"}, "10s", "1s"))
     run.play(11.0)
     assert [bool(r["speeds"]) for r in run.requests("usage")] == [True, False, False]
@@ -208,7 +208,7 @@ def by_twos(fields):
     return [sorted(f["node"] for f in fields[i : i + 2]) for i in range(0, len(fields), 2)]
 
 
-def test_names_are_tried_with_one_that_nobody_touches():
+def test_dns_probes_include_an_unaffected_control_name():
     run = Run(step("names", "dns", {"of": ["n1", "n2"], "fail": "api.example"}, "10s", "8s"))
     run.play(25.0)
     asked = run.requests("resolve")
@@ -236,13 +236,13 @@ def test_connections_are_counted_shortly_before_and_after_a_reset():
     assert (check["trial"], check["before"], check["left"]) == ("gone", 2, [("n1", "n2")])
 
 
-def test_a_fault_has_only_its_own_kind_measured():
+def test_only_measurements_relevant_to_the_faults_are_requested():
     run = Run(step("split", "partition", "halves", "5s", "5s"), step("down", "kill", "n1", "12s", "3s"))
     run.play(20.0)
     assert {do for do, _ in run.fleet.asked} == {"streams", "processes"}
 
 
-def test_connections_across_a_cut_are_looked_at_while_it_lasts_and_told_once():
+def test_connections_across_a_cut_are_sampled_during_it_and_journalled_once():
     run = Run(step("split", "cut", {"between": ["n1", "n2"]}, "5s", "5s"))
     run.fleet.streams = [["n1", "n2", "4000>5000", 7]]
     run.play(5.3)
@@ -257,7 +257,7 @@ def test_connections_across_a_cut_are_looked_at_while_it_lasts_and_told_once():
     assert (told["trial"], told["moved"], told["idle"]) == ("split", [], 1)
 
 
-def test_clocks_are_read_in_the_phase_and_once_they_are_right_again():
+def test_clocks_are_measured_during_the_skew_and_after_heal():
     run = Run(step("late", "clock", {"of": "n1", "offset": "-5s"}, "5s", "5s"))
     seen = []
     for until in (5.0, 6.0, 10.0, 11.0, 20.0):
@@ -267,7 +267,7 @@ def test_clocks_are_read_in_the_phase_and_once_they_are_right_again():
     assert all(f["nodes"] == ["n1"] for f in run.requests("clock"))
 
 
-def test_a_quick_look_that_fails_is_journalled():
+def test_failed_process_check_is_journalled():
     run = Run(step("down", "kill", "n1", "5s", "3s"))
     run.fleet.fails = True
     run.play(7.0)

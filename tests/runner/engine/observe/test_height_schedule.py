@@ -5,19 +5,19 @@ import random
 from runner.engine.observe.height_schedule import CommonHeights
 
 
-def test_nodes_that_stand_apart_are_asked_for_a_block_that_all_have():
+def test_nodes_at_different_heights_are_queried_for_a_common_height():
     told = {"a": {100}, "b": {103}, "c": {98}}
     assert CommonHeights().choose({"a": 100, "b": 103, "c": 98}, told) == {"a": 98, "b": 98}
 
 
-def test_nobody_is_asked_for_what_he_has_told_or_does_not_have():
+def test_node_is_not_queried_for_heights_it_has_reported_or_not_reached():
     common = CommonHeights()
     told = {"a": {5}, "b": {5, 7}}
     assert common.choose({"a": 5, "b": 7}, told) == {}
     assert CommonHeights().choose({}, {}) == {}
 
 
-def test_on_a_fast_chain_all_have_told_a_recent_block_in_common_whoever_lags():
+def test_fast_chain_keeps_a_recent_common_height_despite_a_lagging_node():
     rng = random.Random(4)
     common = CommonHeights()
     tips = {"a": 1000, "b": 1000, "c": 1000, "slow": 10}
@@ -37,7 +37,7 @@ def test_on_a_fast_chain_all_have_told_a_recent_block_in_common_whoever_lags():
     assert max(latest[4:]) < 5 * 60
 
 
-def test_a_node_that_moved_on_is_asked_again_for_where_it_stood():
+def test_previous_tip_is_queried_again_after_a_node_advances():
     """A reorg may have replaced the former tip."""
     common, told = CommonHeights(), {"a": {5, 6}}
     assert common.choose({"a": 5}, told) == {}
@@ -45,7 +45,7 @@ def test_a_node_that_moved_on_is_asked_again_for_where_it_stood():
     assert common.choose({"a": 6}, told) == {}, "once is enough"
 
 
-def test_a_node_that_moves_on_all_the_time_is_asked_for_both():
+def test_constantly_advancing_node_is_queried_for_old_tips_and_common_heights():
     common, told, asked = CommonHeights(), {"a": set(), "b": set()}, []
     for tip in range(10, 100, 10):
         for name, behind in (("a", 0), ("b", 3)):

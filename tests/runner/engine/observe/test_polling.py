@@ -58,12 +58,12 @@ def sample(observation, driver, why=True, heights=(5, 7)):
     return driver.link.asked
 
 
-def test_after_a_sample_nodes_are_asked_for_a_block_that_all_have(observed):
+def test_nodes_are_queried_for_a_common_height_after_a_sample(observed):
     ((do, fields),) = sample(*observed)
     assert (do, fields["of"]) == ("heights", {"n1/1": 5, "n2/1": 5})
 
 
-def test_a_busy_eye_ends_no_run_and_one_that_is_gone_does(observed):
+def test_slow_monitor_is_tolerated_but_a_lost_one_ends_the_run(observed):
     observed[1].link.fails = "late"
     assert sample(*observed)
     observed[1].link.fails = "lost"
@@ -71,7 +71,7 @@ def test_a_busy_eye_ends_no_run_and_one_that_is_gone_does(observed):
         sample(*observed)
 
 
-def test_a_login_that_was_made_anew_is_read_again_where_it_is_refused(observed, tmp_path):
+def test_changed_credentials_are_reloaded_after_a_401(observed, tmp_path):
     first = observed[1].link.asked[0][1]["fetch"][0]["headers"]
     assert not [do for do, _ in sample(*observed, why="status 401") if do == "observe"], "it is the same"
     (tmp_path / "cookie").write_text("me:second")

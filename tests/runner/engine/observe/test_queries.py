@@ -25,7 +25,7 @@ def asked(a="", b="", c="", observe=True):
     return build_queries(loaded.scenario, ("a1", "b2", "c"))
 
 
-def test_a_group_may_have_questions_of_its_own():
+def test_group_can_define_its_own_queries():
     first = "{rpc: eth_x, params: [1], ports: {r: 1}, facts: {head: [n, h]}}"
     second = "{http: /p, every: 5s, ports: {r: 2}, facts: {peers: p}}"
     found = asked(b=f", observe: [{first}, {second}]")
@@ -38,24 +38,24 @@ def test_a_group_may_have_questions_of_its_own():
     assert second == {"key": "b2/1", "node": "b2", "port": 2, "path": "/p", "every": 5.0}
 
 
-def test_a_groups_port_of_that_name_is_asked():
+def test_query_uses_the_groups_port_of_the_same_name():
     assert asked(a=", ports: {rpc: 9000}")["a1"][0].observer.port == 9000
 
 
-def test_without_observe_only_the_built_in_network_is_asked():
+def test_only_devnet_nodes_are_queried_without_an_observe_section():
     found = asked(observe=False)
     assert found["a1"] == ()
     assert found["c"][0].observer.name == "devnet"
 
 
-def test_a_question_may_go_to_the_nodes_address():
+def test_query_can_target_the_nodes_address():
     own = ", observe: {http: '/$name', on: address, ports: {rpc: 1}, facts: {a: b}}"
     (one,) = asked(a=own)["a1"]
     made = fetch_entry(one, 0.5, Path(), "10.0.0.7", lambda text: text.replace("$name", "a1"))
     assert (made["host"], made["path"]) == ("10.0.0.7", "/a1")
 
 
-def test_places_may_name_the_node_itself():
+def test_fact_expression_can_use_the_nodes_own_name():
     own = """, observe: {http: /, ports: {rpc: 1}, facts: {leads: "leader == '$name'"}}"""
     text = NETWORK.format(a=own, b="", c="")
     names = ("a1", "a2")
@@ -65,7 +65,7 @@ def test_places_may_name_the_node_itself():
     assert told == [{"leads": False}, {"leads": True}]
 
 
-def test_how_often_may_be_a_time_of_the_protocol():
+def test_polling_interval_can_use_protocol_time_units():
     text = "seatrial: 1\nnetwork: {driver: local, units: {epoch: 3s}, nodes: {run: [x]}, observe: ASK}\n"
     for way in ("http: /, ports: {r: 1}, facts: {a: b}", "use: cometbft"):
         loaded = load(text.replace("ASK", f"{{{way}, every: 2 epochs}}"))

@@ -22,7 +22,7 @@ def test_every_ordered_pair_of_blocks_has_two_watched_pairs():
             assert sum(a in sources and b in targets for a, b in pairs) >= 2
 
 
-def test_a_small_network_is_watched_whole():
+def test_all_pairs_are_watched_in_a_small_network():
     names = NAMES[:7]
     assert len(watched_pairs([NetworkModel(names)], names, seed=1)) == 42 <= ALL_PAIRS_LIMIT
 
@@ -33,7 +33,7 @@ def test_the_same_seed_watches_the_same_pairs():
 
 
 @given(st.lists(st.tuples(st.sets(st.sampled_from(NAMES)), st.sets(st.sampled_from(NAMES))), max_size=6))
-def test_pairs_are_of_two_nodes_and_never_too_many(rules):
+def test_watched_pairs_have_distinct_nodes_and_stay_within_the_limit(rules):
     model = NetworkModel(NAMES)
     for a, b in rules:
         model = model.with_cut(a, b)
@@ -42,7 +42,7 @@ def test_pairs_are_of_two_nodes_and_never_too_many(rules):
     assert all(a != b for a, b in pairs)
 
 
-def test_blocks_are_cut_where_all_their_heartbeats_are_silent():
+def test_blocks_count_as_cut_only_if_all_heartbeats_between_them_are_lost():
     model = halves()
     pairs = watched_pairs([model], NAMES, seed=1)
     beats = {(a, b): not model.is_cut(a, b) for a, b in pairs}
@@ -52,12 +52,12 @@ def test_blocks_are_cut_where_all_their_heartbeats_are_silent():
     assert infer_reachability(model, {**beats, crossing: True}) is None
 
 
-def test_where_nothing_is_watched_nothing_is_claimed():
+def test_reachability_is_unknown_without_heartbeats():
     assert infer_reachability(halves(), {}) is None
     assert infer_reachability(NetworkModel(NAMES), {}) is None
 
 
-def test_one_silent_pair_keeps_a_healed_network_from_being_called_whole():
+def test_one_silent_pair_prevents_reporting_full_connectivity():
     healthy = NetworkModel(NAMES)
     beats = dict.fromkeys(watched_pairs([halves()], NAMES, seed=1), True)
     assert infer_reachability(healthy, beats) == {"blocks": [list(NAMES)], "cut": []}

@@ -42,7 +42,7 @@ def take(sampler, event, t=1.0, beats=None):
     return sampler.convert(event, t, lambda name, at: at + 49.0, beats)
 
 
-def test_only_what_changed_is_written_until_the_next_key_frame(sampler):
+def test_only_changes_are_written_between_key_frames(sampler):
     first = take(sampler, sample({n: status(5) for n in NAMES}), t=1.0)
     assert first["key"]
     assert first["nodes"]["n1"]["facts"]["height"] == 5
@@ -54,12 +54,12 @@ def test_only_what_changed_is_written_until_the_next_key_frame(sampler):
     assert again["nodes"]["n2"]["facts"]["height"] == 5
 
 
-def test_the_clock_error_is_the_nodes_clock_against_the_true_one_at_the_answer(sampler):
+def test_clock_error_is_node_time_minus_real_time_at_the_response(sampler):
     out = take(sampler, sample({"n1": status(1, clock=100.5)}))
     assert out["nodes"]["n1"]["facts"]["clock_error"] == 1.5
 
 
-def test_a_clock_error_that_varies_as_answers_do_is_told_once(sampler):
+def test_small_jitter_in_clock_error_is_not_journalled(sampler):
     told = []
     for clock in (100.5, 100.502, 100.498, 100.504, 100.506, 100.509, 100.512):
         nodes = take(sampler, sample({"n1": status(1, clock=clock)}))["nodes"]
@@ -67,7 +67,7 @@ def test_a_clock_error_that_varies_as_answers_do_is_told_once(sampler):
     assert told == [1.5, None, None, None, 1.506, None, 1.512]
 
 
-def test_a_node_that_says_the_same_by_a_later_clock_has_nothing_to_tell(sampler):
+def test_response_that_differs_only_in_its_clock_writes_no_delta(sampler):
     take(sampler, sample({n: status(3, ((1, "a"), (2, "b"))) for n in NAMES}))
     later = sample({n: status(3, ((1, "a"), (2, "b")), clock=100.001) for n in NAMES})
     assert take(sampler, later)["nodes"] == {}
@@ -84,13 +84,13 @@ def test_finalized_points_are_written_once_each_even_if_several_came_between_sam
     assert out["nodes"]["n1"]["points"] == {"finalized": [[3, "c"], [4, "d"]]}
 
 
-def test_a_node_that_does_not_answer_is_a_fact_with_its_reason(sampler):
+def test_unresponsive_node_is_recorded_with_the_reason(sampler):
     take(sampler, sample({n: status(1) for n in NAMES}))
     out = take(sampler, sample({}, answers={"n1": True, "n2": "timeout", "n3": True}))
     assert out["nodes"]["n2"] == {"answers": False, "why": "timeout"}
 
 
-def test_a_node_that_hangs_is_unknown_until_its_question_times_out_and_silent_from_then_on(sampler):
+def test_hanging_node_is_unknown_until_its_query_times_out_and_then_unresponsive(sampler):
     asked = {"n1": True, "n3": True}
     take(sampler, sample({n: status(1) for n in NAMES}))
     out = [take(sampler, sample({}, answers=asked))["nodes"].get("n2") for _ in range(3)]
@@ -102,18 +102,18 @@ def test_a_node_that_hangs_is_unknown_until_its_question_times_out_and_silent_fr
     assert take(sampler, sample({"n2": status(2)}))["nodes"]["n2"]["answers"] is True
 
 
-def test_an_answer_without_sense_counts_as_none(sampler):
+def test_unparsable_response_counts_as_no_response(sampler):
     out = take(sampler, sample({"n1": "no json"}))
     assert out["nodes"]["n1"]["answers"] is False
 
 
-def test_a_connection_whose_ends_were_just_probed_apart_is_no_edge_of_the_overlay(sampler):
+def test_connection_between_unreachable_nodes_is_not_an_overlay_edge(sampler):
     reach = {"blocks": [["n1"], ["n2", "n3"]], "cut": [[0, 1]]}
     out = take(sampler, sample({}, edges=[("n1", "n2", 10, 0), ("n2", "n3", 9000, 0)], reach=reach))
     assert out["graph"] == {"overlay": [["n2", "n3"]], "sockets": [["n1", "n2"], ["n2", "n3"]]}
 
 
-def test_who_reaches_whom_is_dated_by_what_told_it(sampler):
+def test_reachability_has_the_timestamp_of_its_scan_or_heartbeats(sampler):
     """Heartbeats are current at every sample, so they do not get an earlier scan's timestamp."""
     apart, whole = ({"blocks": [["n1"], ["n2", "n3"]], "cut": cut} for cut in ([[0, 1]], []))
     at = sample({})["at"]
@@ -123,12 +123,12 @@ def test_who_reaches_whom_is_dated_by_what_told_it(sampler):
     assert (later["reach"], later["swept"]) == (whole, 10.2)
 
 
-def test_without_a_probe_a_connection_that_acknowledged_lately_counts(sampler):
+def test_without_reachability_data_only_recently_acked_connections_are_edges(sampler):
     out = take(sampler, sample({}, edges=[("n1", "n2", 10, 0), ("n2", "n3", 9000, 0)]))
     assert out["graph"]["overlay"] == [["n1", "n2"]]
 
 
-def test_what_a_node_said_counts_for_one_sample_that_it_misses_and_no_longer(sampler):
+def test_last_response_stays_valid_for_only_one_missed_sample(sampler):
     take(sampler, sample({n: status(5) for n in NAMES}), t=1.0)
     others = {"n1": True, "n3": True}
     assert take(sampler, sample({}, answers=others), t=1.5)["nodes"]["n2"].keys() == {"observed"}
@@ -140,7 +140,7 @@ def test_what_a_node_said_counts_for_one_sample_that_it_misses_and_no_longer(sam
     assert take(sampler, sample({}), t=3.5)["nodes"]["n2"]["answers"] is True
 
 
-def test_where_nothing_can_be_asked_a_running_process_is_the_answer():
+def test_node_without_queries_counts_as_responsive_while_its_process_runs():
     sampler = Sampler(NAMES, {})
     nothing = {**sample({}), "answers": {}}
     runs = {"n1": True, "n2": False}
@@ -176,7 +176,7 @@ PEERS = http("/peers", 80, {"peers": "n", "leader": "leader"})
 
 
 @pytest.mark.parametrize("gone", [{"height": 5}, {"height": 5, "leader": None}])
-def test_what_an_answer_no_longer_says_is_unknown_at_once(gone):
+def test_fact_missing_from_a_response_becomes_unknown_immediately(gone):
     sampler = asked(STATUS)
     take(sampler, said([True], n1={"height": 5, "leader": "a"}))
     out = take(sampler, said([True], n1=gone))
@@ -187,7 +187,7 @@ def test_what_an_answer_no_longer_says_is_unknown_at_once(gone):
     }
 
 
-def test_an_error_with_status_200_or_500_ends_what_was_said_before():
+def test_rpc_error_with_status_200_or_500_clears_earlier_facts():
     error = {"error": {"code": -28, "message": "Loading block index"}}
     for status in (True, "status 500"):
         sampler = asked(rpc("getinfo", [], 80, {"height": "blocks"}))
@@ -198,7 +198,7 @@ def test_an_error_with_status_200_or_500_ends_what_was_said_before():
         assert "error -28: Loading block index" in out["why"]
 
 
-def test_the_first_question_tells_whether_a_node_answers_and_another_only_of_its_own_facts():
+def test_first_query_decides_responsiveness_and_others_affect_only_their_facts():
     sampler = asked(STATUS, PEERS)
     take(sampler, said([True, True], n1={"height": 5, "leader": "a"}, n1_1={"n": 3, "leader": "b"}))
     out = take(sampler, said([True, "timeout"]))["nodes"]["n1"]
@@ -208,7 +208,7 @@ def test_the_first_question_tells_whether_a_node_answers_and_another_only_of_its
     assert out == {"answers": False, "why": "refused"}
 
 
-def test_a_question_that_is_asked_seldom_counts_for_two_of_its_intervals():
+def test_result_of_an_infrequent_query_expires_after_two_of_its_intervals():
     sampler = asked(STATUS, PEERS, every=2.0)
     take(sampler, said([True, True], n1={"height": 5}, n1_1={"n": 3}))
     out = [take(sampler, said([True]))["nodes"] for _ in range(8)]
@@ -216,7 +216,7 @@ def test_a_question_that_is_asked_seldom_counts_for_two_of_its_intervals():
     assert out[7]["n1"]["facts"] == {"peers": None}
 
 
-def test_an_age_counts_from_the_moment_that_the_node_names():
+def test_age_fact_is_measured_from_the_timestamp_that_the_node_reports():
     sampler = asked(http("/", 80, {"finality_age": "time", "clock_error": "now"}))
     body = {"time": "2026-01-02T03:04:05Z", "now": 1767323065}
     out = sampler.convert(said([True], n1=body), 1.0, lambda name, at: 1767323060.0, None)
@@ -236,7 +236,7 @@ def block(height, digest, tip):
     return {**told, "asked": {"n1/1": f"{height:x}"}}
 
 
-def test_a_block_that_was_asked_for_is_a_point_and_never_leads_back():
+def test_block_queried_by_height_is_recorded_but_never_lowers_the_head():
     sampler = about_heights()
     out = take(sampler, block(30, "a", 32))["nodes"]["n1"]
     assert out["facts"]["head"] == [30, "a"]
@@ -246,7 +246,7 @@ def test_a_block_that_was_asked_for_is_a_point_and_never_leads_back():
     assert take(sampler, said([True], n1={"height": 33}))["nodes"] == {}, "it is asked when there is a height"
 
 
-def test_a_block_above_where_a_node_stands_now_is_of_a_chain_that_it_left():
+def test_head_is_cleared_when_the_nodes_height_drops_below_it():
     sampler = about_heights()
     take(sampler, block(30, "a", 32))
     assert take(sampler, said([True], n1={"height": 5}))["nodes"]["n1"]["facts"] == {
@@ -255,13 +255,13 @@ def test_a_block_above_where_a_node_stands_now_is_of_a_chain_that_it_left():
     }
 
 
-def test_a_hash_that_changes_back_is_told_again():
+def test_hash_that_changes_back_is_journalled_again():
     sampler = about_heights()
     told = [take(sampler, block(30, digest, 30))["nodes"]["n1"]["points"]["head"] for digest in "aba"]
     assert told == [[[30, "a"]], [[30, "b"]], [[30, "a"]]]
 
 
-def test_facts_of_a_log_count_as_long_as_the_process_that_logged_them():
+def test_log_facts_expire_when_the_process_that_logged_them_ends():
     network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": {"log": "h=(?P<height>[0-9]+)"}}
     asked = build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",))
     sampler = Sampler(("n1",), asked)
@@ -278,7 +278,7 @@ def test_facts_of_a_log_count_as_long_as_the_process_that_logged_them():
     assert look(3.0, True) == {"answers": True}
 
 
-def test_a_program_of_ours_that_is_late_says_nothing_of_the_node():
+def test_timed_out_query_command_leaves_responsiveness_unknown():
     ask = {"command": ["redis-cli", "info"], "facts": {"role": "role"}}
     network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": ask}
     asked = build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",))
@@ -288,7 +288,7 @@ def test_a_program_of_ours_that_is_late_says_nothing_of_the_node():
     assert take(sampler, said(["exit code 1: refused"]))["nodes"]["n1"]["answers"] is False
 
 
-def test_whom_a_fact_names_is_told_by_facts_of_two_questions():
+def test_derived_fact_can_combine_facts_from_two_queries():
     asks = [
         {"http": "/status", "facts": {"id": "id"}},
         {"http": "/round", "facts": {"leader": "leader"}},
@@ -312,7 +312,7 @@ def test_connections_that_could_not_be_read_are_not_known(sampler):
     assert take(sampler, unchanged, t=63.5)["graph"]["overlay"] == [["n1", "n2"]], "as they were, it says"
 
 
-def test_a_graph_is_written_where_connections_or_reachability_changed(sampler):
+def test_graph_is_written_when_reachability_changes_and_at_key_frames(sampler):
     idle = [("n1", "n2", 9000, 5)]
     all_reach = {"blocks": [list(NAMES)], "cut": []}
     parted = {"blocks": [["n1"], ["n2", "n3"]], "cut": [[0, 1], [1, 0]]}

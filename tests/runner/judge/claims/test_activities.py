@@ -25,7 +25,7 @@ def fault(journal: Journal, *expectations):
     return verdict.faults[0], verdict
 
 
-def test_one_that_succeeded_is_proved_and_gone():
+def test_successful_activity_is_verified_and_counts_as_healed():
     found, verdict = fault(drained(status="succeeded", output={"cordoned": 1}))
     assert (found.effective, found.healed, verdict.verdict, verdict.exit_code) == (True, True, "held", 0)
     assert found.evidence[0].seen == 'succeeded after 2.4 s: {"cordoned": 1}'
@@ -43,7 +43,7 @@ def test_one_that_succeeded_is_proved_and_gone():
     ],
     ids=["failed", "timeout", "deadline", "unfinished", "silence"],
 )
-def test_all_others_make_the_run_inconclusive(told, words):
+def test_unsuccessful_activity_makes_the_run_inconclusive(told, words):
     found, verdict = fault(drained(**told), expect("always", "up"))
     assert (found.effective, verdict.verdict, verdict.exit_code) == (None, "inconclusive", 3)
     assert verdict.reasons == (f"activity 'drain': {words}",)
@@ -53,7 +53,7 @@ def apart(t):
     return [("n1", "n2"), ("n3", "n4")] if t > 10 else [("n1", "n2"), ("n2", "n3"), ("n3", "n4")]
 
 
-def test_what_is_violated_after_one_that_failed_does_not_count():
+def test_violation_after_a_failed_activity_is_inconclusive():
     after = expect("after", "connected", of="drain", within="3s", hold="2s")
     assert fault(drained(edges=apart, status="succeeded"), after)[1].verdict == "violated"
     _, verdict = fault(drained(edges=apart, status="failed"), after)
@@ -61,7 +61,7 @@ def test_what_is_violated_after_one_that_failed_does_not_count():
     assert "'drain' was not verified" in verdict.expectations[0].reason
 
 
-def test_after_counts_from_when_it_was_over():
+def test_after_window_starts_when_the_activity_ends():
     def apart_until_15(t):
         return apart(t) if t < 15 else [("n1", "n2"), ("n2", "n3"), ("n3", "n4")]
 
@@ -70,27 +70,27 @@ def test_after_counts_from_when_it_was_over():
     assert fault(drained(edges=apart_until_15, status="succeeded", t=12.0), after)[1].verdict == "violated"
 
 
-def test_its_own_event_says_when_it_was_over():
-    """The step may not have been written again: the run ended at once."""
+def test_end_time_is_taken_from_the_activity_event():
+    """If the run ends immediately, the journal may lack an updated step event."""
     journal = drained(edges=lambda t: apart(t) if t < 15 else [("n1", "n2"), ("n2", "n3"), ("n3", "n4")])
     told = {"trial": "drain", "name": "drain", "of": "step", "from": 10.1, "status": "succeeded"}
     after = expect("after", "connected", of="drain", within="1s", hold="2s")
     assert fault(journal.add("activity", 14.8, **told), after)[1].verdict == "held"
 
 
-def test_after_one_whose_end_is_not_known_there_is_no_window():
+def test_after_expectation_is_unknown_if_the_activity_never_ended():
     _, verdict = fault(drained(), expect("after", "connected", of="drain", within="1s", hold="2s"))
     assert verdict.expectations[0].verdict == "unknown"
     assert "before 'drain' had ended" in verdict.expectations[0].reason
 
 
-def test_a_rollback_is_no_trial():
+def test_failed_rollback_does_not_count_as_a_failed_occurrence():
     journal = drained(status="succeeded")
     journal.add("activity", 30.05, **{"trial": "drain", "of": "rollback", "status": "failed", "from": 30.0})
     assert fault(journal)[1].verdict == "held"
 
 
-def test_while_it_goes_on_nothing_after_it_is_awaited():
+def test_after_expectation_is_not_pending_while_the_activity_runs():
     after = expect("after", "connected", of="drain", within="5s", hold="2s")
     watch = LiveJudge(scenario(after, steps=("drain",)))
     seen = {}

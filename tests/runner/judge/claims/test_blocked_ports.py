@@ -35,40 +35,40 @@ def probed(journal, *changes, ways=WAYS):
     return journal
 
 
-def test_silent_probes_prove_closed_ports_and_that_they_are_open_again():
+def test_probes_verify_both_the_port_block_and_its_heal():
     found, _ = fault(probed(closed(), (10.05, False), (20.06, True)), "quiet")
     assert (found.effective, found.healed, found.reason) == (True, True, "")
     assert found.intervals[0].effective_s == pytest.approx(5.05)
     assert found.intervals[0].healed_s == pytest.approx(15.06)
 
 
-def test_a_probe_that_passes_one_way_disproves_it():
+def test_probe_passing_in_one_direction_disproves_the_port_block():
     journal = probed(closed(), (10.05, False), (20.06, True), ways=WAYS[1:])
     found, _ = fault(probed(journal, ways=WAYS[:1]), "quiet")
     assert found.effective is False
     assert "packets passed n1→n2 at p2p (tcp to)" in found.reason
 
 
-def test_ports_that_stay_closed_are_told():
+def test_ports_that_stay_blocked_are_reported_as_not_healed():
     found, _ = fault(probed(closed(), (10.05, False)), "quiet")
     assert (found.effective, found.healed) == (True, False)
     assert "still blocked" in found.reason
 
 
-def test_where_nothing_passes_nobody_can_tell_the_ports_apart():
+def test_port_block_is_unverified_if_no_traffic_passes_at_all():
     found, _ = fault(probed(closed((10.05, False), (20.06, True)), (10.05, False), (20.06, True)), "quiet")
     assert (found.effective, found.healed) == (None, True)
     assert found.reason == UNSEEN
     assert "no traffic passes between the nodes: n1→n2 at p2p (tcp to)" in found.evidence[0].seen
 
 
-def test_under_a_cut_of_all_they_are_proved_in_the_rest_of_the_time():
+def test_port_block_is_verified_outside_an_overlapping_full_partition():
     journal = closed((13.04, False), (17.04, True), whole=(13.0, 17.0))
     found, _ = fault(probed(journal, (10.05, False), (20.06, True)), "quiet")
     assert (found.effective, found.healed, found.reason) == (True, True, "")
 
 
-def test_under_a_cut_of_all_that_lasts_longer_they_are_open_when_it_ends():
+def test_port_heal_is_verified_when_a_longer_full_partition_ends():
     journal = closed((15.04, False), (24.04, True), whole=(15.0, 24.0))
     found, _ = fault(probed(journal, (10.05, False), (24.05, True)), "quiet")
     assert (found.effective, found.healed) == (True, True)
@@ -76,13 +76,13 @@ def test_under_a_cut_of_all_that_lasts_longer_they_are_open_when_it_ends():
 
 
 @pytest.mark.parametrize("whole", [(15.0, 30.0), (30.0, 30.0)])
-def test_that_they_are_open_again_is_unknown_where_nothing_passes_any_more(whole):
-    """Cut off by another fault, or away by itself."""
+def test_port_heal_is_unknown_if_the_node_stays_unreachable(whole):
+    """The node is either partitioned by another fault or unreachable without any fault."""
     found, _ = fault(probed(closed((15.04, False), whole=whole), (10.05, False)), "quiet")
     assert (found.effective, found.healed) == (True, None)
 
 
-def test_one_pair_does_not_speak_for_a_node_that_is_away_since():
+def test_one_healed_pair_does_not_verify_the_heal_for_an_unreachable_node():
     journal = probed(closed(), (10.05, False), (20.06, True)).beats([("n1", "n3")], (18.0, False))
     for since, through in ((1.0, True), (10.05, False)):
         told = {"pair": ["n1", "n3"], "port": "p2p", "way": "tcp to", "through": through}
@@ -94,8 +94,8 @@ def test_one_pair_does_not_speak_for_a_node_that_is_away_since():
     )
 
 
-def test_a_way_that_never_passes_is_left_out_and_told():
-    """Somebody's firewall drops what belongs to no connection."""
+def test_probe_type_that_never_passes_is_excluded_and_reported():
+    """A stateful firewall may drop packets that belong to no connection."""
     journal = probed(closed(), (10.05, False), (20.06, True), ways=WAYS[2:])
     found, _ = fault(silent(journal, WAYS[:2]), "quiet")
     assert (found.effective, found.healed) == (True, True)
@@ -103,7 +103,7 @@ def test_a_way_that_never_passes_is_left_out_and_told():
 
 
 @pytest.mark.parametrize("never", [WAYS, ("tcp to", "udp to")])
-def test_a_port_that_never_passes_proves_nothing(never):
+def test_block_of_a_port_that_was_never_reachable_is_unverified(never):
     others = [way for way in WAYS if way not in never]
     journal = probed(closed(), (10.05, False), (20.06, True), ways=others)
     found, _ = fault(silent(journal, never), "quiet")
@@ -111,8 +111,8 @@ def test_a_port_that_never_passes_proves_nothing(never):
     assert found.reason == UNSEEN
 
 
-def test_a_probe_that_begins_with_the_fault_proves_it_once_it_passes():
-    """As with a fault that is triggered: nobody knew of it before."""
+def test_probe_started_with_the_fault_verifies_it_by_passing_after_the_heal():
+    """A triggered fault is not known in advance, so its probes cannot start earlier."""
     journal = closed()
     for since, through in ((10.1, False), (20.06, True)):
         for way in WAYS:
@@ -128,12 +128,12 @@ def silent(journal, ways):
     return journal
 
 
-def test_without_a_probe_nothing_is_proved():
+def test_port_block_is_unverified_without_probes():
     found, _ = fault(closed(), "quiet")
     assert (found.effective, found.healed) == (None, None)
 
 
-def test_bytes_that_move_at_a_closed_port_disprove_it():
+def test_data_transfer_on_a_blocked_port_disproves_the_block():
     journal = probed(closed(), (10.05, False), (20.06, True))
     journal.add("streams", 19.8, trial="quiet", moved=[["n1", "n2"]], idle=0, **{"from": 10.4, "to": 19.8})
     found, _ = fault(journal, "quiet")

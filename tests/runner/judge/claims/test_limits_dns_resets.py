@@ -40,7 +40,7 @@ def disk(written, why=None, bytes_s=None, accepts=None, most=None, **rest):
     return {"cpu_s": 0.0, "disk": {"free": 0, "written": written, "why": why, **speeds}, **rest}
 
 
-def test_a_quota_that_held_a_node_back():
+def test_cpu_quota_is_verified_when_the_node_was_throttled():
     journal = starved((10.4, cpu(5.0, 0.1)), (19.8, cpu(6.8, 6.0)), (20.5, cpu(9.0, of="processes")), cpu=0.2)
     found, verdict = fault(journal)
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
@@ -49,13 +49,13 @@ def test_a_quota_that_held_a_node_back():
     assert piece.seen == "used 19.15% of a core and was throttled for 5.90 s"
 
 
-def test_a_node_that_used_more_than_its_quota_disproves_it():
+def test_cpu_usage_above_the_quota_disproves_the_fault():
     found, verdict = fault(starved((10.4, cpu(5.0, 0.1)), (19.8, cpu(10.0, 0.2)), cpu=0.2))
     assert (found.effective, verdict.exit_code) == (False, 3)
     assert "used 53.19% of a core" in found.reason
 
 
-def test_a_node_that_never_wanted_so_much_proves_nothing():
+def test_cpu_quota_is_unverified_if_the_node_was_never_throttled():
     found, _ = fault(starved((10.4, cpu(5.0, 0.0)), (19.8, cpu(5.2, 0.0)), cpu=0.2))
     assert found.effective is None
     assert found.reason == (
@@ -66,7 +66,7 @@ def test_a_node_that_never_wanted_so_much_proves_nothing():
     assert one.reason == "n1: CPU usage was not measured"
 
 
-def test_a_quota_that_stays_is_not_healed():
+def test_cpu_quota_that_persists_is_reported_as_not_healed():
     held = [(10.4, cpu(5.0, 0.1)), (19.8, cpu(6.8, 6.0))]
     stays = fault(starved(*held, (20.5, cpu(7.0, 6.5)), (21.5, cpu(7.2, 7.0)), cpu=0.2))[0]
     assert (stays.effective, stays.healed) == (True, False)
@@ -90,19 +90,19 @@ def memory(held, **rest):
         (memory(10 * MIB, memory_peak=12 * MIB), None),
     ],
 )
-def test_memory_by_its_limit_and_what_is_held(during, answer):
+def test_memory_limit_is_judged_by_the_kernel_limit_and_memory_usage(during, answer):
     found, _ = fault(starved((17.0, during), (20.5, memory(90 * MIB, memory_peak=None)), memory=64 * MIB))
     assert (found.effective, found.healed) == (answer, True)
 
 
-def test_a_limit_that_was_only_seen_at_the_beginning_may_have_been_taken_back():
+def test_limit_sampled_only_in_the_first_half_of_the_fault_is_unverified():
     held = memory(60 * MIB, memory_limit=64 * MIB)
     found, _ = fault(starved((12.0, held), memory=64 * MIB))
     assert (found.effective, "not sampled in the second half" in found.reason) == (None, True)
     assert fault(starved((12.0, held), (19.5, held), memory=64 * MIB))[0].effective is True
 
 
-def test_a_full_disk_refuses_a_write_for_want_of_room():
+def test_full_disk_is_verified_only_by_a_write_failing_with_enospc():
     full, free = disk(False, "No space left on device"), disk(True, bytes_s=10 * MIB)
     found, _ = fault(starved((17.0, full), (20.5, free), disk_full=True))
     assert (found.effective, found.healed) == (True, True)
@@ -118,7 +118,7 @@ def test_a_full_disk_refuses_a_write_for_want_of_room():
 SLOW, FAST = disk(True, bytes_s=MIB), disk(True, bytes_s=50 * MIB)
 
 
-def test_a_slow_disk_is_as_slow_as_asked_and_faster_before_and_after():
+def test_disk_limit_is_verified_by_throughput_before_during_and_after():
     found, verdict = fault(starved((7.0, FAST), (12.0, SLOW), (20.5, FAST), disk_bytes_s=MIB))
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     assert found.evidence[0].seen == "1MiB/s, without the limit 50MiB/s"
@@ -126,8 +126,8 @@ def test_a_slow_disk_is_as_slow_as_asked_and_faster_before_and_after():
     assert missed.effective is False
 
 
-def test_a_disk_is_as_slow_as_a_program_finds_it():
-    """What a program gets rid of at once is not slow, though it be flushed slowly afterwards."""
+def test_disk_limit_is_judged_by_the_write_speed_an_application_sees():
+    """Buffered writes that return immediately are not slow, even if they are flushed slowly later."""
     escaped = disk(True, bytes_s=MIB, accepts=900 * MIB)
     assert fault(starved((7.0, FAST), (12.0, escaped), (20.5, FAST), disk_bytes_s=MIB))[0].effective is False
     for most, answer in ((MIB // 4, True), (2 * MIB, None)):
@@ -146,25 +146,25 @@ def test_a_disk_is_as_slow_as_a_program_finds_it():
         (disk(True, "there is too little room"), "was not measured: there is too little room"),
     ],
 )
-def test_a_disk_that_is_slow_by_itself_proves_nothing(without, why):
+def test_disk_limit_is_unverified_if_the_disk_is_slow_without_it(without, why):
     found, verdict = fault(starved((7.0, without), (12.0, SLOW), (20.5, without), disk_bytes_s=MIB))
     assert (found.effective, found.healed, verdict.exit_code) == (None, None, 3)
     assert why in found.reason
 
 
-def test_a_disk_that_was_not_measured_proves_nothing():
+def test_disk_limit_is_unverified_if_throughput_was_not_measured():
     found, _ = fault(starved((7.0, FAST), (12.0, disk(True, "too little room")), disk_bytes_s=MIB))
     assert (found.effective, found.healed) == (None, None)
     assert found.reason == "n1: disk throughput was not measured: too little room"
 
 
-def test_what_is_seen_while_a_disk_is_made_slow_or_fast_again_counts_for_nothing():
+def test_disk_samples_taken_during_injection_or_heal_are_ignored():
     looks = [(7.0, FAST), (10.007, FAST), (12.0, SLOW), (20.007, FAST), (20.5, SLOW)]
     found, _ = fault(starved(*looks, disk_bytes_s=MIB))
     assert found.effective is True
 
 
-def test_a_disk_that_the_kernel_does_not_limit_any_more_is_free_when_it_is_fast():
+def test_disk_heal_requires_a_removed_kernel_limit_and_restored_throughput():
     held, gone = {**SLOW, "disk_limit": MIB}, {**SLOW, "disk_limit": None}
     before = [(7.0, FAST), (12.0, held)]
     assert fault(starved(*before, (20.5, {**FAST, "disk_limit": None}), disk_bytes_s=MIB))[0].healed is True
@@ -175,14 +175,14 @@ def test_a_disk_that_the_kernel_does_not_limit_any_more_is_free_when_it_is_fast(
     assert fault(starved((7.0, FAST), (12.0, gone), (20.5, FAST), disk_bytes_s=MIB))[0].effective is False
 
 
-def test_of_two_limits_on_a_disk_the_narrower_is_gone_when_it_is_as_fast_as_the_other_lets_it():
+def test_stricter_disk_limit_is_healed_when_throughput_reaches_the_other_limit():
     journal = starved((7.0, FAST), (12.0, SLOW), disk_bytes_s=MIB)
     journal.model(20.0, {"limits": {"n1": {"disk_bytes_s": 4 * MIB // 3}}})
     journal.add("usage_check", 20.5, nodes={"n1": {"at": 20.5, **disk(True, bytes_s=int(1.3 * MIB))}})
     assert fault(journal)[0].healed is True
 
 
-def test_every_node_counts():
+def test_one_unaffected_target_disproves_a_resource_fault():
     journal = starved((17.0, disk(False, "No space left on device")), nodes=("n1", "n2"), disk_full=True)
     assert fault(journal)[0].effective is True
     journal.add("usage_check", 18.0, nodes={"n2": {"at": 18.0, **disk(True)}})
@@ -193,7 +193,7 @@ def test_every_node_counts():
     )
 
 
-def test_of_two_faults_on_a_node_each_answers_for_its_own():
+def test_overlapping_resource_faults_on_a_node_are_verified_separately():
     journal = plain().step("bad", "starve", 10.0, 20.0, claims=("starved",), targets=["n1"])
     journal.step("more", "starve", 9.0, 25.0, claims=("starved",), targets=["n1"])
     journal.model(9.0, {"limits": {"n1": {"memory": 64 * MIB}}})
@@ -206,7 +206,7 @@ def test_of_two_faults_on_a_node_each_answers_for_its_own():
     assert fault(journal, "more")[0].effective is False
 
 
-def test_a_limit_that_disappeared_disproves_it():
+def test_lapsed_resource_limit_disproves_the_fault():
     journal = starved((17.0, disk(False, "No space left on device")), disk_full=True)
     journal.add(
         "lapsed", 16.0, **{"what": "limits", "node": "n1", "from": 15.0, "to": None, "detail": "grown"}
@@ -255,18 +255,18 @@ def unresolved(before, during, after):
         ((OK, OK), None, (OK, OK), None, None),
     ],
 )
-def test_names_against_what_was_answered_before(before, during, after, effective, healed):
+def test_dns_fault_is_judged_against_pre_fault_responses(before, during, after, effective, healed):
     found, _ = fault(unresolved(before, during, after))
     assert (found.effective, found.healed) == (effective, healed)
 
 
-def test_where_nothing_is_answered_the_silence_is_no_evidence():
+def test_dns_timeout_is_not_evidence_if_the_control_query_also_times_out():
     found, _ = fault(unresolved((OK, OK), (SILENT, SILENT), (OK, OK)))
     assert found.evidence[0].agrees is None
     assert found.evidence[0].seen == "api.example: timeout, control.example: timeout"
 
 
-def test_the_reasons_why_names_prove_nothing():
+def test_unverified_dns_fault_reports_the_specific_reason():
     def why(*looks):
         return fault(unresolved(*looks))[0].reason
 
@@ -293,7 +293,7 @@ def reset(**told):
     return journal
 
 
-def test_connections_that_were_reset_and_are_gone():
+def test_reset_is_verified_when_no_earlier_connection_survives():
     journal = reset(pairs=[["n1", "n3"]], destroyed=2, left=0)
     journal.add("reset_check", 10.5, **{"trial": "bad", "before": 2, "left": [], "from": 9.8, "to": 10.5})
     found, verdict = fault(journal)
@@ -301,7 +301,7 @@ def test_connections_that_were_reset_and_are_gone():
     assert [e.seen for e in found.evidence] == ["2 destroyed", "none of 2 earlier connections survived"]
 
 
-def test_a_connection_that_is_still_there_disproves_it():
+def test_surviving_connection_disproves_the_reset():
     journal = reset(pairs=[["n1", "n3"]], destroyed=2, left=0)
     journal.add(
         "reset_check", 10.5, **{"trial": "bad", "before": 2, "left": [["n1", "n4"]], "from": 9.8, "to": 10.5}
@@ -312,11 +312,11 @@ def test_a_connection_that_is_still_there_disproves_it():
     assert fault(reset(pairs=[["n1", "n3"]], destroyed=1, left=1))[0].effective is False
 
 
-def test_where_there_was_no_connection_nothing_is_proved():
+def test_reset_is_unverified_if_there_was_no_connection():
     found, verdict = fault(reset(pairs=[], destroyed=0, left=0))
     assert (found.effective, found.reason, verdict.exit_code) == (None, "there was no connection to reset", 3)
     assert fault(reset())[0].reason == "the agent did not report resetting any connections"
 
 
-def test_what_was_reset_between_others_is_not_ours():
+def test_resets_between_bystanders_do_not_verify_the_fault():
     assert fault(reset(pairs=[["n2", "n3"]], destroyed=3, left=0))[0].effective is None

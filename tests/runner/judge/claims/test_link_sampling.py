@@ -39,7 +39,7 @@ def halves(condition=SLOW):
     return NetworkModel(NAMES).with_link(LEFT, RIGHT, condition)
 
 
-def test_each_two_blocks_have_two_measured_pairs():
+def test_two_node_pairs_are_measured_per_direction_between_node_sets():
     own = halves().with_link(RIGHT, LEFT, LinkCondition(loss=0.1))
     pairs = chosen_pairs(own, own, 1, everywhere)
     assert sum(a in LEFT and b in RIGHT for a, b in pairs) == 2
@@ -57,14 +57,14 @@ def test_the_same_seed_measures_the_same_pairs():
     assert chosen_pairs(halves(), halves(), 3, everywhere) != chosen_pairs(halves(), halves(), 4, everywhere)
 
 
-def test_nodes_of_two_hosts_cannot_be_measured():
+def test_pairs_on_different_hosts_are_not_measured():
     pairs = chosen_pairs(halves(), halves(), 1, lambda a, b: a in NAMES[5:15] and b in NAMES[5:15])
     assert pairs
     assert all(set(p) <= set(NAMES[5:15]) for p in pairs)
     assert chosen_pairs(halves(), halves(), 1, lambda a, b: False) == []
 
 
-def test_many_blocks_are_sampled():
+def test_pairs_are_sampled_up_to_a_cap_when_link_conditions_are_many():
     own = NetworkModel(NAMES)
     for i, name in enumerate(NAMES):
         own = own.with_link([name], NAMES, LinkCondition(delay_s=0.01 * (i + 1)))
@@ -79,7 +79,7 @@ def test_many_blocks_are_sampled():
     ),
     st.floats(0, 60),
 )
-def test_what_is_asked_for_fits_into_the_phase(conditions, room):
+def test_measurement_requests_fit_the_phase_duration_and_packet_limits(conditions, room):
     asked = requests(conditions, room, one_host)
     measured = [p for r in asked for p in r.pairs]
     assert len(set(measured)) == len(measured)
@@ -94,7 +94,7 @@ def test_what_is_asked_for_fits_into_the_phase(conditions, room):
         assert one.within_s > one.over_s + one.wait_s
 
 
-def test_a_long_phase_measures_everything_with_400_packets():
+def test_long_phase_measures_every_pair_with_400_packets():
     conditions = {("n1", "n11"): SLOW, ("n2", "n12"): LinkCondition(rate_bit_s=1e6)}
     asked = requests(conditions, float("inf"), one_host)
     assert [(r.pairs, r.count, r.rate) for r in asked] == [
@@ -103,7 +103,7 @@ def test_a_long_phase_measures_everything_with_400_packets():
     ]
 
 
-def test_a_short_phase_has_fewer_packets_or_none():
+def test_short_phase_uses_fewer_packets_or_skips_the_measurement():
     conditions = {("n1", "n11"): LinkCondition(loss=0.3)}
     (one,) = requests(conditions, 0.5, one_host)
     assert one.count == 100
@@ -111,7 +111,7 @@ def test_a_short_phase_has_fewer_packets_or_none():
     assert requests({("n1", "n11"): LinkCondition(rate_bit_s=1e6)}, 0.5, one_host) == []
 
 
-def test_each_host_is_asked_for_its_own():
+def test_measurement_requests_are_grouped_by_host():
     conditions = {("n1", "n2"): SLOW, ("n3", "n4"): SLOW}
     asked = requests(conditions, 5.0, lambda n: "a" if n in ("n1", "n2") else "b")
     assert [r.pairs for r in asked] == [(("n1", "n2"),), (("n3", "n4"),)]
@@ -122,11 +122,11 @@ def allowed(found, a, b):
     return next(((s, r) for i, j, s, r in found["pairs"] if (i, j) == (block[a], block[b])), (0.0, 1))
 
 
-def test_good_links_need_no_patience():
+def test_unimpaired_links_need_no_probe_tolerance():
     assert link_tolerances([NetworkModel(NAMES), NetworkModel(NAMES).with_cut(LEFT, RIGHT)], NAMES) is None
 
 
-def test_patience_is_for_the_worst_of_all_phases_and_by_direction():
+def test_probe_tolerance_covers_the_worst_phase_in_each_direction():
     lossy = NetworkModel(NAMES).with_link(["n1"], RIGHT, LinkCondition(loss=0.3, delay_s=0.02, jitter_s=0.01))
     found = link_tolerances([NetworkModel(NAMES), halves(), lossy], NAMES)
     assert allowed(found, "n1", "n11") == (0.1, 12)
@@ -136,14 +136,14 @@ def test_patience_is_for_the_worst_of_all_phases_and_by_direction():
 
 
 @pytest.mark.parametrize(("loss", "corrupt"), [(0.02, 0.0), (0.3, 0.0), (0.0, 0.2), (0.5, 0.5), (0.9, 0.0)])
-def test_so_many_in_a_row_are_hardly_ever_lost_by_chance(loss, corrupt):
+def test_consecutive_loss_threshold_is_the_smallest_within_the_false_alarm_rate(loss, corrupt):
     found = link_tolerances([halves(LinkCondition(loss=loss, corrupt=corrupt))], NAMES)
     _, row = allowed(found, "n1", "n11")
     lost = 1 - (1 - loss) * (1 - corrupt)
     assert lost**row <= FALSE_ALARM < lost ** (row - 1)
 
 
-def test_links_that_are_narrow_or_lose_everything_are_not_waited_for_without_end():
+def test_probe_tolerance_grows_for_low_bandwidth_and_is_capped_for_total_loss():
     narrow = link_tolerances([halves(LinkCondition(rate_bit_s=64e3))], NAMES)
     slack, row = allowed(narrow, "n1", "n11")
     assert (slack > 0.2, row > 5) == (True, True)

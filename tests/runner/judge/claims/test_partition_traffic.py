@@ -9,13 +9,13 @@ from runner.judge.claims.partition_traffic import (
 )
 
 
-def test_it_is_looked_more_than_twice_where_there_is_time():
+def test_longer_partitions_get_more_samples_up_to_a_maximum():
     assert sample_times(1.0, 2.0) == [1.0, 2.0]
     assert sample_times(1.0, 4.0) == [1.0, 2.5, 4.0]
     assert len(sample_times(0.0, 600.0)) == MAX_SAMPLES
 
 
-def test_bytes_that_move_are_told_also_on_a_connection_that_began_during_the_cut():
+def test_traffic_is_detected_on_a_connection_opened_during_the_partition():
     seen = PartitionTraffic()
     seen.record(1.0, [["a", "b", "1>2", 10], ["b", "a", "2>1", 5], ["a", "c", "1>2", 1]])
     seen.record(2.0, [["a", "b", "1>2", 10], ["b", "a", "2>1", 5], ["c", "b", "3>2", 7]])
@@ -24,7 +24,7 @@ def test_bytes_that_move_are_told_also_on_a_connection_that_began_during_the_cut
     assert seen.journal_fields() == {"moved": [("c", "b")], "idle": 2, "from": 1.0, "to": 3.0}
 
 
-def test_nodes_that_a_cut_may_not_reach_are_told():
+def test_unix_sockets_and_shared_namespaces_that_may_bypass_a_cut_are_reported():
     seen = PartitionTraffic()
     pairs = [["a", "b"], ["a", "c"], ["b", "c"]]
     seen.record(1.0, [["b", "a", "1>2", 10]], together=pairs)

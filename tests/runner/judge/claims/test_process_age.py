@@ -22,18 +22,18 @@ def test_a_new_process_proves_a_restart():
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
 
 
-def test_a_process_of_before_disproves_it():
+def test_surviving_old_process_disproves_the_restart():
     found, verdict = fault(restarted(born=lambda t, n: 2.0))
     assert (found.effective, verdict.exit_code) == (False, 3)
     assert found.reason == "sampled processes of n1: an old process, started at -3.00 s, was still running"
 
 
-def test_one_that_came_later_than_it_was_told_disproves_it():
+def test_process_started_later_than_reported_disproves_the_restart():
     found, _ = fault(restarted(born=lambda t, n: 12.5 if t > 12.5 else 2.0))
     assert found.effective is False
 
 
-def test_where_nobody_is_nobody_was_started_unless_it_ended_again():
+def test_missing_process_disproves_the_restart_unless_its_exit_was_recorded():
     gone = lambda t, n: "none" if n == "n1" and t > 10 else "running"  # noqa: E731
     found, _ = fault(restarted(looks=gone))
     assert (found.effective, "no process was running" in found.reason) == (False, True)
@@ -41,7 +41,7 @@ def test_where_nobody_is_nobody_was_started_unless_it_ended_again():
     assert fault(ended)[0].effective is True
 
 
-def test_without_a_look_nothing_is_proved():
+def test_restart_is_unverified_without_process_samples():
     journal = restarted()
     journal.world.missed = lambda t: t > 10
     found, verdict = fault(journal)
@@ -49,7 +49,7 @@ def test_without_a_look_nothing_is_proved():
     assert "the processes of n1 were not sampled" in found.reason
 
 
-def test_a_node_that_is_told_to_be_back_and_is_not_is_not_healed():
+def test_node_reported_as_restarted_but_without_a_process_is_not_healed():
     def crashed(**world):
         return Journal(World(names(4), **world), until=30.0).kill(10.0, 20.0, ["n1"])
 
@@ -59,8 +59,8 @@ def test_a_node_that_is_told_to_be_back_and_is_not_is_not_healed():
     assert "n1 was reported to run again, but no process was running" in away[0].reason
 
 
-def test_a_node_that_was_back_before_its_time_is_back():
-    """As where a lease has run out, and the runner hears of it later."""
+def test_node_restarted_before_the_planned_heal_counts_as_healed():
+    """This happens when a lease expires and the runner learns of it later."""
 
     def crashed(born: float):
         ran = lambda t, n: "none" if n == "n1" and 10 < t < 18 else "running"  # noqa: E731
@@ -73,7 +73,7 @@ def test_a_node_that_was_back_before_its_time_is_back():
     assert crashed(2.0).healed is False  # it never was down
 
 
-def test_what_a_supervisor_starts_meanwhile_may_be_seen_if_it_is_ended_at_once():
+def test_supervisor_restart_is_tolerated_if_the_process_is_promptly_killed():
     def crashed(until: float, *again: float):
         ran = lambda t, n: "none" if n == "n1" and 10 < t < 20 and not 13.9 < t < until else "running"  # noqa: E731
         journal = Journal(World(names(4), looks=ran), until=30.0).kill(10.0, 20.0, ["n1"])
@@ -87,7 +87,7 @@ def test_what_a_supervisor_starts_meanwhile_may_be_seen_if_it_is_ended_at_once()
     assert "n1 ran at" in crashed(17.1, 14.2).reason
 
 
-def test_a_node_that_is_told_to_be_resumed_and_is_stopped_is_not_healed():
+def test_node_reported_as_resumed_but_still_stopped_is_not_healed():
     journal = Journal(World(names(4)), until=30.0)
     journal.step("asleep", "pause", 10.0, 20.0, targets=["n1"], claims=("paused",))
     journal.model(10.0, {"status": {"n1": {"is": "paused"}}}).model(20.0, {})
@@ -127,7 +127,7 @@ def upgraded(**world) -> Journal:
     return journal.add("started", 20.3, node="n1", pid=5, why="upgrade", version="v1")
 
 
-def test_an_upgrade_needs_a_new_process_that_stays():
+def test_upgrade_requires_a_new_process_that_keeps_running():
     assert (fault(upgraded())[0].effective, fault(upgraded())[0].healed) == (True, True)
     same = fault(upgraded(born=lambda t, n: 0.5))[0]
     assert (same.effective, "an old process, started at -4.50 s, was still running" in same.reason) == (
@@ -141,7 +141,7 @@ def test_an_upgrade_needs_a_new_process_that_stays():
     assert "n1 was reported as rolled back" in stays.reason
 
 
-def test_a_clock_that_is_off_after_its_end_is_not_healed_whatever_was_told():
+def test_remaining_clock_offset_overrides_a_reported_heal():
     journal = Journal(World(names(4)), until=30.0)
     state = {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}
     journal.step("ahead", "clock", 10.0, 20.0, targets=["n1"], claims=("clock",))

@@ -43,7 +43,7 @@ def fault(made, name="up"):
     return next(f for f in verdict.faults if f.name == name), verdict
 
 
-def test_a_start_as_the_version_proves_it_and_one_as_the_former_that_it_is_gone():
+def test_starts_with_the_new_and_old_version_verify_upgrade_and_rollback():
     found, verdict = fault(started(started(upgraded(), 10.3, "v2"), 20.4, "v1"))
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     assert [(e.what, e.expected, e.seen) for e in found.evidence] == [("programs", "v2", "n1: started as v2")]
@@ -53,7 +53,7 @@ def test_a_start_as_the_version_proves_it_and_one_as_the_former_that_it_is_gone(
     assert interval.leaked_s == pytest.approx(0.3)
 
 
-def test_without_a_start_as_the_version_nothing_is_proved():
+def test_upgrade_is_unverified_without_a_start_of_the_target_version():
     found, verdict = fault(started(upgraded(), 20.4, "v1"))
     assert found.effective is None
     assert found.reason == "the agent did not report that n1 was started as v2"
@@ -70,13 +70,13 @@ def test_a_slow_replacement_is_excused_but_a_slow_start_is_not(done_at, verdict)
     assert judge(scenario(expect("always", "up")), made.events()).expectations[0].verdict == verdict
 
 
-def test_another_version_meanwhile_disproves_it():
+def test_start_of_another_version_during_the_upgrade_disproves_it():
     found, _ = fault(started(started(started(upgraded(), 10.3, "v2"), 14.0, "v1"), 20.4, "v1"))
     assert found.effective is False
     assert "n1 was started as v1 at 9.00 s while 'up' was active" in found.reason
 
 
-def test_who_does_not_go_back_is_not_healed():
+def test_node_that_is_not_rolled_back_is_not_healed():
     found, verdict = fault(started(upgraded(), 10.3, "v2"))
     assert (found.effective, found.healed, verdict.exit_code) == (True, False, 5)
     assert "did not report the rollback" in found.reason
@@ -84,21 +84,21 @@ def test_who_does_not_go_back_is_not_healed():
     assert found.healed is None
 
 
-def test_what_the_node_says_agrees():
+def test_version_reported_by_the_node_confirms_the_upgrade():
     world = says((0.0, "v1"), (10.8, "v2"), (20.8, "v1"))
     found, _ = fault(started(started(upgraded(world=world), 10.3, "v2"), 20.4, "v1"))
     assert found.effective is True
     assert found.evidence[-1].seen == "n1: v2"
 
 
-def test_a_node_that_still_says_the_former_version_disproves_it():
+def test_node_still_reporting_the_old_version_disproves_the_upgrade():
     found, verdict = fault(started(started(upgraded(world=says((0.0, "v1"))), 10.3, "v2"), 20.4, "v1"))
     assert found.effective is False
     assert found.reason == "version that n1 reports: n1 still reports version v1"
     assert verdict.exit_code == 3
 
 
-def test_a_journal_on_disk_tells_that_too(tmp_path):
+def test_stale_version_is_also_detected_from_a_journal_on_disk(tmp_path):
     made = started(started(upgraded(world=says((0.0, "v1"))), 10.3, "v2"), 20.4, "v1")
     with Writer(tmp_path / "j") as journal:
         for event in made.events():
@@ -108,7 +108,7 @@ def test_a_journal_on_disk_tells_that_too(tmp_path):
     assert found == judge(scenario(), made.events())
 
 
-def test_a_node_that_calls_its_versions_otherwise_must_at_least_say_another_than_before():
+def test_node_with_its_own_version_naming_must_report_a_changed_version():
     def trial(now):
         world = says((0.0, "0.38.2"), (10.8, now), (20.8, "0.38.2"))
         return fault(started(started(upgraded(world=world), 10.3, "v2"), 20.4, "v1"))[0]
@@ -117,14 +117,14 @@ def test_a_node_that_calls_its_versions_otherwise_must_at_least_say_another_than
     assert trial("0.38.2").effective is False
 
 
-def test_a_node_that_is_of_the_version_already_needs_no_start():
+def test_node_already_on_the_target_version_needs_no_restart():
     made = started(upgraded(commanded=V2), 5.0, "v2")
     found, _ = fault(started(made, 20.2, "v1"))
     assert found.effective is True
     assert found.intervals[0].leaked_s == 0
 
 
-def test_a_node_that_another_fault_has_down_all_the_time_is_left_out():
+def test_node_kept_down_by_another_fault_is_excluded_from_verification():
     state = {"versions": {"n1": "v2", "n2": "v2"}}
     down = {"status": {"n2": {"is": "down", "signal": "kill", "wipe": False}}}
     made = Journal(World(list(N)), until=30)
@@ -138,7 +138,7 @@ def test_a_node_that_another_fault_has_down_all_the_time_is_left_out():
     assert (found.effective, found.healed) == (True, True)
 
 
-def test_an_upgrade_that_stays_is_over_when_its_nodes_are_started():
+def test_permanent_upgrade_ends_when_its_nodes_have_started():
     after = expect("after", {"agree": "head"}, of="up", within="5s", hold="2s")
     made = started(upgraded(end=10.0, stays=True), 11.5, "v2")
     made.model(29.98, {})
@@ -174,7 +174,7 @@ def churned(*, joined=True, until=30.0):
     return made.model(until, {}).add("started", until + 0.05, node="n2", pid=9, why="heal")
 
 
-def test_leaving_and_joining_are_proved_each_for_itself():
+def test_each_churn_leave_and_join_is_verified_separately():
     found, verdict = fault(churned(), "churn")
     assert (found.effective, verdict.exit_code) == (True, 0)
     assert sorted(e.seen for e in found.evidence) == ["n1 started", "n1: gone", "n2: gone"]
@@ -182,14 +182,14 @@ def test_leaving_and_joining_are_proved_each_for_itself():
     assert found.ended_by == "plan"
 
 
-def test_who_does_not_join_is_missed():
+def test_churn_is_unverified_if_a_node_never_joins():
     found, verdict = fault(churned(joined=False), "churn")
     assert found.effective is None
     assert found.reason == "the agent did not report that n1 was started"
     assert verdict.exit_code in (3, 5)
 
 
-def test_who_has_left_for_good_is_nobodys_concern_when_the_step_has_ended():
+def test_node_that_left_permanently_is_excluded_from_after_expectations():
     after = expect("after", {"agree": "head"}, of="churn", within="5s", hold="2s", name="after churn")
     during = expect("during", {"agree": "head"}, of="churn", name="during churn")
     verdict = judge(scenario(after, during, steps=("churn",)), churned().events())
@@ -200,7 +200,7 @@ def test_who_has_left_for_good_is_nobodys_concern_when_the_step_has_ended():
     assert "n2" not in next(e for e in verdict.expectations if e.name == "after churn").nodes
 
 
-def test_during_churn_is_from_its_begin_to_its_end():
+def test_during_window_spans_the_whole_churn_step():
     account = JournalIndex()
     for event in churned().events():
         account.feed(event)
@@ -211,8 +211,8 @@ def test_during_churn_is_from_its_begin_to_its_end():
     assert 19.5 < closes < 20
 
 
-def test_a_sample_from_before_a_node_was_started_does_not_speak_of_it():
-    """The report of the start may come first."""
+def test_sample_taken_before_a_node_started_shows_it_as_down():
+    """The start event may precede the sample in the journal."""
     history = History()
     history.feed({"t": 0.0, "event": "run", "nodes": [{"name": "n1"}, {"name": "n4"}]})
     history.feed({"t": 0.5, "event": "started", "node": "n1", "why": "first"})
@@ -242,7 +242,7 @@ def anew(change, silent, ended=10.4, asked="up"):
 
 
 @pytest.mark.parametrize("change", [{"state": V2}, RESTART])
-def test_a_node_that_we_start_anew_is_not_blamed_for_it(change):
+def test_downtime_during_a_planned_restart_is_not_a_violation(change):
     assert anew(change, [8.5, 9.0, 9.5, 10.0, 10.5]) == "held", (
         "the question was under way when the node was ended"
     )

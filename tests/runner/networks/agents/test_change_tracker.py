@@ -18,7 +18,7 @@ def told(at, *, generation=1, problems=()):
     }
 
 
-def test_a_change_has_begun_when_the_last_host_says_so_and_is_told_once():
+def test_change_is_reported_once_after_the_last_host_confirms_it():
     begun = ChangeTracker()
     begun.record_sent(1, HOSTS)
     begun.record_began("east", told(5.2, problems=["it was slow"]))
@@ -31,7 +31,7 @@ def test_a_change_has_begun_when_the_last_host_says_so_and_is_told_once():
     assert begun.pop_confirmed(HOSTS, set()) == []
 
 
-def test_a_host_that_is_away_or_was_never_asked_is_not_waited_for():
+def test_unreachable_or_uninvolved_host_does_not_delay_confirmation():
     begun = ChangeTracker()
     begun.record_sent(1, HOSTS)
     begun.record_sent(2, ["east"])

@@ -21,7 +21,7 @@ HELLO = {"now": 0.0, "wall_ns": 5_000_000_000}
     trips=st.lists(st.tuples(st.floats(1e-5, 0.3), st.floats(0, 1)), min_size=1, max_size=8),
     later=st.floats(0, 60),
 )
-def test_the_stated_error_bounds_the_true_one(ahead, ppm, trips, later):
+def test_reported_error_bound_covers_the_actual_offset_error(ahead, ppm, trips, later):
     def theirs(t):
         return t + ahead + t * ppm * 1e-6
 
@@ -34,7 +34,7 @@ def test_the_stated_error_bounds_the_true_one(ahead, ppm, trips, later):
     assert offset.to_host(offset.to_runner(7.0)) == pytest.approx(7.0, abs=1e-6)
 
 
-def test_the_shortest_round_trip_counts_until_it_is_too_old():
+def test_offset_uses_the_shortest_round_trip_until_it_is_too_old():
     offset = ClockOffset()
     offset.exchange(0.0, 0.001, {**HELLO, "now": 50.0005})
     offset.exchange(10.0, 10.4, {**HELLO, "now": 61.0})
@@ -44,17 +44,17 @@ def test_the_shortest_round_trip_counts_until_it_is_too_old():
     assert offset.offset_s == pytest.approx(50.25)
 
 
-def test_nothing_is_known_before_the_first_exchange():
+def test_error_bound_is_infinite_before_the_first_exchange():
     assert ClockOffset().error_s(0.0) == float("inf")
 
 
-def test_the_hosts_wall_clock_is_its_own():
+def test_host_wall_time_is_derived_from_the_hosts_own_wall_clock():
     offset = ClockOffset()
     offset.exchange(10.0, 10.0, {"now": 100.0, "wall_ns": 1_000_000_000_000})
     assert offset.wall(12.5) == pytest.approx(1002.5)
 
 
-def test_every_instant_of_a_sample_is_moved():
+def test_every_timestamp_in_a_sample_is_converted():
     sample = {
         "at": 5.0,
         "took_s": 0.1,
@@ -72,11 +72,11 @@ def test_every_instant_of_a_sample_is_moved():
     }
 
 
-def test_instants_that_are_not_known_stay_so():
+def test_null_timestamps_stay_null():
     assert convert_timestamps({"from": 1.0, "to": None}, lambda t: t + 1) == {"from": 2.0, "to": None}
 
 
-def test_answers_by_name_have_an_instant_each():
+def test_per_node_timestamps_in_a_reply_are_converted():
     back = convert_reply(
         "fetch", {"n1": {"status": 200, "at": 1.0}, "n2": {"status": 0, "at": 2.0}}, lambda t: -t
     )
@@ -84,7 +84,7 @@ def test_answers_by_name_have_an_instant_each():
     assert convert_reply("members", {"at": [{"pid": 3}]}, lambda t: -t) == {"at": [{"pid": 3}]}
 
 
-def test_a_states_clocks_are_moved_and_nothing_else():
+def test_state_conversion_changes_only_clock_fault_timestamps():
     clock = {"offset_s": 3.0, "drifts": [[10.0, 50.0]], "strobes": [[20.0, 1.0, 2.0]], "frozen_since": 30.0}
     state = {"clocks": {"n1": clock, "n2": {**clock, "frozen_since": None}}, "status": {"n1": {"is": "down"}}}
     out = moved_state(state, lambda t: t + 1)

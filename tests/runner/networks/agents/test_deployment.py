@@ -44,13 +44,13 @@ def said(process: subprocess.Popen[bytes]) -> str:
     return process.stderr.read().decode()
 
 
-def test_the_same_code_is_the_same_archive() -> None:
+def test_agent_archive_is_reproducible() -> None:
     first = deployment.archive()
     deployment.archive.cache_clear()
     assert deployment.archive() == first
 
 
-def test_what_arrives_is_the_agent(tmp_path: Path) -> None:
+def test_archive_unpacks_idempotently_to_a_working_agent(tmp_path: Path) -> None:
     for _ in range(2):  # again: it is there already
         process = unpacked(sys.executable, tmp_path / "code")
         assert (process.returncode, said(process)) == (0, "")
@@ -63,7 +63,7 @@ def test_what_arrives_is_the_agent(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(not OLD, reason="no Python 3.8 here (pyenv install 3.8)")
-def test_a_python_that_is_too_old_is_named_in_one_line(tmp_path: Path) -> None:
+def test_outdated_python_in_a_container_gives_a_one_line_error(tmp_path: Path) -> None:
     process = unpacked(OLD[0], tmp_path / "code")
     assert process.returncode == 1
     text = (
@@ -85,14 +85,14 @@ def run_piped(words: Sequence[str], python: str = sys.executable) -> subprocess.
     )
 
 
-def test_on_a_host_the_agent_runs_from_memory(tmp_path: Path) -> None:
+def test_agent_on_a_host_runs_from_memory_without_writing_files(tmp_path: Path) -> None:
     done = run_piped(["heal", "--state", str(tmp_path / "x")])
     assert (json.loads(done.stdout), done.stderr) == ({"undone": [], "left": [], "holder": None}, b"")
     assert os.listdir(tmp_path) == []
 
 
 @pytest.mark.skipif(not OLD, reason="no Python 3.8 here (pyenv install 3.8)")
-def test_a_host_whose_python_is_too_old_is_told_in_one_line(tmp_path: Path) -> None:
+def test_outdated_python_on_a_host_gives_a_one_line_error(tmp_path: Path) -> None:
     done = run_piped(["heal", "--state", str(tmp_path / "x")], OLD[0])
     assert done.returncode == 1
     text = rb"seatrial: the agent needs Python 3.9 or newer, and this host has 3.\d+.\d+\n"
@@ -127,7 +127,7 @@ def guard(state: Path, python: str = sys.executable, **times: float) -> subproce
 
 
 @pytest.mark.parametrize("python", [sys.executable, *OLD[:1]])
-def test_it_ends_when_nobody_has_held_the_folder_for_some_time(state: Path, python: str) -> None:
+def test_main_process_exits_after_the_daemon_releases_the_state_directory(state: Path, python: str) -> None:
     process = guard(state, python, patience_s=0.5, first_s=0.1)
     with pytest.raises(subprocess.TimeoutExpired):
         process.wait(2)
@@ -135,11 +135,11 @@ def test_it_ends_when_nobody_has_held_the_folder_for_some_time(state: Path, pyth
     assert process.wait(30) == 0
 
 
-def test_it_ends_where_no_daemon_ever_comes(tmp_path: Path) -> None:
+def test_main_process_exits_if_no_daemon_ever_starts(tmp_path: Path) -> None:
     assert guard(tmp_path / "nowhere", patience_s=100, first_s=0.1).wait(60) == 0
 
 
-def test_told_to_end_it_ends_the_daemon_first(state: Path) -> None:
+def test_main_process_terminates_the_daemon_on_sigterm(state: Path) -> None:
     process = guard(state)
     with pytest.raises(subprocess.TimeoutExpired):
         process.wait(1)

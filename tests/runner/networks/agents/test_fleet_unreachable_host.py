@@ -55,7 +55,7 @@ def fleet(hosts, told):
     made.close()
 
 
-def test_the_others_are_asked_but_not_for_what_needs_all(fleet, hosts):
+def test_requests_skip_an_unreachable_host_unless_they_need_all_hosts(fleet, hosts):
     hosts[1].lose()
     assert fleet.request("renew", lease=9)["by"] == ["east"]
     assert fleet.reachable
@@ -65,7 +65,7 @@ def test_the_others_are_asked_but_not_for_what_needs_all(fleet, hosts):
     assert error.value.kind == "away"
 
 
-def test_a_height_goes_to_the_host_that_asks_the_question(fleet, hosts):
+def test_height_is_sent_only_to_the_host_that_runs_the_query(fleet, hosts):
     fetch = [{"key": "n1 hash", "node": "n1", "port": 1}, {"key": "n2 hash", "node": "n2", "port": 1}]
     fleet.request("observe", fetch=[*fetch, {"node": "n2", "port": 2}], every=1)
     fleet.request("heights", of={"n1 hash": 7, "n2 hash": 8, "n2": 9})
@@ -74,7 +74,7 @@ def test_a_height_goes_to_the_host_that_asks_the_question(fleet, hosts):
     assert [h.asked["of"] for h in hosts] == [{"n1 hash": 7}, {"n2 hash": 9}]
 
 
-def test_a_change_has_begun_once_all_have_said_so_that_can(fleet, hosts, told):
+def test_change_begins_once_all_reachable_hosts_confirm_it(fleet, hosts, told):
     fleet.request("reconcile", generation=1, changes=[])
     hosts[0].began("cut")
     assert not [e for e in told if e["event"] == "began"]
@@ -82,7 +82,7 @@ def test_a_change_has_begun_once_all_have_said_so_that_can(fleet, hosts, told):
     assert [e["key"] for e in told if e["event"] == "began"] == ["cut"]
 
 
-def test_the_agents_are_gone_with_the_last_host(fleet, hosts, told):
+def test_fleet_is_reported_gone_only_when_its_last_host_is_gone(fleet, hosts, told):
     for host in hosts:
         host.lose()
         host.tell({"event": "gone", "why": "its lease is over", "healed": True})

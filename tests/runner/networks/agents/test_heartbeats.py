@@ -11,7 +11,7 @@ def told(events):
     return [(e["through"], e["since"]) for e in events]
 
 
-def test_a_silence_counts_once_the_sender_has_shown_that_it_sent():
+def test_heartbeat_loss_counts_only_after_the_sender_confirms_sending():
     heartbeats = Heartbeats()
     assert told(heartbeats.beat("east", beat(True, 1.0))) == [(True, 1.0)]
     assert heartbeats.sending("east", 0.5, 2.0) == []
@@ -21,7 +21,7 @@ def test_a_silence_counts_once_the_sender_has_shown_that_it_sent():
     assert told(heartbeats.beat("east", beat(True, 4.0))) == [(True, 4.0)]
 
 
-def test_a_sender_that_stood_still_has_lost_nothing():
+def test_stalled_sender_does_not_count_as_heartbeat_loss():
     heartbeats = Heartbeats()
     heartbeats.beat("east", beat(True, 1.0))
     heartbeats.sending("east", 0.5, 2.0)
@@ -31,7 +31,7 @@ def test_a_sender_that_stood_still_has_lost_nothing():
     assert heartbeats.sending("east", 3.0, 9.0) == []
 
 
-def test_a_cut_that_begins_while_the_sender_stands_still_is_dated_by_its_next_heartbeat():
+def test_cut_during_a_sender_stall_is_dated_to_the_next_heartbeat_sent():
     heartbeats = Heartbeats()
     heartbeats.beat("east", beat(True, 1.0))
     heartbeats.beat("east", beat(False, 2.1))
@@ -39,14 +39,14 @@ def test_a_cut_that_begins_while_the_sender_stands_still_is_dated_by_its_next_he
     assert told(heartbeats.sending("east", 3.0, 3.6)) == [(False, 3.0)]
 
 
-def test_of_a_pair_that_was_never_heard_the_receiver_tells_the_time():
+def test_loss_on_a_pair_with_no_heartbeat_yet_is_dated_by_the_receiver():
     heartbeats = Heartbeats()
     heartbeats.sending("east", 0.5, 1.0)
     heartbeats.beat("east", beat(False, None, at=2.25))
     assert told(heartbeats.sending("east", 0.5, 2.1)) == [(False, 2.0)]
 
 
-def test_short_silences_are_told_in_their_order():
+def test_brief_heartbeat_loss_and_recovery_are_reported_in_order():
     heartbeats = Heartbeats()
     heartbeats.beat("east", beat(True, 1.0))
     heartbeats.beat("east", beat(False, 2.0))
@@ -54,7 +54,7 @@ def test_short_silences_are_told_in_their_order():
     assert told(heartbeats.sending("east", 0.5, 2.3)) == [(False, 2.0), (True, 2.2)]
 
 
-def test_each_way_to_a_port_is_a_pair_of_its_own():
+def test_each_port_probe_type_is_tracked_separately():
     heartbeats = Heartbeats()
     heartbeats.sending("east", 0.5, 9.0)
     for way in ("tcp to", "udp to"):

@@ -71,13 +71,13 @@ def events(told, count):
     return [told.get(timeout=10) for _ in range(count)]
 
 
-def test_it_says_who_it_is_and_what_it_has_seen(relay, daemon, told):
+def test_hello_carries_the_run_owner_and_last_seen_sequence_number(relay, daemon, told):
     assert [e["key"] for e in events(told, 2)] == ["a", "b"]
     assert daemon.heard[0]["do"] == "hello"
     assert (daemon.heard[0]["run"], daemon.heard[0]["owner"], daemon.heard[0]["seen"]) == ("r", "o", 0)
 
 
-def test_after_a_cut_everything_comes_once(relay, daemon, told):
+def test_events_are_delivered_exactly_once_after_a_reconnect(relay, daemon, told):
     events(told, 2)
     daemon.again.append({"event": "began", "key": "c", "seq": 3})
     daemon.cut()
@@ -90,7 +90,7 @@ def test_after_a_cut_everything_comes_once(relay, daemon, told):
     assert relay.request("members")["pid"] == 1
 
 
-def test_what_was_seen_is_acknowledged_with_the_renewal(relay, daemon, told):
+def test_received_events_are_acknowledged_with_the_lease_renewal(relay, daemon, told):
     events(told, 2)
     relay.request("renew", lease=3)
     assert {"do": "ack", "seq": 2} in daemon.heard
@@ -104,7 +104,7 @@ def test_what_was_seen_is_acknowledged_with_the_renewal(relay, daemon, told):
         ({"boot": "c"}, "east rebooted"),
     ],
 )
-def test_another_agent_in_its_place_is_no_way_to_go_on(relay, daemon, told, other, why):
+def test_reconnecting_to_a_different_agent_marks_the_link_as_lost(relay, daemon, told, other, why):
     events(told, 2)
     daemon.who |= other
     daemon.cut()
@@ -117,14 +117,14 @@ def test_another_agent_in_its_place_is_no_way_to_go_on(relay, daemon, told, othe
     assert error.value.kind == "lost"
 
 
-def test_a_host_that_another_run_holds_is_told_at_once(daemon, told):
+def test_host_locked_by_another_run_fails_immediately(daemon, told):
     daemon.refuses = "held by run x"
     with pytest.raises(LinkError, match="held by run x") as error:
         Relay("east", daemon.connect, told.put, greeting={"run": "r"}, lease_s=20.0)
     assert error.value.kind == "held"
 
 
-def test_a_request_while_it_is_cut_fails_at_once(daemon, told):
+def test_request_fails_immediately_while_disconnected(daemon, told):
     ways = [daemon.connect]
 
     def connect():

@@ -21,7 +21,7 @@ def of(do, host, **fields):
     return request_for_host(do, fields, host, HOSTS.__getitem__)
 
 
-def test_each_host_is_asked_for_its_own_nodes():
+def test_each_host_receives_requests_only_for_its_own_nodes():
     assert of("members", "east", nodes=["a", "c"]) == {"nodes": ["a"]}
     assert of("members", "west", nodes=["a"]) is None
     assert of("members", "west") == {}
@@ -35,14 +35,14 @@ def test_each_host_is_asked_for_its_own_nodes():
     assert of("tail", "west", files={"a": "x", "c": "y"}) == {"files": {"c": "y"}}
 
 
-def test_an_address_that_several_hosts_have_tells_no_node_apart():
+def test_address_shared_by_several_hosts_is_dropped_if_a_node_has_another():
     bridge = "172.17.0.1"
     given = {"a": ["10.0.0.1", bridge], "b": ["10.0.0.1", bridge], "c": ["10.0.0.2", bridge], "d": [bridge]}
     own = own_addresses(given, HOSTS.__getitem__)
     assert own == {"a": ["10.0.0.1"], "b": ["10.0.0.1"], "c": ["10.0.0.2"], "d": [bridge]}
 
 
-def test_a_load_is_sent_and_sought_by_the_hosts_of_its_nodes():
+def test_workload_and_read_back_are_routed_to_the_hosts_of_their_nodes():
     streams, walks = [{"node": "a"}, {"node": "c"}], [{"node": "d"}]
     east = of("load", "east", load="it", streams=streams, walks=walks)
     assert east == {"load": "it", "streams": [{"node": "a"}], "walks": []}
@@ -66,7 +66,7 @@ def test_a_load_is_sent_and_sought_by_the_hosts_of_its_nodes():
     assert merge("seek", sought, NAMES, HOSTS.get) == {"nodes": {"a": True, "c": "refused"}}
 
 
-def test_a_pair_is_watched_from_both_ends_and_measured_where_it_arrives():
+def test_pair_is_watched_by_both_hosts_and_measured_by_the_receiving_host():
     pairs = [["a", "b"], ["b", "c"], ["d", "a"]]
     assert of("watch", "east", pairs=pairs)["pairs"] == pairs
     assert of("watch", "west", pairs=pairs)["pairs"] == pairs[1:]
@@ -77,7 +77,7 @@ def test_a_pair_is_watched_from_both_ends_and_measured_where_it_arrives():
     assert of("watch", "east", pairs=[], ports=ports)["ports"] == ports
 
 
-def test_a_state_speaks_of_all_links_and_of_ones_own_nodes():
+def test_host_receives_all_link_state_but_only_its_own_node_state():
     state = {
         "cuts": {"blocks": [["a", "b"], ["c", "d"]], "cut": [[0, 1]]},
         "links": {"blocks": [["a"], ["c"]], "shaped": []},
@@ -102,7 +102,7 @@ def test_a_state_speaks_of_all_links_and_of_ones_own_nodes():
     assert (west["at"], west["key"]) == (1.0, "k")
 
 
-def test_answers_become_one():
+def test_replies_from_several_hosts_are_merged():
     replies = {
         "east": {"at": 2.0, "pids": {"a": 1}, "left": ["x"]},
         "west": {"at": 1.0, "pids": {"c": 2}, "left": []},
@@ -114,8 +114,10 @@ def test_answers_become_one():
     assert merge("clock", alone, NAMES, HOSTS.get) is alone["east"]
 
 
-def test_a_connection_between_hosts_is_one_that_both_tell():
-    """By their ports; of several the liveliest counts, and of one the end that has waited longer."""
+def test_cross_host_connection_is_an_edge_only_if_both_hosts_report_it():
+    """Ends are matched by port. An edge uses its most active connection, and that connection's longer-idle
+    end.
+    """
     far = [["a", "c", "1>2", 7, 3], ["a", "c", "3>4", 1, 1], ["b", "d", "5>6", 1, 1], ["a", "d", "7>8", 1, 1]]
     east = {"at": 1.0, "edges": [["a", "b", 5, 10]], "half": [], "far": far}
     west = {
@@ -141,7 +143,7 @@ PAIRS = [(a, b) for a in NAMES for b in NAMES if a != b]
 
 
 @given(st.sets(st.sampled_from(PAIRS)), st.sets(st.sampled_from(PAIRS)))
-def test_what_arrived_is_known_where_it_should_have(seen_east, seen_west):
+def test_merged_reachability_takes_each_pair_from_the_receiving_host(seen_east, seen_west):
     def view(cut):
         return {"blocks": [[n] for n in NAMES], "cut": [[NAMES.index(a), NAMES.index(b)] for a, b in cut]}
 
@@ -155,7 +157,7 @@ def sample(at, answers, **more):
     return {"event": "sample", "at": at, "answers": answers, "bodies": {}, **more}
 
 
-def test_samples_of_a_round_are_one():
+def test_host_samples_of_one_round_are_merged():
     samples = SampleMerger(["east", "west"], NAMES)
     assert samples.take("east", sample(1.0, {"a": True}, reach=None)) == []
     (one,) = samples.take("west", sample(1.2, {"c": False}))
@@ -165,7 +167,7 @@ def test_samples_of_a_round_are_one():
     assert one["swept"] < 1.0, "what heartbeats say is older"
 
 
-def test_a_host_that_says_nothing_keeps_nobody_waiting():
+def test_silent_host_does_not_block_the_samples_of_other_hosts():
     samples = SampleMerger(["east", "west"], NAMES)
     samples.take("east", sample(1.0, {"a": True}))
     (one,) = samples.take("east", sample(2.0, {"a": True}))
@@ -174,7 +176,7 @@ def test_a_host_that_says_nothing_keeps_nobody_waiting():
     assert two["answers"] == {"a": True, "c": True}
 
 
-def test_what_a_host_kept_while_it_was_out_of_reach_is_not_told_as_if_it_were_new():
+def test_samples_buffered_by_an_unreachable_host_are_not_emitted_as_new():
     samples = SampleMerger(["east", "west"], NAMES)
     for at in (1.0, 2.0, 3.0, 9.0):
         samples.take("east", sample(at, {"a": True}))
@@ -184,7 +186,7 @@ def test_what_a_host_kept_while_it_was_out_of_reach_is_not_told_as_if_it_were_ne
     assert (one["at"], one["answers"], one["processes"]) == (9.1, {"a": True, "c": False}, {"c": "run"})
 
 
-def test_graphs_are_whole_though_only_one_host_changed():
+def test_merged_graph_is_complete_when_only_one_host_reports_a_change():
     samples = SampleMerger(["east", "west"], NAMES)
     graph = {"at": 1.0, "edges": [["a", "b", 1, 1]], "half": [], "listening": {}}
     other = {"at": 1.0, "edges": [["c", "d", 1, 1]], "half": [], "listening": {}}
@@ -199,7 +201,7 @@ def test_graphs_are_whole_though_only_one_host_changed():
     assert (two.get("unread_s"), three["unread_s"]) == (None, 1.5), "as old as its oldest part"
 
 
-def test_one_hosts_samples_pass_as_they_are():
+def test_samples_of_a_single_host_pass_through_unchanged():
     samples = SampleMerger(["here"], NAMES)
     told = sample(1.0, {"a": True}, sockets={"edges": []}, stamps={"a": 0.9})
     assert samples.take("here", told) == [told]

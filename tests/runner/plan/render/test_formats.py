@@ -42,19 +42,19 @@ def everything():
     )
 
 
-def test_the_text_of_a_plan(snapshot):
+def test_plan_text_matches_the_snapshot(snapshot):
     shown = text(everything())
     assert shown == snapshot
     assert max(map(len, shown.splitlines())) <= 100
 
 
-def test_the_picture_of_a_plan(snapshot):
+def test_plan_svg_is_well_formed_and_matches_the_snapshot(snapshot):
     drawn = svg(everything())
     xml.dom.minidom.parseString(drawn)
     assert drawn == snapshot
 
 
-def test_the_data_of_a_plan(snapshot):
+def test_plan_json_round_trips_and_matches_the_snapshot(snapshot):
     data = as_json(
         plan(
             step("split", "partition", "halves", "10s", "20s"),
@@ -67,14 +67,14 @@ def test_the_data_of_a_plan(snapshot):
     assert data == snapshot
 
 
-def test_what_comes_from_the_file_is_escaped():
+def test_names_from_the_scenario_are_escaped_in_svg():
     one = plan(step("x", "kill", "n1", "1s", "5s"), count=4)
     odd = make(replace(one.scenario, name="<b>&"), [NodeInfo(f"n{i}", "<i>", i) for i in range(1, 5)], 1)
     assert "&lt;b&gt;&amp;" in svg(odd)
     xml.dom.minidom.parseString(svg(odd))
 
 
-def test_a_plan_without_faults_is_told_too():
+def test_plan_without_faults_renders_in_every_format():
     empty = plan()
     assert "9 nodes, seed 7" in text(empty)
     assert svg(empty).endswith("</svg>\n")
@@ -82,11 +82,11 @@ def test_a_plan_without_faults_is_told_too():
 
 
 @pytest.mark.parametrize("width", [80, 100, 160])
-def test_the_text_fits(width):
+def test_plan_text_fits_the_requested_width(width):
     assert max(map(len, text(everything(), width).splitlines())) <= width
 
 
-def test_times_and_names_in_words():
+def test_times_node_names_and_group_sizes_are_formatted_compactly():
     assert [descriptions.format_time(t) for t in (0, 1.5, 119, 120, 125.5, 3600, 7321)] == [
         "0s",
         "1.5s",
@@ -106,7 +106,7 @@ def test_times_and_names_in_words():
 
 
 @pytest.mark.parametrize("file", sorted(SCENARIOS.glob("*.yaml")), ids=lambda p: p.stem)
-def test_every_ready_scenario_is_planned_without_a_doubt(file):
+def test_every_bundled_scenario_is_planned_without_warnings(file):
     from runner.networks.base import describe_nodes
     from runner.scenario.loader import load
 
@@ -118,7 +118,7 @@ def test_every_ready_scenario_is_planned_without_a_doubt(file):
     xml.dom.minidom.parseString(svg(one))
 
 
-def test_planning_needs_no_graph_library():
+def test_planning_does_not_import_networkx():
     import subprocess
     import sys
 

@@ -21,7 +21,7 @@ def refused(*steps, **rest):
     return [(p.step, p.line, p.text) for p in error.value.problems]
 
 
-def test_two_strobes_on_one_node_are_refused():
+def test_overlapping_clock_strobes_on_one_node_are_rejected():
     one = step("s", "clock", {"of": "n1", "strobe": "200ms", "every": "100ms"}, "10s", "20s")
     two = step("t", "clock", {"of": ["n1", "n2"], "strobe": "50ms", "every": "1s"}, "20s", "20s", line=9)
     assert refused(one, two) == [("t", 9, "two clock strobes overlap on n1: this step overlaps 's'")]
@@ -29,7 +29,7 @@ def test_two_strobes_on_one_node_are_refused():
     assert plan(one, apart).trials
 
 
-def test_more_nodes_than_the_limit_are_refused_at_their_worst_instant():
+def test_peak_blast_radius_above_the_limit_is_rejected():
     steps = [
         step("a", "pause", ["n1", "n2"], "10s", "20s"),
         step("b", "isolate", ["n3", "n4"], "20s", "20s", line=3),
@@ -45,7 +45,7 @@ def test_more_nodes_than_the_limit_are_refused_at_their_worst_instant():
     assert plan(step("r", "restart", "nodes", "1s", roll="5s"), limits=Limits(hit="20%")).trials
 
 
-def test_killing_half_of_the_network_needs_leave():
+def test_killing_a_majority_is_rejected_unless_limits_allow_it():
     kill = step("k", "kill", {"pick": 5}, "10s", "5s", line=6)
     [(name, line, text)] = refused(kill)
     assert (name, line) == ("k", 6)
@@ -57,7 +57,7 @@ def test_killing_half_of_the_network_needs_leave():
     assert refused(step("k", "kill", "n1", "1s", "5s"), stakes=[10] + [1] * 8)
 
 
-def test_killing_a_quorum_is_told():
+def test_kill_that_loses_the_quorum_warns():
     told = "k: the running nodes have no quorum during this fault (stake: 6 of 9)"
     kill = step("k", "kill", {"pick": "f+1"}, "10s", "5s")
     assert told in plan(kill).warnings
@@ -66,7 +66,7 @@ def test_killing_a_quorum_is_told():
     assert not plan(step("k", "kill", {"pick": 3}, "10s", "5s"), quorum=0.5).warnings
 
 
-def test_a_fault_that_begins_while_recovery_is_awaited_is_told():
+def test_fault_starting_inside_a_recovery_window_warns():
     after = expect("after", "split", CONNECTED, "15s", "3s", line=8)
     crash = step("crash", "kill", "n1", "end of split + 10s", "5s")
     [text] = plan(SPLIT, crash, expectations=[after]).warnings
@@ -79,7 +79,7 @@ def test_a_fault_that_begins_while_recovery_is_awaited_is_told():
         assert not plan(SPLIT, step("crash", "kill", "n1", at, "5s"), expectations=[after]).warnings
 
 
-def test_what_the_run_itself_decides_is_told_as_well():
+def test_triggered_fault_activated_inside_a_recovery_window_warns():
     one = plan(
         SPLIT,
         step("x", "kill", "n1", None, "5s", when=All(())),
@@ -88,13 +88,13 @@ def test_what_the_run_itself_decides_is_told_as_well():
     assert "'x' starts inside it, at 40s" in activate(one, "x", 40).warnings[-1]
 
 
-def test_a_step_after_the_end_of_the_run_is_refused():
+def test_step_after_the_run_time_limit_is_rejected():
     [(name, _, text)] = refused(step("x", "kill", "n1", "100s", "5s"), limits=Limits(time=duration("1m")))
     assert name == "x"
     assert "after the run's time limit (limits: time: 1m)" in text
 
 
-def test_what_chaos_mesh_cannot_do_is_refused_where_it_is_to_do_it():
+def test_bandwidth_limit_is_rejected_with_chaos_mesh():
     slow = step("slow", "link", {"of": "n1", "delay": "10ms", "rate": "1mbit"}, "1s", "5s", line=3)
     made = plan(slow).scenario
     network = replace(made.network, driver="kubernetes", place={"mechanism": "chaos-mesh"})
@@ -102,7 +102,7 @@ def test_what_chaos_mesh_cannot_do_is_refused_where_it_is_to_do_it():
         make(replace(made, network=network), plan(slow).nodes, 1)
 
 
-def test_steps_that_wait_for_each_other_are_refused():
+def test_dependency_cycle_between_steps_is_rejected():
     found = refused(step("a", "kill", "n1", "end of b", "5s"), step("b", "kill", "n2", "a + 5s", "5s"))
     assert [p[0] for p in found] == ["a", "b"]
     assert "this step waits for 'b', which waits for 'a'" in found[0][2]
@@ -148,13 +148,13 @@ def test_steps_that_wait_for_each_other_are_refused():
         ([step("x", "kill", "j1", "15s", "5s")], "its targets have not been started"),
     ],
 )
-def test_faults_that_change_nothing_are_told(steps, said):
+def test_fault_without_effect_warns(steps, said):
     warnings = plan(SPLIT, *steps, waits=["j1"]).warnings
     assert len(warnings) == 1
     assert said in warnings[0]
 
 
-def test_faults_that_change_something_are_not_told():
+def test_fault_with_an_effect_does_not_warn():
     others = [
         step("x", "cut", {"from": "split.a", "to": "split.b"}, "25s", "15s"),
         step("k", "kill", "n1", "12s", "9s"),
@@ -185,11 +185,11 @@ def test_faults_that_change_something_are_not_told():
         ),
     ],
 )
-def test_times_too_short_for_evidence_are_told(one, said):
+def test_fault_too_short_to_verify_warns(one, said):
     assert [said in w for w in plan(one).warnings] == [True]
 
 
-def test_times_long_enough_are_not_told():
+def test_fault_long_enough_to_verify_does_not_warn():
     assert plan(step("x", "cut", {"from": "n1", "to": "n2"}, "1s", "500ms")).warnings == ()
     assert plan(step("x", "kill", "n1", "1s", "300ms")).warnings == ()
     assert plan(step("x", "isolate", "n1", "1s", "9s", flap=("600ms", "300ms"))).warnings == ()
@@ -217,7 +217,7 @@ def test_times_long_enough_are_not_told():
         ),
     ],
 )
-def test_expectations_that_cannot_be_met_are_told(expectation, said):
+def test_unsatisfiable_expectation_warns(expectation, said):
     warnings = plan(SPLIT, expectations=[expectation]).warnings
     assert [said in w for w in warnings] == [True], warnings
 
@@ -233,12 +233,12 @@ def test_expectations_that_cannot_be_met_are_told(expectation, said):
         expect("during", "split", progress(), "20s", name="empty"),
     ],
 )
-def test_expectations_that_can_be_met_are_not_told(expectation):
+def test_satisfiable_expectation_does_not_warn(expectation):
     warnings = plan(SPLIT, expectations=[expectation]).warnings
     assert not [w for w in warnings if "expects" in w]
 
 
-def test_progress_is_asked_of_those_who_can_decide():
+def test_expecting_progress_from_nodes_without_a_quorum_warns():
     lopsided = step("split", "partition", {"sides": {"small": "20%", "big": "rest"}}, "10s", "20s")
     fine = expect("during", "split", progress({"fact": "finalized", "of": "split.big"}), "2s")
     assert plan(lopsided, expectations=[fine]).warnings == ()
@@ -250,23 +250,23 @@ def test_progress_is_asked_of_those_who_can_decide():
     assert plan(step("k", "kill", {"pick": "f"}, "10s", "5s"), expectations=[during]).warnings == ()
 
 
-def test_recovery_that_another_fault_forbids_is_told():
+def test_recovery_prevented_by_another_fault_warns():
     ring = step("long", "partition", "halves", "20s", "100s")
     warnings = plan(SPLIT, ring, expectations=[expect("after", "split", CONNECTED, "15s")]).warnings
     assert ["the network is split into 2 components from 30s to 120s (long)" in w for w in warnings] == [True]
 
 
-def test_recovery_that_is_possible_in_a_part_of_the_window_is_not_told():
+def test_recovery_possible_in_part_of_the_window_does_not_warn():
     long = step("long", "partition", "halves", "20s", "15s")
     assert plan(SPLIT, long, expectations=[expect("after", "split", CONNECTED, "15s")]).warnings == ()
 
 
-def test_the_parts_of_some_nodes_are_not_those_of_the_network():
+def test_component_count_of_a_node_subset_is_not_compared_to_the_whole_network():
     of_a_side = Is(bound=components(1).bound, of="split.a")
     assert plan(SPLIT, expectations=[expect("during", "split", of_a_side, "2s")]).warnings == ()
 
 
-def test_windows():
+def test_expectation_windows_open_and_close_at_the_planned_times():
     one = plan(
         SPLIT,
         step("s", "isolate", ["n1", "n2"], "40s", "20s", heal="5s", repeat=(2, "50s", False)),
@@ -285,7 +285,7 @@ def test_windows():
     assert found("always", "", CONNECTED) == [("", 0, None)]
 
 
-def test_phases_tell_components_and_quorum_by_stake():
+def test_phases_report_components_and_stake_weighted_quorum():
     one = plan(
         step("split", "partition", {"sides": {"x": ["n1", "n2"], "y": "rest"}}, "10s", "10s"),
         step("k", "kill", "n1", "15s", "10s"),
@@ -307,7 +307,7 @@ def test_phases_tell_components_and_quorum_by_stake():
     assert phases(one)[0].model == NetworkModel(tuple(f"n{i}" for i in range(1, 6)))
 
 
-def test_two_thirds_means_two_thirds():
+def test_quorum_requires_strictly_more_than_two_thirds():
     one = plan(SPLIT)
     assert not holds_quorum(6, 9, one)
     assert holds_quorum(6.1, 9, one)

@@ -60,7 +60,7 @@ ONE_OF_EACH = [
 
 
 @pytest.mark.parametrize(("kind", "written", "needed"), ONE_OF_EACH)
-def test_every_fault_needs_what_it_takes(kind, written, needed):
+def test_each_fault_requires_the_expected_host_capabilities(kind, written, needed):
     momentary = catalogue()[kind].momentary
     lasting = None if momentary else "20s"
     made = plan(step("x", kind, written, "10s", lasting, line=7), limits=FREE, waits=["j1"])
@@ -68,13 +68,13 @@ def test_every_fault_needs_what_it_takes(kind, written, needed):
     assert not missing_capabilities(required_capabilities(made), ABLE)
 
 
-def test_every_need_is_needed_by_something():
+def test_every_capability_is_required_by_some_fault():
     needed = set().union(*(n for _, _, n in ONE_OF_EACH))
     assert needed == set(REQUIREMENT_NAMES)
     assert set(REQUIREMENT_BY_CLAIM.values()) <= set(REQUIREMENT_NAMES)
 
 
-def test_the_first_that_needs_it_is_named():
+def test_capability_is_attributed_to_the_first_step_that_requires_it():
     one = step("one", "cut", {"from": "n1", "to": "n2"}, "10s", "5s", line=3)
     two = step("two", "partition", "halves", "30s", "5s", line=4)
     assert required_capabilities(plan(one, two)) == {"cut": RequiredBy("one", 3)}
@@ -82,7 +82,7 @@ def test_the_first_that_needs_it_is_named():
     assert required_capabilities(plan(waits)) == {"shape": RequiredBy("late", 9)}
 
 
-def test_normal_links_need_shaping():
+def test_base_link_conditions_require_traffic_shaping():
     item = Links(between=(Targets(), Targets()), delay="100ms", rate="1mbit")
     whole = scenario(step("slow", "link", {"rate": "1mbit"}, "10s", "5s", line=3))
     made = make(replace(whole, network=replace(whole.network, links=(item,))), nodes(4), 1)
@@ -127,12 +127,12 @@ def said(kind, written, **lacking):
     ],
     ids=str,
 )
-def test_a_lack_names_host_reason_and_remedy(kind, written, lacking, words):
+def test_missing_capability_error_names_the_host_reason_and_fix(kind, written, lacking, words):
     [text] = said(kind, written, **lacking)
     assert all(word in text for word in words), text
 
 
-def test_one_of_two_ways_is_enough():
+def test_either_tc_or_nfqueue_is_sufficient_for_shaping():
     written = {"delay": "40ms"}
     assert not said("link", written, netem="no sch_netem")
     assert not said("link", written, nfqueue=False)
@@ -142,26 +142,26 @@ def test_one_of_two_ways_is_enough():
     assert "htb: not available" in said("link", {"rate": "1mbit"}, htb=False, nfqueue=False)[0]
 
 
-def test_no_clock_patch_for_another_machine():
+def test_clock_fault_is_rejected_on_an_unsupported_architecture():
     [text] = said("clock", {"offset": "+1s"}, machine="riscv64")
     assert "the vDSO clock patch does not support riscv64, only x86_64 and aarch64" in text
     assert not said("partition", "halves", machine="riscv64")
 
 
 @pytest.mark.parametrize("machine", ARCHITECTURES)
-def test_every_machine_with_a_blob_is_able(machine):
+def test_clock_fault_is_accepted_on_every_architecture_with_a_vdso_patch(machine):
     assert machine in CLOCK_MACHINES
     assert len(ARCHITECTURES) == len(CLOCK_MACHINES)
     assert not said("clock", {"offset": "+1s"}, machine=machine)
 
 
-def test_what_an_agent_says_nothing_of_it_cannot_do():
+def test_capability_not_reported_by_the_agent_counts_as_missing():
     made = plan(step("x", "starve", {"cpu": "5%"}, "10s", "20s"))
     [problem] = missing_capabilities(required_capabilities(made), {"nft": True})
     assert "this machine cannot limit CPU: cgroup_cpu: not available" in problem.text
 
 
-def test_the_disks_that_a_plan_fills_or_slows():
+def test_faulted_disks_lists_nodes_whose_disk_is_filled_or_throttled():
     def disks_of(*steps):
         return faulted_disks(plan(*steps, limits=FREE))
 
@@ -173,7 +173,7 @@ def test_the_disks_that_a_plan_fills_or_slows():
     assert disks_of(full, slow, busy) == {"n1": False, "n2": True}
 
 
-def test_hosts_that_shape_at_different_ends_cannot_shape_what_is_between_them():
+def test_link_fault_is_rejected_if_hosts_mix_netem_and_nfqueue():
     shaped = required_capabilities(plan(step("x", "link", {"delay": "40ms"}, "10s", "20s", line=7)))
     hosts = {"east": {"links": "netem"}, "west": {"links": "nfqueue"}}
     [problem] = shaping_mismatch(shaped, hosts)

@@ -9,7 +9,7 @@ SPLIT = step("split", "partition", "halves", "10s", "5s")
 CRASH = step("crash", "kill", "n1", "40s", "5s")
 
 
-def test_a_scenario_that_expects_nothing_is_told_once():
+def test_scenario_without_expectations_warns_once():
     (told,) = all_warnings(plan(SPLIT, CRASH))
     assert told.startswith("the scenario has no expectations")
 
@@ -28,12 +28,12 @@ def test_a_scenario_that_expects_nothing_is_told_once():
     ],
     ids=lambda value: getattr(value, "name", None),
 )
-def test_a_fault_that_no_expectation_follows_is_told(asked, mute):
+def test_fault_not_covered_by_any_expectation_warns(asked, mute):
     told = [w for w in all_warnings(plan(SPLIT, CRASH, expectations=[asked])) if "no expectation" in w]
     assert [w.partition(":")[0] for w in told] == mute
 
 
-def test_what_runs_beside_the_network_needs_no_expectation():
+def test_activity_without_an_expectation_does_not_warn():
     beside = step("note", "activity", {"provider": {"type": "process", "path": "true"}}, "60s")
     asked = expect("after", "split", CONNECTED, "5s")
     assert not [w for w in all_warnings(plan(SPLIT, beside, expectations=[asked])) if "no expectation" in w]

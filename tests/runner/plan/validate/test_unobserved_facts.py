@@ -35,7 +35,7 @@ def warned(that, place="l"):
         ("{agree: {fact: height, per: hash}}", "the nodes of b are not queried for 'hash'"),
     ],
 )
-def test_what_has_no_answer_is_said_before(that, why):
+def test_expectation_on_an_unobserved_fact_warns(that, why):
     (one,) = warned(that)
     assert "cannot be evaluated" in one
     assert why in one
@@ -49,10 +49,10 @@ def test_what_has_no_answer_is_said_before(that, why):
         "{is: leader == 5, share: any}",
     ],
 )
-def test_what_may_be_answered_is_not_doubted(that):
+def test_expectation_on_an_observable_fact_does_not_warn(that):
     assert warned(that) == []
 
 
-def test_a_place_where_nothing_can_stand_is_doubted():
+def test_invalid_json_path_in_an_observer_warns():
     (one,) = warned("{progress: height}", place="'peers['")
     assert "'peers[' is neither a dotted JSON path nor valid JMESPath" in one
