@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from importlib import import_module
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
+from typer.core import TyperGroup
 
 from runner.cli.shared import console
 
@@ -25,37 +26,36 @@ EXAMPLES = (
     "  seatrial explain partition                       show a fault's reference"
 )
 
-COMMANDS = (
-    "run",
-    "gate",
-    "watch",
-    "verify",
-    "sweep",
-    "summary",
-    "report",
-    "facts",
-    "dashboard",
-    "check",
-    "plan",
-    "probe",
-    "schema",
-    "init",
-    "list",
-    "explain",
-    "judge",
-    "replay",
-    "up",
-    "inject",
-    "down",
-    "exec",
-    "heal",
-    "doctor",
-    "export",
-    "import",
-    "explore",
-    "kube",
-)
+GROUPS = {
+    "Everyday commands": ("init", "check", "plan", "run", "gate"),
+    "Write a scenario": ("explain", "probe", "list", "schema"),
+    "Run many trials": ("explore", "sweep", "watch"),
+    "Examine results": ("report", "summary", "facts", "judge", "replay", "verify"),
+    "Work on a live network": ("up", "inject", "exec", "down"),
+    "Set up and clean up": ("doctor", "heal", "kube", "dashboard"),
+    "Chaos Toolkit": ("export", "import"),
+}
+COMMANDS = tuple(command for group in GROUPS.values() for command in group)
 """The commands in the order of the help text. Each has a module of the same name."""
+
+
+class _GroupedCommands(TyperGroup):
+    """Lists the commands by task. Typer's own panels need Rich, which is slow to import."""
+
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        """Write one section of the help text per task."""
+        width = max(map(len, COMMANDS))
+        limit = formatter.width - width - 6
+        for title, names in GROUPS.items():
+            listed = [name for name in names if name in self.commands]
+            if listed:
+                with formatter.section(title):
+                    formatter.write_dl(
+                        [
+                            (name.ljust(width), self.commands[name].get_short_help_str(limit))
+                            for name in listed
+                        ]
+                    )
 
 
 def _version(wanted: bool) -> None:
@@ -84,6 +84,7 @@ def app_with_commands(names: Sequence[str]) -> typer.Typer:
     """
     app = typer.Typer(
         name="seatrial",
+        cls=_GroupedCommands,
         no_args_is_help=True,
         rich_markup_mode=None,
         pretty_exceptions_enable=False,
