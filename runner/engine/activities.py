@@ -13,9 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
-from faults.activity import Activity
 from faults.chaostoolkit_fields import activity_timeout_s, describe_activity
-from faults.request import Request
 from runner.engine.activity_process import ActivityProcess, Reply
 from runner.engine.admin_requests import AdminRequests
 from runner.engine.interfaces import EventLoop, Timeline
@@ -23,7 +21,8 @@ from runner.judge.expressions import probes
 from runner.networks.agents.link import LinkError
 from runner.plan.model import PlanError, PlannedChange
 from runner.plan.planner import finish
-from runner.records.events.run import Result
+from runner.records.events.run import ActivityEvent, ProbeEvent, Result
+from runner.records.events.writing import emit
 from runner.scenario.chaostoolkit_settings import redacted_secrets
 from runner.scenario.model import Scenario
 from runner.scenario.problems import Problem
@@ -130,8 +129,8 @@ class Activities:
 
     def _all_activities(self) -> Iterator[tuple[str, Mapping[str, Any]]]:
         for step in self._scenario.timeline:
-            if isinstance(step.fault, Activity):
-                yield "activity", step.fault.activity
+            if activity := step.fault.toolkit_activity():
+                yield "activity", activity
         for probe in self._probes:
             yield "probe", probe.activity
         for rollback in self._scenario.chaostoolkit.rollbacks:
@@ -164,14 +163,13 @@ class Activities:
         """Start the Chaos Toolkit activities that are scheduled for this point of the timeline."""
         for trial in self._live.scheduler.plan.trials:
             new = trial.name in change.starts and trial.name not in self._begun
-            if new and isinstance(trial.fault, Activity):
-                activity = trial.fault.activity
+            if new and (activity := trial.fault.toolkit_activity()):
                 self._begun[trial.name] = self._live.clock.now()
                 self._run(activity, partial(self._on_activity_result, trial.name, activity["name"]))
-            elif new and isinstance(trial.fault, Request):
+            elif new and (request := trial.fault.admin_request()):
                 self._begun[trial.name] = self._live.clock.now()
                 then = partial(self._on_activity_result, trial.name, trial.step)
-                self._requests.send(trial.fault, trial.chosen.targets, then)
+                self._requests.send(request, trial.chosen.targets, then)
 
     @property
     def has_probes(self) -> bool:
@@ -197,13 +195,26 @@ class Activities:
         asked, probe.asked = probe.asked, None
         if not self._over:
             said = self._result_fields(answer, asked)
-            self._live.write(
-                "probe", key=probe.key, name=probe.activity["name"], met=answer.get("met"), **said
+            emit(
+                self._live.write,
+                ProbeEvent,
+                key=probe.key,
+                name=probe.activity["name"],
+                met=answer.get("met"),
+                **said,
             )
 
     def _on_activity_result(self, trial: str, name: str, answer: Reply) -> None:
         said = self._result_fields(answer, self._begun[trial])
-        self._live.write("activity", trial=trial, name=name, of="step", status=answer["status"], **said)
+        emit(
+            self._live.write,
+            ActivityEvent,
+            trial=trial,
+            name=name,
+            of="step",
+            status=answer["status"],
+            **said,
+        )
         if self._over:
             return
         live = self._live
@@ -257,7 +268,7 @@ class Activities:
             else {"status": "unfinished", "why": "the run was interrupted twice and stopped immediately"}
         )
         said, status = self._result_fields(answer, since), answer["status"]
-        live.write("activity", trial=None, name=name, of="rollback", status=status, **said)
+        emit(live.write, ActivityEvent, trial=None, name=name, of="rollback", status=status, **said)
         return [] if status == "succeeded" else [f"rollback '{name}': {answer['why']}"]
 
     def close(self) -> None:

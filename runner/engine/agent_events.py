@@ -14,16 +14,15 @@ from runner.engine.observe.reachability import ReachabilityMonitor, infer_reacha
 from runner.engine.readiness import Readiness
 from runner.engine.scheduler import Scheduler
 from runner.engine.workloads import WorkloadController
-from runner.records.events.writing import relay
+from runner.records.events.nodes import PlaceEvent
+from runner.records.events.observations import SampleEvent
+from runner.records.events.run import ProgressEvent
+from runner.records.events.union import EVENTS
+from runner.records.events.writing import emit, relay
 
 UNEXPECTED = "the agent ended unexpectedly; see logs/agent.log in the run directory"
-JOURNALLED_EVENTS = (
-    *("started", "exited", "crashed", "down", "paused", "resumed", "place", "reset", "wiped", "storage"),
-    *("clock", "clocks", "lapsed", "blind", "lease", "problem", "port_beat", "programs", "replace"),
-    "ambiguous",
-    "dns_dropped",
-    "host_stall",
-)
+JOURNALLED_EVENTS = tuple(kind for kind, event in EVENTS.items() if "raw" in event.__annotations__)
+"""The events that are declared as ``FromHost``. Each is journaled as it is, unless it has its own handler."""
 LONGEST_WAIT_S = 360.0
 """Covers the Kubernetes ``CrashLoopBackOff`` delay of up to five minutes."""
 MAX_BACKLOG_S = 3.0
@@ -82,6 +81,7 @@ class AgentEvents:
         """PID of a running ``exec`` command → callbacks that wait for its exit."""
         self.codes: dict[int, int] = {}
         self._how: dict[str, Callable[[Mapping[str, Any]], None]] = {
+            **dict.fromkeys(JOURNALLED_EVENTS, self._on_node_event),
             "sample": self._sample,
             "beat": lambda event: live.witness.on_heartbeat(event),
             "began": lambda event: live.scheduler.on_applied(event),
@@ -99,7 +99,6 @@ class AgentEvents:
             "exec-exit": self._command_ended,
             "moved": self._on_node_moved,
             "beside": lambda event: live.activities.handle_event(event),
-            **dict.fromkeys(JOURNALLED_EVENTS, self._on_node_event),
         }
 
     def restart_delay_s(self, now: float) -> float:
@@ -127,7 +126,7 @@ class AgentEvents:
 
     def _on_host_abandoned(self, event: Mapping[str, Any]) -> None:
         self.lost.discard(event["host"])
-        self._live.write("progress", text=str(event["why"]))
+        emit(self._live.write, ProgressEvent, text=str(event["why"]))
 
     def _command_ended(self, event: Mapping[str, Any]) -> None:
         self.codes[event["pid"]] = event["code"]
@@ -150,8 +149,13 @@ class AgentEvents:
         since = self._time(event["at"] if event["since"] is None else event["since"])
         leaked_s = max(0.0, done - since) if self._live.scheduler.affects(event["node"]) else 0.0
         told = {k: event[k] for k in ("node", "host", "addresses", "pids", "netns")}
-        self._live.write(
-            "place", t=done, **told, why="the node moved to another host", leaked_s=round(leaked_s, 6)
+        emit(
+            self._live.write,
+            PlaceEvent,
+            t=done,
+            **told,
+            why="the node moved to another host",
+            leaked_s=round(leaked_s, 6),
         )
 
     def _on_node_event(self, event: Mapping[str, Any]) -> None:
@@ -221,7 +225,7 @@ class AgentEvents:
         self.sampled = at = self._time(event["at"])
         fields = live.observation.convert_sample(event, at, live.driver.link, reach, self.runs)
         fields["t"] = at
-        live.write("sample", **fields)
+        emit(live.write, SampleEvent, **fields)
         live.loads.on_sample(fields["nodes"])
         live.if_reachable(
             lambda: live.observation.update_queries(live.driver, swept=witness.scans_every_sample)

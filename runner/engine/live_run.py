@@ -51,8 +51,18 @@ from runner.networks.drivers import driver_of, lease_of
 from runner.plan import edits
 from runner.plan.model import Plan, PlannedTrial
 from runner.plan.validate.host_requirements import faulted_disks, intercepted_nodes, last_fault_end_s
-from runner.records.events.run import EndCause
-from runner.records.events.writing import Write
+from runner.records.events.nodes import ProblemEvent
+from runner.records.events.run import (
+    EndCause,
+    EndEvent,
+    HealedEvent,
+    HealEvent,
+    ProgressEvent,
+    RunEvent,
+    SteadyEvent,
+    StepEvent,
+)
+from runner.records.events.writing import Write, emit
 from runner.records.machine import machine
 from runner.records.run_directory import RunDirectory
 from runner.scenario.model import Expectation
@@ -222,7 +232,9 @@ class LiveRun:
         check_hosts(self._plan, self.scheduler, link)
         self.scheduler.apply_baseline()
         try:
-            self.driver.start(lambda text: self.write("progress", text=text), self._poll_during_start)
+            self.driver.start(
+                lambda text: emit(self.write, ProgressEvent, text=text), self._poll_during_start
+            )
         except _Interrupted:
             self.end("interrupt", self.stop.why)
             return
@@ -239,7 +251,7 @@ class LiveRun:
         }
         if self.run_control.led:
             header["led"] = True
-        self.write("run", **header)
+        emit(self.write, RunEvent, **header)
 
     def journal_containers(self, *, final: bool = False) -> bool:
         """Journal the new events about containers that are not nodes; return whether there were any."""
@@ -295,7 +307,7 @@ class LiveRun:
             elif self.agent_events.gone:
                 self.end("error", self.agent_events.gone)
             elif lost := self.record.directory_problem():
-                self.write("problem", text=lost)
+                emit(self.write, ProblemEvent, text=lost)
                 self.end("error", lost)
             elif now > limit:
                 self.end("timeout", f"the run took longer than {limit:g} s")
@@ -343,7 +355,7 @@ class LiveRun:
     def begin_timeline(self, now: float, learnt: Any) -> None:
         """Record the steady state as the timeline's origin, and journal the planned steps."""
         self.clock.zero = now
-        self.write("steady", t=now, zero=now, learnt=learnt)
+        emit(self.write, SteadyEvent, t=now, zero=now, learnt=learnt)
         for trial in self._plan.trials:
             self._write_step(trial)
 
@@ -403,7 +415,7 @@ class LiveRun:
         self.if_reachable(lambda: self.witness.watch(plan))
 
     def _write_step(self, trial: PlannedTrial) -> None:
-        self.write("step", **journal_entries.step(trial, self.clock.zero or 0.0))
+        emit(self.write, StepEvent, **journal_entries.step(trial, self.clock.zero or 0.0))
 
     # -- events
 
@@ -440,7 +452,7 @@ class LiveRun:
 
     def fail(self, why: str) -> None:
         """End with an error, so that a node's failed set-up or replacement is not blamed on the network."""
-        self.write("problem", text=why)
+        emit(self.write, ProblemEvent, text=why)
         self.end("error", why)
 
     def lease_ended(self) -> None:
@@ -500,7 +512,7 @@ class LiveRun:
     def heal(self) -> list[str]:
         """Heal the network; describe anything left unhealed."""
         try:
-            self.write("heal", why=self._why[0])
+            emit(self.write, HealEvent, why=self._why[0])
             left = heal(self) if self.is_up else []
         finally:
             self._over = self.clock.now()
@@ -524,9 +536,17 @@ class LiveRun:
     def finish(self, left: list[str], *, kept: bool) -> None:
         """Journal what the teardown revealed, and how the run ended."""
         self.journal_containers()
-        self.write("healed", left=left)
+        emit(self.write, HealedEvent, left=left)
         why, detail = self._why
-        self.write("end", why=why, detail=detail, cause=self._cause, kept=kept, over=round(self._over, 6))
+        emit(
+            self.write,
+            EndEvent,
+            why=why,
+            detail=detail,
+            cause=self._cause,
+            kept=kept,
+            over=round(self._over, 6),
+        )
 
     def keep_network(self) -> None:
         """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""

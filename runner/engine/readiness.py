@@ -20,6 +20,8 @@ from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver, NetworkError
 from runner.networks.description import Ready
 from runner.networks.readiness import describe_failure, describe_success, unready
+from runner.records.events.nodes import ReadyEvent
+from runner.records.events.writing import emit
 
 RETRY_S = 0.1
 """Retry interval of a failed check."""
@@ -170,4 +172,4 @@ class Readiness:
                 self._report(node, time.monotonic(), True, describe_success(self._checks[node]))
 
     def _report(self, node: str, at: float, up: bool, why: str) -> None:
-        self._write("ready", t=self._clock.from_monotonic(at), node=node, up=up, why=why)
+        emit(self._write, ReadyEvent, t=self._clock.from_monotonic(at), node=node, up=up, why=why)

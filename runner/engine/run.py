@@ -30,6 +30,8 @@ from runner.plan.control_trial import without_faults
 from runner.plan.model import Plan
 from runner.plan.planner import PlanError, make
 from runner.plan.render.formats import as_json
+from runner.records.events.run import KeptEvent
+from runner.records.events.writing import emit
 from runner.records.exit_codes import BAD_INPUT, NOT_HEALED
 from runner.records.run_directory import DirectoryError, RunDirectory, folder_name
 from runner.records.verdict import Verdict
@@ -166,7 +168,7 @@ def run_scenario(
             verdict = with_blind_spots(verdict, live.judged, live.record, requested=options.blind_spots)
             _write(live, live.judged, directory, verdict)
         if kept:
-            live.write("kept", verdict=verdict.verdict, reasons=list(verdict.reasons))
+            emit(live.write, KeptEvent, verdict=verdict.verdict, reasons=list(verdict.reasons))
             live.keep_network()
             left = live.tear_down()
         left += _release_deployment(live, verdict)

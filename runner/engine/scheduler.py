@@ -21,7 +21,8 @@ from runner.plan.changes import PLANNED_KEY_PREFIX, change_at, change_times, cha
 from runner.plan.membership import healthy_model
 from runner.plan.model import Plan, PlannedChange
 from runner.plan.spans import round_time
-from runner.records.events.writing import Write
+from runner.records.events.run import ModelEvent
+from runner.records.events.writing import Write, emit
 
 GUARD_S = 0.06
 """No new generation is sent this close to the start of a pending change."""
@@ -198,8 +199,9 @@ class Scheduler:
         if change.at_s > float("-inf"):
             # Use the planned time: the estimate of the host's clock offset may have changed since sending.
             asked = round(zero + change.at_s, 6)
-        self._write(
-            "model",
+        emit(
+            self._write,
+            ModelEvent,
             state=moved_state(change.model.describe(), lambda t: t + zero),
             asked=asked,
             at=at,

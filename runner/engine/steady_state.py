@@ -13,8 +13,8 @@ from runner.engine.workloads import WorkloadController
 from runner.judge.live import LiveJudge
 from runner.networks.base import Driver, group_of
 from runner.plan.descriptions import format_time
-from runner.records.events.run import EndCause
-from runner.records.events.writing import Write
+from runner.records.events.run import EndCause, ProgressEvent
+from runner.records.events.writing import Write, emit
 from runner.scenario.model import All, Is, Named, Scenario, That
 from runner.scenario.windows import within_and_hold
 
@@ -79,9 +79,9 @@ class SteadyStateWait:
         if not self._notices.is_due("steady state", reason, now):
             return
         if not self._has_announced and (needs := _requirements(self._live.scheduler.plan.scenario)):
-            self._live.write("progress", text=f"the steady state needs {needs}")
+            emit(self._live.write, ProgressEvent, text=f"the steady state needs {needs}")
         self._has_announced = True
-        self._live.write("progress", text=f"waiting for the steady state: {reason}", awaited=reason)
+        emit(self._live.write, ProgressEvent, text=f"waiting for the steady state: {reason}", awaited=reason)
 
 
 def _requirements(scenario: Scenario) -> str:

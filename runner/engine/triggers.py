@@ -20,7 +20,9 @@ from runner.judge.live import LiveJudge
 from runner.plan import planner as planning
 from runner.plan.model import Plan, PlanError, PlannedTrial
 from runner.predicates.predicate import Answer
-from runner.records.events.writing import Write
+from runner.records.events.evidence import PostponedEvent
+from runner.records.events.run import ProgressEvent, TriggerEvent
+from runner.records.events.writing import Write, emit
 from runner.scenario.model import Abort, All, Is, Named, Not, Step, That
 from runner.scenario.windows import wait_deadline
 
@@ -128,10 +130,10 @@ class Triggers:
         if finding.answer is Answer.HELD:
             if self._awaits_graph(step, now):
                 return plan, ""
-            self._write("trigger", step=step.name, when=finding.reason, met=True)
+            emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=True)
             return self._activate(plan, step, now + LEAD_S)
         if now > wait_deadline(step.within, plan.scenario.network.units, opens):
-            self._write("trigger", step=step.name, when=finding.reason, met=False)
+            emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=False)
             return (
                 plan,
                 f"'{step.name}' was never started: its condition was not met within {step.within} "
@@ -145,12 +147,12 @@ class Triggers:
         if step.at is not None and start_s > due_s + REDRAW_S:
             zero, is_protocol = self._clock.zero or 0.0, step.at.anchor in ("next", "nth")
             due, start = zero + due_s, zero + start_s
-            self._write("postponed", step=step.name, due=due, start=start, protocol_time=is_protocol)
+            emit(self._write, PostponedEvent, step=step.name, due=due, start=start, protocol_time=is_protocol)
 
     def _announce(self, action: str, reason: str, now: float) -> None:
         """Report from time to time why a step's condition is not met."""
         if reason and self._notices.is_due(action, reason, now):
-            self._write("progress", text=f"waiting to {action}: {reason}")
+            emit(self._write, ProgressEvent, text=f"waiting to {action}: {reason}")
 
     def _await_genesis(self, step: str, now: float) -> str:
         """Return why a step stops waiting for the genesis time, or "" while it still waits."""
@@ -158,7 +160,7 @@ class Triggers:
         if now < WAIT_S:
             return ""
         reason = self._genesis.unknown_reason()
-        self._write("trigger", step=step, when=reason, met=False)
+        emit(self._write, TriggerEvent, step=step, when=reason, met=False)
         return f"'{step}' was never started: {reason}"
 
     def _follow_recovery(self, plan: Plan, step: str, now: float) -> None:
@@ -175,7 +177,13 @@ class Triggers:
         if recovered:
             self._recovered_at[step] = now
         if recovered or missed:
-            self._write("trigger", step=step, when=missed or "the network has recovered", met=recovered)
+            emit(
+                self._write,
+                TriggerEvent,
+                step=step,
+                when=missed or "the network has recovered",
+                met=recovered,
+            )
         else:
             self._announce(f"start '{step}'", self._recoveries[step].unmet, now)
         return missed and f"'{step}' was never started: {missed}"
@@ -216,7 +224,7 @@ class Triggers:
             assert step.until is not None
             finding = self._watch.evaluate(step.until, since=trial.start_s)
             if finding.answer is Answer.HELD:
-                self._write("trigger", step=step.name, when=f"until: {finding.reason}", met=True)
+                emit(self._write, TriggerEvent, step=step.name, when=f"until: {finding.reason}", met=True)
                 plan = planning.finish(plan, trial.name, now + LEAD_S)
             else:
                 self._announce(f"end '{trial.name}'", finding.reason, now)
@@ -234,7 +242,7 @@ class Triggers:
                 return planning.activate_batch(plan, trial.name, now + LEAD_S), ""
             within = step.roll.within if step.roll else None
             if now > wait_deadline(within, plan.scenario.network.units, began):
-                self._write("trigger", step=step.name, when=finding.reason, met=False)
+                emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=False)
                 return (
                     plan,
                     f"the rolling fault '{step.name}' stopped at {', '.join(names)}: its 'next' condition"

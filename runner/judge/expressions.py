@@ -87,7 +87,7 @@ def _examine_bound(view: View, leaf: Is) -> tuple[Evidence, Needs]:
 def _examine(view: View, written: NodePredicate) -> tuple[Evidence, Needs]:
     check = _in_head_units(view, written)
     evidence = cast(Evidence, check.examine(view))
-    if check is not written and written.name == "no_conflict":
+    if check is not written and written.also_in_own_unit:
         evidence = found if (found := written.examine(view)).counterexample else evidence
     return evidence, check.needs()
 

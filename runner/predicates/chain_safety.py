@@ -76,6 +76,10 @@ class Agree(NodePredicate, name="agree", short="fact"):
     per: FactField | None = None
     """Numeric fact, such as ``layer``, that serves as the height if ``fact`` has none."""
 
+    def charted_lag(self, *, of_blocks: bool) -> int | None:
+        """Return ``lag``, or its default for blocks."""
+        return 1 if self.lag is None and of_blocks else self.lag
+
     def examine(self, view: View) -> Evidence:
         """Compare the targets' current values. Points are compared by height."""
         nodes: dict[str, NodeEvidence] = {}
@@ -174,6 +178,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     result is unknown if the chain stayed at height 0.
     """
 
+    also_in_own_unit = True  # forks that fill different slots have checkpoints with the same number
     cumulative: ClassVar[bool] = True
     per_layer: ClassVar[bool] = True
     on_blocks: ClassVar[bool] = True

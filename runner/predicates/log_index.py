@@ -9,10 +9,13 @@ from typing import NamedTuple
 
 from runner.predicates.arrivals import Arrivals
 from runner.predicates.node_clocks import NodeClocks
-from runner.records.events.observations import LogEvent
-from runner.records.events.union import JournalEvent
+from runner.records.events.nodes import ClocksEvent
+from runner.records.events.observations import LogEvent, LogGapEvent, LogReadEvent, UnreadEvent
+from runner.records.events.run import EndEvent, ModelEvent, RunEvent
+from runner.records.events.union import kinds
 
-LOG_EVENTS = frozenset(["run", "log", "log_read", "log_gap", "unread", "end", "model", "clocks"])
+_Event = RunEvent | LogEvent | LogReadEvent | LogGapEvent | UnreadEvent | EndEvent | ModelEvent | ClocksEvent
+LOG_EVENTS = frozenset(kinds(_Event))
 
 
 class Line(NamedTuple):
@@ -50,7 +53,7 @@ class LogIndex:
         self._lines: dict[tuple[str, str], list[Line]] = {}
         self._widest_s = 0.0
 
-    def record(self, event: JournalEvent) -> None:
+    def record(self, event: _Event) -> None:
         """Index one journal event about a node's log (see ``LOG_EVENTS``)."""
         t = float(event["t"])
         if event["event"] == "log":

@@ -6,12 +6,13 @@ from collections.abc import Mapping
 from math import inf
 from typing import Any, NamedTuple
 
-from runner.records.events.nodes import CrashedEvent, ExitedEvent
-from runner.records.events.union import JournalEvent
+from runner.records.events import nodes, run
+from runner.records.events.union import kinds
 
-PROCESS_EVENTS = frozenset(
-    ["run", "started", "place", "exited", "crashed", "watched", "link", "lost", "end", "ambiguous"]
-)
+_Exit = nodes.ExitedEvent | nodes.CrashedEvent
+_Watch = nodes.WatchedEvent | nodes.LinkEvent | nodes.LostEvent | nodes.AmbiguousEvent
+_Event = run.RunEvent | nodes.StartedEvent | nodes.PlaceEvent | _Exit | _Watch | run.EndEvent
+PROCESS_EVENTS = frozenset(kinds(_Event))
 _SAME_CRASH_S = 0.5
 _STOP_CODES = (None, 0, 137, 143, -9, -15)
 """The exit codes of a process that a stop command ends."""
@@ -72,7 +73,7 @@ class ProcessIndex:
         self._latest: dict[str, Crash] = {}
         self._complete = False
 
-    def record(self, event: JournalEvent) -> None:
+    def record(self, event: _Event) -> None:
         """Index one journal event about a node's processes (see ``PROCESS_EVENTS``)."""
         t = float(event["t"])
         if event["event"] == "exited" or event["event"] == "crashed":
@@ -99,7 +100,7 @@ class ProcessIndex:
         elif event["event"] == "end":
             self._complete = True
 
-    def _exit(self, event: ExitedEvent | CrashedEvent, t: float) -> None:
+    def _exit(self, event: _Exit, t: float) -> None:
         crash = Crash.of(event)
         if event["event"] == "exited":
             spans = self._stopped.setdefault(crash.node, [])

@@ -9,7 +9,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from faults.activity import Activity
 from faults.fault import Fault, catalogue
 from faults.fields import Targets
 from runner.scenario.model import INVALID_CONDITION, Step, StepFields, That
@@ -167,7 +166,7 @@ def _check_step(
     if "within" in raw and "when" not in raw:
         bad("within", "'within' is the timeout for 'when': add 'when' or remove 'within'")
     if cls is not None and cls.beside:
-        subject = "it has no targets, and" if cls is Activity else "it"
+        subject = "it" if issubclass(cls, Targets) else "it has no targets, and"
         for key in ("for", "until", "flap", "onset", "heal", "roll"):
             if key in raw:
                 bad(

@@ -1,13 +1,11 @@
 """Checking journal events against their declared types."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, get_args, get_type_hints
+from typing import Any
 
 import msgspec
 
-from runner.records.events.union import JournalEvent
-
-TYPES = {get_args(get_type_hints(one)["event"])[0]: one for one in get_args(JournalEvent)}
+from runner.records.events.union import EVENTS as TYPES
 
 
 def type_errors(events: Iterable[Mapping[str, Any]]) -> set[str]:

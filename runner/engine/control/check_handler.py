@@ -10,6 +10,8 @@ from runner.engine.control.timeline_handlers import Reply, TimelineContext
 from runner.judge.expressions import leaves, patterns, probes
 from runner.plan import edits
 from runner.plan.model import Plan
+from runner.records.events.run import CheckEvent
+from runner.records.events.writing import emit
 from runner.scenario.model import Named, Scenario
 
 
@@ -25,7 +27,7 @@ def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply)
     name = scenario.expect[0].name
     if any(other.name == name for other in live.expected):
         raise RequestRefused(f"the scenario already has an expectation named '{name}': choose another name")
-    live.write("check", name=name, origin="call" if message.get("from_call") else "fault")
+    emit(live.write, CheckEvent, name=name, origin="call" if message.get("from_call") else "fault")
     reply({"scenario": scenario.resolved, "expect": expectation})
 
 

@@ -21,6 +21,8 @@ from runner.plan import edits
 from runner.plan.model import Plan
 from runner.plan.planner import opens_at, why_open
 from runner.predicates.predicate import Answer
+from runner.records.events.run import AnewEvent, TriggerEvent
+from runner.records.events.writing import emit
 from runner.scenario import yaml_parser
 from runner.scenario.model import Expectation, Scenario
 from runner.scenario.windows import wait_deadline, within_and_hold
@@ -305,7 +307,7 @@ class TimelineRequests:
         live.scheduler.set_plan(after)
         live.triggers.forget(steps)
         live.witness.forget(trials)
-        live.write("anew", forgotten=trials)
+        emit(live.write, AnewEvent, forgotten=trials)
 
     def _finish(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Heal and judge the run, keeping its network. A ``why`` marks the run as interrupted.
@@ -324,7 +326,7 @@ class TimelineRequests:
             scenario, more = edits.with_actual_durations(live.scheduler.plan), message.get("expect") or ()
             live.judged = edits.with_expectations(scenario, more, skipped=bool(message.get("skipped")))
             if failed and not why:
-                live.write("trigger", step="", when=failed, met=False)
+                emit(live.write, TriggerEvent, step="", when=failed, met=False)
         live.end("interrupt" if why else "abort" if failed else "plan", why or failed)
 
         def answered() -> bool:

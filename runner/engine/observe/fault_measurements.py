@@ -18,7 +18,8 @@ from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError
 from runner.plan.changes import change_times
 from runner.plan.model import Plan, PlannedChange, PlannedTrial
-from runner.records.events.writing import Write
+from runner.records.events.observations import MissedEvent
+from runner.records.events.writing import Write, emit
 
 FINAL_TIMEOUT_S = 2.5
 """Time limit for measurements after the run ends."""
@@ -146,4 +147,4 @@ class Measurements:
 
     def missed(self, why: str) -> None:
         """Journal that something could not be measured."""
-        self.write("missed", what="measurement", why=why)
+        emit(self.write, MissedEvent, what="measurement", why=why)

@@ -11,6 +11,9 @@ from runner.engine.interfaces import EventLoop
 from runner.engine.observe.polling import Observation
 from runner.engine.scheduler import Scheduler
 from runner.networks.agents.link import LinkError
+from runner.records.events.observations import AuditEvent
+from runner.records.events.run import ProgressEvent
+from runner.records.events.writing import emit
 
 BUDGET = 3
 """The time limit, in request timeouts."""
@@ -46,13 +49,13 @@ def run_audit(live: AuditContext) -> None:
                 if wait([reply], POLL_S).done:
                     return dict(reply.result())
         except LinkError as error:
-            live.write("progress", text=f"the final audit failed: {error}")
+            emit(live.write, ProgressEvent, text=f"the final audit failed: {error}")
         return None
 
     stopped = live.scheduler.model.describe().get("status", {})
     running = [node.name for node in live.driver.nodes if node.name not in stopped]
     try:
         for fact, nodes in live.observation.audit(running, fetch).items():
-            live.write("audit", fact=fact, nodes=nodes)
+            emit(live.write, AuditEvent, fact=fact, nodes=nodes)
     finally:
         pool.shutdown(wait=False)

@@ -7,6 +7,8 @@ from contextlib import suppress
 from runner.engine.interfaces import EventLoop
 from runner.engine.observe.logs import LogFollower
 from runner.networks.agents.link import LinkError
+from runner.records.events.nodes import WatchedEvent
+from runner.records.events.writing import emit
 
 DRAIN_WITHIN_S = 10.0
 
@@ -19,7 +21,7 @@ def confirm_coverage(live: EventLoop, logs: LogFollower, until: float) -> None:
     if live.agent_lost or live.stop.urgent or live.clock.zero is None or not live.driver.link.reachable:
         return
     with suppress(LinkError):
-        live.write("watched", **live.driver.link.request("watched", within_s=5.0))
+        emit(live.write, WatchedEvent, **live.driver.link.request("watched", within_s=5.0))
     with suppress(LinkError):
         while not (logs.drain(until) or live.stop.asked or live.clock.now() > until + DRAIN_WITHIN_S):
             live.process_events(0)

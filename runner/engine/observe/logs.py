@@ -10,7 +10,8 @@ from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver
 from runner.predicates.arrivals import ID_PATTERN_PREFIX
 from runner.records.events.base import since
-from runner.records.events.writing import Write, relay
+from runner.records.events.observations import LogGapEvent, LogReadEvent, UnreadEvent
+from runner.records.events.writing import Write, emit, relay
 
 DRAIN_STEP_S = 0.5
 """The agents read for this long per request, so that the runner can react to signals in between."""
@@ -80,7 +81,7 @@ class LogFollower:
         absent = self._driver.link.request("tail", eye=True, **fields).get("absent", ())
         unread = [n for n in self._names if n not in files or (self._attached and n in absent)]
         if unread != self._unread and self._patterns:
-            self._write("unread", nodes=unread)
+            emit(self._write, UnreadEvent, nodes=unread)
         self._followed, self._unread = files, unread
 
     def drain(self, until: float) -> bool:
@@ -145,7 +146,14 @@ class LogFollower:
                 self._unreported(node, t)
             self._reports[node] = host, t - event["behind"].get(node, 0.0)
         if nodes:
-            self._write("log_read", t=t, nodes=nodes, behind=event["behind"])
+            emit(self._write, LogReadEvent, t=t, nodes=nodes, behind=event["behind"])
 
     def _unreported(self, node: str, t: float) -> None:
-        self._write("log_gap", t=t, node=node, cause="unreachable", **since(round(self._reports[node][1], 6)))
+        emit(
+            self._write,
+            LogGapEvent,
+            t=t,
+            node=node,
+            cause="unreachable",
+            **since(round(self._reports[node][1], 6)),
+        )

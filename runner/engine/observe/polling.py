@@ -26,7 +26,9 @@ from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver, NetworkError, group_of
 from runner.observers import fact_parameters
 from runner.predicates.node_bounds import DEPTHS
+from runner.records.events.nodes import StartedEvent
 from runner.records.events.observations import NodeAudit, SampleEvent
+from runner.records.events.run import AnewEvent, RunEvent, SteadyEvent, StepEvent
 from runner.records.events.union import typed
 from runner.scenario.layers import declarations
 from runner.scenario.model import Named, Scenario
@@ -162,7 +164,7 @@ class Observation:
 
     def follow(self, record: Mapping[str, Any]) -> None:
         """Take a journal event, to learn when faults start and end and when nodes restart."""
-        event = typed(record)
+        event: RunEvent | SteadyEvent | AnewEvent | StepEvent | StartedEvent = typed(record)
         if event["event"] == "run" and event.get("led"):  # an experiment states its expectations later
             prefixes = self._watched.prefixes | _with_equivalents(self._scenario, ["finalized"])
             self._watched = WatchedFacts(prefixes, frozenset({"head"}))

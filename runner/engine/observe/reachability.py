@@ -24,7 +24,9 @@ from runner.plan.changes import changes
 from runner.plan.membership import healthy_model
 from runner.plan.model import Plan, PlannedChange
 from runner.records.events.base import FromHost
-from runner.records.events.writing import Write
+from runner.records.events.evidence import BeatEvent, SweepEvent
+from runner.records.events.run import ProgressEvent
+from runner.records.events.writing import Write, emit
 
 PAIRS_PER_LINK = 2
 MAX_PAIRS = 160
@@ -140,7 +142,7 @@ class ReachabilityMonitor:
         self._checked.update(trial.name for trial in new)
         found = (unverifiable(plan, trial, self._link.probe_routes, self._link.host_of) for trial in new)
         for text in dict.fromkeys(one.text for one in found if one):
-            self._write("progress", text=f"warning: {text}")
+            emit(self._write, ProgressEvent, text=f"warning: {text}")
 
     def _expect_silence(self, *, resend: bool = False) -> None:
         """Notify the agents of the heartbeats that the active partitions should drop.
@@ -180,7 +182,7 @@ class ReachabilityMonitor:
         self.changed_at = max(self.changed_at, event["since"])
         since = self._clock.from_monotonic(event["since"])
         told = cast("FromHost", {k: event[k] for k in ("host", "raw") if k in event})
-        self._write("beat", pair=list(pair), through=event["through"], since=since, **told)
+        emit(self._write, BeatEvent, pair=list(pair), through=event["through"], since=since, **told)
 
     def on_change(self, change: PlannedChange, plan: Plan, until_s: float | None) -> None:
         """Schedule the measurements between this change and the next one, at ``until_s``."""
@@ -207,4 +209,4 @@ class ReachabilityMonitor:
     def scan(self) -> None:
         """Probe the reachability of every ordered pair of nodes once."""
         swept = self._link.request("sweep", eye=True, within_s=30)
-        self._write("sweep", reach=swept["reach"], at=self._clock.from_monotonic(swept["at"]))
+        emit(self._write, SweepEvent, reach=swept["reach"], at=self._clock.from_monotonic(swept["at"]))

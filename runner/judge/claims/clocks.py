@@ -13,6 +13,8 @@ from runner.judge.claims.result import TOLERANCE_S, ClaimResult
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.share import names
+from runner.records.events.evidence import ClockCheckEvent
+from runner.records.events.writing import emit
 from runner.records.verdict import Evidence
 
 TOLERANCE_NS = 5e6
@@ -221,7 +223,7 @@ class ClockMeasurement(Measurement):
     def _measure(self, nodes: list[str]) -> None:
         asked = round(self._run.now(), 6)
         seen = self._run.fleet.request("clock", nodes=nodes, within_s=20)
-        self._run.write("clock_check", nodes=seen, asked=asked)
+        emit(self._run.write, ClockCheckEvent, nodes=seen, asked=asked)
 
 
 CLAIMS = (Claim("clock", clock_claim, of=ClockCondition.key, lapses=("clock",), measure=ClockMeasurement),)

@@ -15,6 +15,8 @@ from runner.plan.membership import event_of
 from runner.plan.model import PlannedTrial
 from runner.predicates.share import names
 from runner.records.events import base
+from runner.records.events.evidence import ResetCheckEvent
+from runner.records.events.writing import emit
 from runner.records.verdict import Evidence
 
 AHEAD_S = 0.25
@@ -109,8 +111,9 @@ class ResetMeasurement(Measurement):
         self, trial: str, before: set[Connection], since: float, found: Mapping[str, Any]
     ) -> None:
         left = before & _connections(found)
-        self._run.write(
-            "reset_check",
+        emit(
+            self._run.write,
+            ResetCheckEvent,
             trial=trial,
             before=len(before),
             left=sorted({(a, b) for a, b, _ in left}),

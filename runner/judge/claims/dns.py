@@ -27,6 +27,8 @@ from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.model import Plan, PlannedTrial
 from runner.predicates.share import names
+from runner.records.events.evidence import DnsCheckEvent
+from runner.records.events.writing import emit
 from runner.records.verdict import Evidence
 
 OK = "ok"
@@ -202,7 +204,7 @@ class DnsMeasurement(Measurement):
         self._run.ask("resolve", then, eye=True, node=node, hosts=asked, timeout=timeout)
 
     def _resolved(self, node: str, asked_at: float, found: Mapping[str, Any]) -> None:
-        self._run.write("dns_check", node=node, hosts=found, asked=asked_at)
+        emit(self._run.write, DnsCheckEvent, node=node, hosts=found, asked=asked_at)
 
 
 CLAIMS = (Claim("dns", dns_claim, of=DnsFailure.key, lapses=("dns",), measure=DnsMeasurement),)

@@ -43,6 +43,7 @@ from runner.plan.model import Plan, PlannedTrial
 from runner.predicates.share import names
 from runner.records.events.base import since
 from runner.records.events.evidence import LinksCheckEvent
+from runner.records.events.writing import emit
 from runner.records.verdict import Evidence
 
 Pair = tuple[str, str]
@@ -389,8 +390,9 @@ class LinkMeasurement(Measurement):
     def _measured(
         self, trial: str, asked: Request, without: Mapping[Pair, LinkCondition], found: Mapping[str, Any]
     ) -> None:
-        self._run.write(
-            "links_check",
+        emit(
+            self._run.write,
+            LinksCheckEvent,
             trial=trial or None,
             pairs=found["pairs"],
             without={" ".join(p): without[p].describe() for p in asked.pairs if p in without},

@@ -10,6 +10,8 @@ from typing import Any
 from faults.conditions.ports import PortCut
 from runner.judge.claims.measurement import Measurement, Phase, Schedule
 from runner.plan.model import PlannedTrial
+from runner.records.events.evidence import TrafficEvent
+from runner.records.events.writing import emit
 
 POLL_S = 0.5
 
@@ -67,10 +69,10 @@ class TrafficMeasurement(Measurement):
         new, errors = set(reply.get("senders", ())) - search.senders, reply.get("errors")
         search.senders |= new
         if new:
-            self._run.write("traffic", trial=search.trial, senders=sorted(new))
+            emit(self._run.write, TrafficEvent, trial=search.trial, senders=sorted(new))
         elif errors and not search.has_error:
             search.has_error = True
-            self._run.write("traffic", trial=search.trial, senders=[], problem=errors[0])
+            emit(self._run.write, TrafficEvent, trial=search.trial, senders=[], problem=errors[0])
         if was_last or search.is_done or (search.senders and search.required <= search.senders):
             self._finish(search)
         elif search.is_over:

@@ -16,7 +16,9 @@ from runner.judge.claims.result import TOLERANCE_S, ClaimResult
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.share import names
+from runner.records.events.evidence import ProcessesEvent
 from runner.records.events.nodes import LifeEvent
+from runner.records.events.writing import emit
 from runner.records.verdict import Evidence
 
 ProcessClaim = Literal["down", "paused", "restarted", "started"]
@@ -365,7 +367,7 @@ class ProcessMeasurement(Measurement):
 
     def _sample(self, nodes: list[str]) -> None:
         seen = self._run.fleet.request("processes", eye=True, nodes=nodes)
-        self._run.write("processes", nodes=seen["nodes"], at=self._run.journalled(seen["at"]))
+        emit(self._run.write, ProcessesEvent, nodes=seen["nodes"], at=self._run.journalled(seen["at"]))
 
 
 CLAIMS = (

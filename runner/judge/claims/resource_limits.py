@@ -33,6 +33,8 @@ from runner.judge.claims.result import TOLERANCE_S, ClaimResult, all_healed, as_
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.model import Plan, PlannedTrial
+from runner.records.events.evidence import UsageCheckEvent
+from runner.records.events.writing import emit
 from runner.records.verdict import Evidence
 
 SLACK = 1.2
@@ -387,7 +389,7 @@ class UsageMeasurement(Measurement):
 
     def _record(self, found: Mapping[str, Any]) -> None:
         moved = {n: {**u, "at": self._run.journalled(u["at"])} for n, u in found.items()}
-        self._run.write("usage_check", nodes=moved)
+        emit(self._run.write, UsageCheckEvent, nodes=moved)
 
 
 CLAIMS = (

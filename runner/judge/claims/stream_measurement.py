@@ -19,6 +19,8 @@ from runner.judge.claims.measurement import (
 )
 from runner.judge.claims.nat_traffic import NatTraffic
 from runner.judge.claims.partition_traffic import PartitionTraffic, sample_times
+from runner.records.events.evidence import NatCheckEvent, StreamsEvent
+from runner.records.events.writing import emit
 
 LATE_SAMPLE_S = 0.4
 """The delay before each of the two samples of a cut that ended before it was fully sampled."""
@@ -72,7 +74,7 @@ class StreamMeasurement(Measurement):
         """Journal that a new cut across hosts is unverified until its NAT check is done."""
         cut = _Cut(trial, state, needs_nat_check=self._run.fleet.several)
         if cut.needs_nat_check:
-            self._run.write("nat_check", trial=trial, done=False)
+            emit(self._run.write, NatCheckEvent, trial=trial, done=False)
         return cut
 
     def _plan(self, cut: _Cut, phase: Phase, end_s: float) -> None:
@@ -130,10 +132,10 @@ class StreamMeasurement(Measurement):
         return fleet.request("streams", eye=True, of=cut.state), was_complete and not fleet.unreachable
 
     def _journal(self, cut: _Cut, traffic: PartitionTraffic, nat: NatTraffic) -> None:
-        self._run.write("streams", trial=cut.trial, **traffic.journal_fields(nat.bypasses()))
+        emit(self._run.write, StreamsEvent, trial=cut.trial, **traffic.journal_fields(nat.bypasses()))
         if cut.needs_nat_check and nat.has_enough_samples:
             cut.needs_nat_check = False
-            self._run.write("nat_check", trial=cut.trial, done=True)
+            emit(self._run.write, NatCheckEvent, trial=cut.trial, done=True)
 
     def _is_forgotten(self, cut: _Cut) -> bool:
         return self._cuts.get((cut.trial, repr(cut.state))) is not cut

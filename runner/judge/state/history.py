@@ -35,7 +35,7 @@ from runner.predicates.targets import Roster
 from runner.records.events.nodes import PlaceEvent, ProblemEvent
 from runner.records.events.observations import AuditEvent, MissedEvent, SampleEvent
 from runner.records.events.run import AnewEvent, ModelEvent, RunEvent, SteadyEvent, StepEvent
-from runner.records.events.union import JournalEvent, typed
+from runner.records.events.union import typed
 from runner.scenario.windows import HOLD_S
 
 GAP = 2.5
@@ -47,6 +47,8 @@ AHEAD = frozenset(
 )
 """The events for which a snapshot may need to look ahead in the journal."""
 AHEAD |= LOG_EVENTS | PROCESS_EVENTS
+_TIMELINE_EVENTS = frozenset(["run", "steady", "step", "anew", "model", "activity", "audit"])
+_NODE_EVENTS = frozenset(["started", "exited", "replace", "down", "ready"])
 
 
 class History(Timeline):
@@ -93,46 +95,20 @@ class History(Timeline):
 
     def feed(self, record: Event) -> tuple[Snapshot, ...]:
         """Process one event and return its snapshots. A sampling gap adds an unobserved snapshot."""
-        event = typed(record)
-        if event["event"] == "sample":
-            return self._sample(event)
-        if event["event"] in AHEAD and not self._is_ahead:
+        kind = record["event"]
+        if kind == "sample":
+            return self._sample(typed(record))
+        if kind in AHEAD and not self._is_ahead:
             self._account.feed(record)
-        if event["event"] == "missed":
-            return self._missed(event)
-        self._follow_timeline(event)
-        self._follow_nodes(event)
+        if kind == "missed":
+            return self._missed(typed(record))
+        if kind in _TIMELINE_EVENTS:
+            getattr(self, f"_{kind}")(record)
+        elif kind in _NODE_EVENTS:
+            getattr(self._nodes, kind)(record)
+        elif kind in ("problem", "place"):
+            self._moved(typed(record))
         return ()
-
-    def _follow_timeline(self, event: JournalEvent) -> None:
-        if event["event"] == "run":
-            self._run(event)
-        elif event["event"] == "steady":
-            self._steady(event)
-        elif event["event"] == "step":
-            self._step(event)
-        elif event["event"] == "anew":
-            self._anew(event)
-        elif event["event"] == "model":
-            self._model(event)
-        elif event["event"] == "activity":
-            self._activity(event)
-
-    def _follow_nodes(self, event: JournalEvent) -> None:
-        if event["event"] == "started":
-            self._nodes.started(event)
-        elif event["event"] == "exited":
-            self._nodes.exited(event)
-        elif event["event"] == "replace":
-            self._nodes.replace(event)
-        elif event["event"] == "down":
-            self._nodes.down(event)
-        elif event["event"] == "ready":
-            self._nodes.ready(event)
-        elif event["event"] == "audit":
-            self._audit(event)
-        elif event["event"] == "problem" or event["event"] == "place":
-            self._moved(event)
 
     def _run(self, event: RunEvent) -> None:
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))

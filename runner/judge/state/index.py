@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, cast
+from typing import Any, cast, get_args, get_origin, get_type_hints
 
 from faults.fault import NodeInfo
 from runner.judge.state import workload_reads, workload_writes
@@ -18,74 +18,12 @@ from runner.predicates.fact_history import Replies, Reply
 from runner.predicates.graph_algorithms import Reach, as_reach
 from runner.predicates.log_index import LOG_EVENTS, LogIndex
 from runner.predicates.process_index import PROCESS_EVENTS, ProcessIndex
-from runner.records.events.evidence import (
-    BeatEvent,
-    BlindEvent,
-    ClockCheckEvent,
-    ClockEvent,
-    DnsCheckEvent,
-    DnsDroppedEvent,
-    HostStallEvent,
-    LapsedEvent,
-    LinksCheckEvent,
-    NatCheckEvent,
-    PortBeatEvent,
-    PostponedEvent,
-    ProcessesEvent,
-    ResetCheckEvent,
-    ResetEvent,
-    StreamsEvent,
-    SweepEvent,
-    TrafficEvent,
-    UsageCheckEvent,
-)
-from runner.records.events.nodes import (
-    ContainerEvent,
-    ContainerGapEvent,
-    LeaseEvent,
-    LifeEvent,
-    LinkEvent,
-    PlaceEvent,
-    ProblemEvent,
-    ReadyEvent,
-    ReplaceEvent,
-    StorageEvent,
-    WipedEvent,
-)
+from runner.records.events import evidence, run, workloads
+from runner.records.events import nodes as node_events
 from runner.records.events.observations import SampleEvent
-from runner.records.events.run import (
-    AnewEvent,
-    CheckEvent,
-    EndEvent,
-    HealedEvent,
-    HealEvent,
-    ModelEvent,
-    Node,
-    ProbeEvent,
-    RunEvent,
-    StepEvent,
-    TriggerEvent,
-)
-from runner.records.events.union import typed
-from runner.records.events.workloads import (
-    FoundEvent,
-    LoadControlEvent,
-    LoadEvent,
-    ReadEvent,
-    SoughtEvent,
-    WorkloadEvent,
-)
+from runner.records.events.union import EVENTS, kinds, typed
 from runner.workload.history import WorkloadHistories
 
-HANDLED = {
-    *("traffic", "dns_dropped", "postponed"),
-    *("run", "steady", "anew", "step", "model", "beat", "port_beat"),
-    *("sweep", "sample", "processes", "streams", "nat_check", "clock", "clock_check", "links_check"),
-    *("usage_check", "dns_check", "reset", "reset_check", "activity", "probe", "workload"),
-    *("load", "found", "read", "sought", "load_control", "place", "replace", "wiped", "storage"),
-    *("lapsed", "link", "blind", "host_stall", "problem", "trigger", "lease", "heal"),
-    *("check", "ready", "healed", "end", "container", "container_gap"),
-}
 MAX_NODES_SCANNED_PER_SAMPLE = 16
 """The largest network that gets a reachability scan with every sample.
 
@@ -93,14 +31,17 @@ Samples record the scan's result only when it changed.
 """
 SETTLED_S = 1.0
 """The time after a node's start from which its responses come from the new process."""
-LIFECYCLE_EVENTS = ("down", "paused", "resumed", "started", "exited")
+LIFECYCLE_EVENTS = kinds(node_events.LifeEvent)
 
 
 @dataclass
 class JournalIndex(Timeline):
-    """All events of a run by kind, in the order of the journal."""
+    """All events of a run by kind, in the order of the journal.
 
-    header: RunEvent = field(default_factory=lambda: cast("RunEvent", {}))
+    A field of the type ``list[SomeEvent]`` collects those events. A method ``_KIND`` is then called for each.
+    """
+
+    header: run.RunEvent = field(default_factory=lambda: cast("run.RunEvent", {}))
     """Empty until the first event."""
     nodes: tuple[NodeInfo, ...] = ()
     line: ModelTimeline = field(default_factory=ModelTimeline)
@@ -115,17 +56,19 @@ class JournalIndex(Timeline):
     hidden: dict[str, float] = field(default_factory=dict)
     """Per node, the time from which it stayed unobservable, e.g. because its host was lost."""
     sweeps: list[tuple[float, Reach]] = field(default_factory=list)
-    streams: list[StreamsEvent] = field(default_factory=list)
+    streams: list[evidence.StreamsEvent] = field(default_factory=list)
     pending_nat_checks: dict[str, int] = field(default_factory=dict)
     """Fault occurrence → the number of its cuts whose check for paths through NAT is not done."""
-    life: list[LifeEvent] = field(default_factory=list)
-    clocks: list[ClockEvent | ClockCheckEvent] = field(default_factory=list)
-    links: list[LinksCheckEvent] = field(default_factory=list)
-    usages: list[UsageCheckEvent] = field(default_factory=list)
-    lookups: list[DnsCheckEvent] = field(default_factory=list)
-    effects: list[TrafficEvent | DnsDroppedEvent | PostponedEvent] = field(default_factory=list)
+    life: list[node_events.LifeEvent] = field(default_factory=list)
+    clocks: list[evidence.ClockEvent | evidence.ClockCheckEvent] = field(default_factory=list)
+    links: list[evidence.LinksCheckEvent] = field(default_factory=list)
+    usages: list[evidence.UsageCheckEvent] = field(default_factory=list)
+    lookups: list[evidence.DnsCheckEvent] = field(default_factory=list)
+    effects: list[evidence.TrafficEvent | evidence.DnsDroppedEvent | evidence.PostponedEvent] = field(
+        default_factory=list
+    )
     """The evidence that faults ran at their planned times and touched the nodes."""
-    resets: list[ResetEvent | ResetCheckEvent] = field(default_factory=list)
+    resets: list[evidence.ResetEvent | evidence.ResetCheckEvent] = field(default_factory=list)
     """The agents' connection resets, and the checks for surviving connections."""
     replies: dict[str, Replies] = field(default_factory=dict)
     """Probe results by probe key."""
@@ -133,25 +76,25 @@ class JournalIndex(Timeline):
     """The outcomes of all workload requests."""
     logs: LogIndex = field(default_factory=LogIndex)
     processes: ProcessIndex = field(default_factory=ProcessIndex)
-    places: list[PlaceEvent] = field(default_factory=list)
-    storage: list[StorageEvent] = field(default_factory=list)
+    places: list[node_events.PlaceEvent] = field(default_factory=list)
+    storage: list[node_events.StorageEvent] = field(default_factory=list)
     """The outcomes of storage faults."""
-    replacements: list[ReplaceEvent] = field(default_factory=list)
-    wipes: list[WipedEvent] = field(default_factory=list)
+    replacements: list[node_events.ReplaceEvent] = field(default_factory=list)
+    wipes: list[node_events.WipedEvent] = field(default_factory=list)
     """Observations of the disks that were to be wiped."""
-    lapses: list[LapsedEvent] = field(default_factory=list)
+    lapses: list[evidence.LapsedEvent] = field(default_factory=list)
     blind: list[tuple[float, float]] = field(default_factory=list)
     """The time ranges without heartbeats because the monitor process was not running."""
-    stalls: list[HostStallEvent] = field(default_factory=list)
-    problems: list[ProblemEvent] = field(default_factory=list)
-    triggers: list[TriggerEvent] = field(default_factory=list)
+    stalls: list[evidence.HostStallEvent] = field(default_factory=list)
+    problems: list[node_events.ProblemEvent] = field(default_factory=list)
+    triggers: list[run.TriggerEvent] = field(default_factory=list)
     check_origins: dict[str, str | None] = field(default_factory=dict)
     """Expectation → what its ``within`` counts from; None in journals of earlier versions."""
     checks: dict[str, float] = field(default_factory=dict)
     """Expectation → the time at which a client added it."""
-    heals: list[HealEvent] = field(default_factory=list)
-    healed: HealedEvent | None = None
-    end: EndEvent | None = None
+    heals: list[run.HealEvent] = field(default_factory=list)
+    healed: run.HealedEvent | None = None
+    end: run.EndEvent | None = None
     last_t: float = 0.0
     _last_reach: Reach | None = None
     samples: list[float] = field(default_factory=list)
@@ -166,7 +109,7 @@ class JournalIndex(Timeline):
     _between: dict[str, list[ProcessSample]] = field(default_factory=dict)
     ready_times: dict[str, list[float]] = field(default_factory=dict)
     """Node → the times at which its readiness check passed."""
-    containers: list[ContainerEvent | ContainerGapEvent] = field(default_factory=list)
+    containers: list[node_events.ContainerEvent | node_events.ContainerGapEvent] = field(default_factory=list)
     commands: list[FailedCommand] = field(default_factory=list)
 
     def process_samples(self, node: str) -> list[ProcessSample]:
@@ -217,29 +160,30 @@ class JournalIndex(Timeline):
             self.logs.record(typed(event))
         if kind in PROCESS_EVENTS:
             self.processes.record(typed(event))
-        if kind in LIFECYCLE_EVENTS:
-            self.life.append(cast("LifeEvent", event))
-            if kind == "started":
-                self._new[event["node"]] = float(event["t"]) + SETTLED_S
-        elif kind in HANDLED:
+        if kind in _LISTS:
+            getattr(self, _LISTS[kind]).append(event)
+        if kind in HANDLED:
             getattr(self, f"_{kind}")(event)
 
-    def _run(self, event: RunEvent) -> None:
+    def _started(self, event: node_events.StartedEvent) -> None:
+        self._new[event["node"]] = float(event["t"]) + SETTLED_S
+
+    def _run(self, event: run.RunEvent) -> None:
         self.header = event
         self.line.waiting = frozenset(n["name"] for n in event.get("nodes", ()) if n.get("waits"))
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
         for node in self.nodes:
             self._looked.setdefault(node.host, [])
 
-    def _ready(self, event: ReadyEvent) -> None:
+    def _ready(self, event: node_events.ReadyEvent) -> None:
         if event.get("up"):
             self.ready_times.setdefault(event["node"], []).append(float(event["t"]))
 
-    def _check(self, event: CheckEvent) -> None:
+    def _check(self, event: run.CheckEvent) -> None:
         self.checks[event["name"]] = float(event["t"])
         self.check_origins[event["name"]] = event.get("origin")
 
-    def _anew(self, event: AnewEvent) -> None:
+    def _anew(self, event: run.AnewEvent) -> None:
         if self.end is not None:
             return  # The judged run had already ended.
         super()._anew(event)
@@ -249,24 +193,24 @@ class JournalIndex(Timeline):
         self.links = [e for e in self.links if e.get("trial") not in gone]
         self.resets = [e for e in self.resets if e.get("trial") not in gone]
 
-    def _step(self, event: StepEvent) -> None:
+    def _step(self, event: run.StepEvent) -> None:
         # Ignore faults injected into a network that was kept running after the judged run ended.
         if self.end is None:
             super()._step(event)
 
-    def _model(self, event: ModelEvent) -> None:
+    def _model(self, event: run.ModelEvent) -> None:
         self.line.add(model_of(event))
 
-    def _beat(self, event: BeatEvent) -> None:
+    def _beat(self, event: evidence.BeatEvent) -> None:
         a, b = event["pair"]
         self.beats.setdefault((a, b), []).append((float(event["since"]), bool(event["through"])))
 
-    def _port_beat(self, event: PortBeatEvent) -> None:
+    def _port_beat(self, event: evidence.PortBeatEvent) -> None:
         a, b = event["pair"]
         key = (a, b, event["port"], event["way"])
         self.port_beats.setdefault(key, []).append((float(event["since"]), bool(event["through"])))
 
-    def _sweep(self, event: SweepEvent) -> None:
+    def _sweep(self, event: evidence.SweepEvent) -> None:
         self.sweeps.append((float(event["at"]), as_reach(event["reach"])))
 
     def _sample(self, event: SampleEvent) -> None:
@@ -317,113 +261,63 @@ class JournalIndex(Timeline):
             if t >= self._new.get(node, float("inf")):
                 del self._new[node]
 
-    def _processes(self, event: ProcessesEvent) -> None:
+    def _processes(self, event: evidence.ProcessesEvent) -> None:
         t = float(event.get("at", event["t"]))
         for node, state in (event.get("nodes") or {}).items():
             self._between.setdefault(node, []).append(ProcessSample(t, state, None))
 
-    def _streams(self, event: StreamsEvent) -> None:
-        self.streams.append(event)
-
-    def _nat_check(self, event: NatCheckEvent) -> None:
+    def _nat_check(self, event: evidence.NatCheckEvent) -> None:
         pending = self.pending_nat_checks.get(event["trial"], 0)
         self.pending_nat_checks[event["trial"]] = pending - 1 if event["done"] else pending + 1
 
-    def _clock(self, event: ClockEvent | ClockCheckEvent) -> None:
-        self.clocks.append(event)
-
-    _clock_check = _clock
-
-    def _links_check(self, event: LinksCheckEvent) -> None:
-        self.links.append(event)
-
-    def _usage_check(self, event: UsageCheckEvent) -> None:
-        self.usages.append(event)
-
-    def _dns_check(self, event: DnsCheckEvent) -> None:
-        self.lookups.append(event)
-
-    def _traffic(self, event: TrafficEvent | DnsDroppedEvent | PostponedEvent) -> None:
-        self.effects.append(event)
-
-    _dns_dropped = _postponed = _traffic
-
-    def _reset(self, event: ResetEvent | ResetCheckEvent) -> None:
-        self.resets.append(event)
-
-    _reset_check = _reset
-
-    def _probe(self, event: ProbeEvent) -> None:
+    def _probe(self, event: run.ProbeEvent) -> None:
         self.replies.setdefault(event["key"], Replies()).said.append(reply_of(event))
 
-    def _workload(self, event: WorkloadEvent) -> None:
+    def _workload(self, event: workloads.WorkloadEvent) -> None:
         workload_writes.begin(self.loads, event)
 
-    def _load(self, event: LoadEvent) -> None:
+    def _load(self, event: workloads.LoadEvent) -> None:
         workload_writes.record_outcomes(self.loads, event)
 
-    def _found(self, event: FoundEvent) -> None:
+    def _found(self, event: workloads.FoundEvent) -> None:
         workload_reads.record_found(self.loads, event)
 
-    def _read(self, event: ReadEvent) -> None:
+    def _read(self, event: workloads.ReadEvent) -> None:
         workload_reads.read_back(self.loads, event)
 
-    def _load_control(self, event: LoadControlEvent) -> None:
+    def _load_control(self, event: workloads.LoadControlEvent) -> None:
         workload_reads.control(self.loads, event)
 
-    def _sought(self, event: SoughtEvent) -> None:
+    def _sought(self, event: workloads.SoughtEvent) -> None:
         workload_reads.record_read_back_end(self.loads, event, self.line)
 
-    def _place(self, event: PlaceEvent) -> None:
-        self.places.append(event)
+    def _place(self, event: node_events.PlaceEvent) -> None:
         self.unfollowed.record(event)
 
-    def _storage(self, event: StorageEvent) -> None:
-        self.storage.append(event)
+    def _storage(self, event: node_events.StorageEvent) -> None:
         if event["what"] == "crash_point":
             self.line.add_crash_point(float(event["t"]), event["node"])
 
-    def _replace(self, event: ReplaceEvent) -> None:
-        self.replacements.append(event)
-
-    def _wiped(self, event: WipedEvent) -> None:
-        self.wipes.append(event)
-
-    def _blind(self, event: BlindEvent) -> None:
+    def _blind(self, event: evidence.BlindEvent) -> None:
         self.blind.append((float(event["from"]), float(event["to"])))
 
-    def _host_stall(self, event: HostStallEvent) -> None:
-        if float(event["to"]) > float(event["from"]) and float(event["lost_s"]) > 0:
-            self.stalls.append(event)
+    def _host_stall(self, event: evidence.HostStallEvent) -> None:
+        if not (float(event["to"]) > float(event["from"]) and float(event["lost_s"]) > 0):
+            self.stalls.pop()
 
-    def _link(self, event: LinkEvent) -> None:
+    def _link(self, event: node_events.LinkEvent) -> None:
         self.outages.record(event)
 
-    def _lapsed(self, event: LapsedEvent) -> None:
-        self.lapses.append(event)
-
-    def _problem(self, event: ProblemEvent) -> None:
-        self.problems.append(event)
+    def _problem(self, event: node_events.ProblemEvent) -> None:
         self.unfollowed.record(event)
 
-    def _container(self, event: ContainerEvent | ContainerGapEvent) -> None:
-        self.containers.append(event)
-
-    _container_gap = _container
-
-    def _trigger(self, event: TriggerEvent) -> None:
-        self.triggers.append(event)
-
-    def _lease(self, event: LeaseEvent) -> None:
+    def _lease(self, event: node_events.LeaseEvent) -> None:
         self.heals.append({"t": event["t"], "why": "lease"})
 
-    def _heal(self, event: HealEvent) -> None:
-        self.heals.append(event)
-
-    def _healed(self, event: HealedEvent) -> None:
+    def _healed(self, event: run.HealedEvent) -> None:
         self.healed = event
 
-    def _end(self, event: EndEvent) -> None:
+    def _end(self, event: run.EndEvent) -> None:
         self.end = event
 
     @property
@@ -470,7 +364,15 @@ class JournalIndex(Timeline):
         return gaps[len(gaps) // 2] if gaps else 0.5
 
 
-def node_of(data: Node) -> NodeInfo:
+_LISTS = {
+    kind: name
+    for name, hint in get_type_hints(JournalIndex).items()
+    for kind in (kinds(*get_args(hint)) if get_origin(hint) is list else ())
+}
+HANDLED = {kind for kind in EVENTS if callable(getattr(JournalIndex, f"_{kind}", None))}
+
+
+def node_of(data: run.Node) -> NodeInfo:
     """Parse a node entry of the journal header."""
     return NodeInfo(
         data["name"],
@@ -487,7 +389,7 @@ def node_of(data: Node) -> NodeInfo:
     )
 
 
-def reply_of(event: ProbeEvent) -> Reply:
+def reply_of(event: run.ProbeEvent) -> Reply:
     """Parse a Chaos Toolkit probe's result from a ``probe`` journal event."""
     t, asked = float(event["t"]), float(event["from"] or 0.0)
     return Reply(t, asked, event.get("met"), event.get("output"), str(event.get("why") or ""))

@@ -43,7 +43,7 @@ class CrashedEvent(FromHost):
     text: NotRequired[str]
 
 
-class AmbiguousEvent(Stamped):
+class AmbiguousEvent(FromHost):
     """It is unknown which of these containers of a pod is the node."""
 
     event: NotRequired[Literal["ambiguous"]]

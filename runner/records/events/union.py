@@ -1,81 +1,28 @@
-"""The union of all events, which mypy narrows by ``event["event"]``."""
+"""All kinds of event, derived from their declarations in this package."""
 
 from collections.abc import Mapping
-from typing import Any, cast
+from typing import Any, Union, get_args
 
 from runner.records.events import evidence, nodes, observations, run, workloads
 
-JournalEvent = (
-    run.RunEvent
-    | run.ProgramsEvent
-    | run.ProgressEvent
-    | run.SteadyEvent
-    | run.AnewEvent
-    | run.CheckEvent
-    | run.StepEvent
-    | run.ModelEvent
-    | run.TriggerEvent
-    | run.ActivityEvent
-    | run.ProbeEvent
-    | run.HealEvent
-    | run.HealedEvent
-    | run.EndEvent
-    | run.KeptEvent
-    | nodes.StartedEvent
-    | nodes.ExitedEvent
-    | nodes.CrashedEvent
-    | nodes.AmbiguousEvent
-    | nodes.ContainerEvent
-    | nodes.ContainerGapEvent
-    | nodes.DownEvent
-    | nodes.PausedEvent
-    | nodes.ResumedEvent
-    | nodes.ReplaceEvent
-    | nodes.WipedEvent
-    | nodes.StorageEvent
-    | nodes.ReadyEvent
-    | nodes.PlaceEvent
-    | nodes.WatchedEvent
-    | nodes.ClocksEvent
-    | nodes.LinkEvent
-    | nodes.LostEvent
-    | nodes.LeaseEvent
-    | nodes.ProblemEvent
-    | observations.SampleEvent
-    | observations.MissedEvent
-    | observations.AuditEvent
-    | observations.LogEvent
-    | observations.LogReadEvent
-    | observations.LogGapEvent
-    | observations.UnreadEvent
-    | evidence.BeatEvent
-    | evidence.PortBeatEvent
-    | evidence.BlindEvent
-    | evidence.HostStallEvent
-    | evidence.SweepEvent
-    | evidence.StreamsEvent
-    | evidence.NatCheckEvent
-    | evidence.ProcessesEvent
-    | evidence.ClockEvent
-    | evidence.ClockCheckEvent
-    | evidence.LinksCheckEvent
-    | evidence.UsageCheckEvent
-    | evidence.DnsCheckEvent
-    | evidence.DnsDroppedEvent
-    | evidence.TrafficEvent
-    | evidence.PostponedEvent
-    | evidence.ResetEvent
-    | evidence.ResetCheckEvent
-    | evidence.LapsedEvent
-    | workloads.WorkloadEvent
-    | workloads.LoadEvent
-    | workloads.LoadControlEvent
-    | workloads.FoundEvent
-    | workloads.ReadEvent
-    | workloads.SoughtEvent
-)
+
+def kinds(*declarations: Any) -> tuple[str, ...]:
+    """Return the ``event`` values of event classes, or of unions of them. Other types have none."""
+    classes = (one for declared in declarations for one in get_args(declared) or [declared])
+    fields = (getattr(one, "__annotations__", {}).get("event") for one in classes)
+    return tuple(get_args(get_args(field)[0])[0] for field in fields if field)
 
 
-def typed(record: Mapping[str, Any]) -> JournalEvent:
+EVENTS: Mapping[str, Any] = {
+    kind: declared
+    for module in (run, nodes, observations, evidence, workloads)
+    for declared in vars(module).values()
+    for kind in (kinds(declared) if isinstance(declared, type) else ())
+}
+"""Kind → its ``TypedDict``."""
+JournalEvent: Any = Union[tuple(EVENTS.values())]  # noqa: UP007
+
+
+def typed(record: Mapping[str, Any]) -> Any:
     """Treat a decoded line as an event. Nothing is validated, so that judging stays fast."""
-    return cast("JournalEvent", record)
+    return record

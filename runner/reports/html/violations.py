@@ -12,7 +12,6 @@ from runner.judge.causes import subject
 from runner.judge.expressions import conjuncts, leaves
 from runner.judge.state.index import JournalIndex
 from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.chain_safety import Agree
 from runner.predicates.workload import WorkloadPredicate
 from runner.records.cause import Cause
 from runner.reports.formatting import format_names
@@ -151,9 +150,7 @@ class Explainer:
         expected = prefix + predicate.name + (f": {fact}" if fact else "")
         if predicate.report_chart == "degree":
             return [Chart("degree", expected)]
-        lag = None
-        if isinstance(predicate, Agree):
-            lag = 1 if predicate.lag is None and fact in self.blocks else predicate.lag
+        lag = predicate.charted_lag(of_blocks=fact in self.blocks)
         forked = any(cause.kind == "fork" for cause in found.causes_of(leaf))
         hashes = [Chart(f"hash:{fact}", expected)] if forked else []
         return [*hashes, Chart(track, expected, lag=lag)] if fact else []

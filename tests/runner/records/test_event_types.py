@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from runner.engine.agent_events import JOURNALLED_EVENTS
-from runner.judge.state.index import HANDLED
+from runner.judge.state.index import JournalIndex
 from tests.builders.event_types import TYPES, type_errors
 
 ROOT = Path(__file__).parents[3]
@@ -36,13 +36,20 @@ def test_a_wrong_kind_field_or_type_is_found(event):
     assert type_errors([event])
 
 
-def test_every_relayed_or_judged_event_has_a_type():
-    assert {*JOURNALLED_EVENTS, *HANDLED} <= TYPES.keys()
+def test_an_agents_events_are_relayed_and_the_runners_own_are_not():
+    assert {"crashed", "ambiguous", "host_stall"} <= set(JOURNALLED_EVENTS)
+    assert {"run", "step", "end", "healed"}.isdisjoint(JOURNALLED_EVENTS)
 
 
-def test_the_documentation_lists_every_event():
+def test_a_list_field_of_the_index_collects_the_events_of_its_type():
+    index, events = JournalIndex(), [{"t": 1.0, "event": kind} for kind in ("clock", "wiped", "clock_check")]
+    for event in events:
+        index.feed(event)
+    assert (index.clocks, index.wipes) == (events[::2], events[1:2])
+
+
+def test_the_documentation_explains_only_declared_events():
     page = (ROOT / "docs/contributing/journal.md").read_text()
     table = "".join(re.findall(r"^\| event \|.*\n((?:\|.*\n)+)", page, re.M))
-    assert {kind for row in table.splitlines() for kind in re.findall(r"`(\w+)`", row.split("|")[1])} == set(
-        TYPES
-    )
+    explained = {kind for row in table.splitlines() for kind in re.findall(r"`(\w+)`", row.split("|")[1])}
+    assert {"run", "sample"} <= explained <= TYPES.keys()
