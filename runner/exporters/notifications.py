@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from faults.name_lists import abbreviate
 from runner.exporters.active_faults import SLACK_S, ActiveFaults
 from runner.exporters.exporter import RUN_KEY, UNHEALTHY_NETWORK, Event
 from runner.judge.state.occurrences import Occurrence
@@ -171,8 +172,7 @@ def _campaign_notice(event: Event) -> Notice:
 
 def names(nodes: list[str]) -> str:
     """Join node names, truncating a long list."""
-    more = len(nodes) - SHOWN_NODES
-    return ", ".join(nodes[:SHOWN_NODES]) + (f" and {more} more" if more > 0 else "")
+    return abbreviate(nodes, SHOWN_NODES)
 
 
 def describe_targets(about: Mapping[str, Any]) -> str:

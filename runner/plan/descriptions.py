@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from pydantic import BaseModel
 
 from faults.fault import Chosen, Fault
 from faults.fields import Range, Targets
+from faults.name_lists import ranges
 from faults.quantities import FORMATTERS
 from faults.select import describe
 from runner.plan.changes import honest_quorum
@@ -42,19 +42,7 @@ def tick_intervals() -> Iterator[float]:
 
 def format_names(nodes: Iterable[str]) -> str:
     """Join node names in the given order, collapsing consecutive numbers: ``n1…n4, n7``."""
-    runs: list[list[str]] = []
-    for node in nodes:
-        if runs and _follows(runs[-1][-1], node):
-            runs[-1].append(node)
-        else:
-            runs.append([node])
-    told = [f"{run[0]}…{run[-1]}" if len(run) > 2 else ", ".join(run) for run in runs]
-    return ", ".join(told)
-
-
-def _follows(one: str, two: str) -> bool:
-    a, b = (re.fullmatch(r"(.*?)(\d+)", n) for n in (one, two))
-    return a is not None and b is not None and a[1] == b[1] and int(b[2]) == int(a[2]) + 1
+    return ", ".join(item for item, _ in ranges(nodes, "…"))
 
 
 def describe_fault(fault: Fault) -> str:

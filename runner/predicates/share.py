@@ -12,6 +12,7 @@ from typing import Annotated, Any, Literal
 from pydantic import BeforeValidator, WithJsonSchema
 
 from faults.fields import NUMBER, format_value, problem
+from faults.name_lists import abbreviate
 
 SHARE = rf"(?:all|any|most|{NUMBER}%|\d+|exactly \d+)"
 
@@ -138,6 +139,4 @@ def grouped(reasons: Mapping[str, str], most: int = 4) -> str:
 
 def names(members: list[str] | tuple[str, ...], most: int = 8) -> str:
     """Join names, abbreviating more than ``most`` as in ``n1, n2 and 30 more``."""
-    if len(members) <= most:
-        return ", ".join(members)
-    return f"{', '.join(members[: most - 1])} and {len(members) - most + 1} more"
+    return abbreviate(members, most if len(members) <= most else most - 1)

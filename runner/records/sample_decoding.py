@@ -6,7 +6,7 @@ identity and must not modify them.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
 
@@ -40,6 +40,11 @@ def sample(line: bytes, *, brief: bool) -> dict[str, Any] | None:
     except (KeyError, ValueError, RecursionError):
         return None
     return event
+
+
+def facts_after(before: Mapping[str, Any], entry: Mapping[str, Any], *, key: bool) -> dict[str, Any]:
+    """Return a node's facts after its entry in a sample. A keyframe repeats all that are still reported."""
+    return {**({} if key and "facts" in entry else before), **(entry.get("facts") or {})}
 
 
 @cache

@@ -7,9 +7,11 @@ terminal, because control characters could move the cursor or forge a verdict.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
+
+from faults.name_lists import ranges
 
 _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]")
 _STYLES = {"bold": "1", "dim": "2", "red": "31", "green": "32", "yellow": "33", "cyan": "36"}
@@ -85,34 +87,8 @@ def fault_label(fault: Mapping[str, Any]) -> str:
 
 def format_names(nodes: Iterable[str], most: int = 6) -> str:
     """Format node names with ranges (``n1–n4 n7``); beyond ``most`` items, add the total instead."""
-    words = _collapse_ranges([clean(n) for n in nodes])
-    if not words:
-        return "no nodes"
+    items = ranges(map(clean, nodes), "–")
+    words = [word for word, _ in items]
     if len(words) <= most:
-        return " ".join(words)
-    shown = words[: most - 1]
-    return f"{' '.join(shown)} … ({sum(_weight(w) for w in words)} in total)"
-
-
-def _collapse_ranges(nodes: Sequence[str]) -> list[str]:
-    """Collapse three or more consecutively numbered names to ``first–last``."""
-    out: list[str] = []
-    i = 0
-    while i < len(nodes):
-        j = i
-        while j + 1 < len(nodes) and _follows(nodes[j], nodes[j + 1]):
-            j += 1
-        out += [f"{nodes[i]}–{nodes[j]}"] if j - i >= 2 else list(nodes[i : j + 1])
-        i = j + 1
-    return out
-
-
-def _follows(a: str, b: str) -> bool:
-    first, second = re.fullmatch(r"(.*?)(\d+)", a), re.fullmatch(r"(.*?)(\d+)", b)
-    return bool(first and second and first[1] == second[1] and int(second[2]) == int(first[2]) + 1)
-
-
-def _weight(word: str) -> int:
-    """Return the number of nodes in one item of ``_collapse_ranges``."""
-    ends = re.fullmatch(r"(.*?)(\d+)–(.*?)(\d+)", word)
-    return int(ends[4]) - int(ends[2]) + 1 if ends else 1
+        return " ".join(words) or "no nodes"
+    return f"{' '.join(words[: most - 1])} … ({sum(size for _, size in items)} in total)"

@@ -12,6 +12,7 @@ from typing import Any
 
 from faults.participants import Participants
 from runner.records.participants import participants_of
+from runner.records.sample_decoding import facts_after
 from runner.reports.formatting import count, format_names
 
 Event = Mapping[str, Any]
@@ -201,7 +202,7 @@ class RunState:
             if "answers" in view:
                 self.answers[name] = view["answers"]
                 self.whys[name] = str(view.get("why") or "")
-            self.facts.setdefault(name, {}).update(view.get("facts") or {})
+            self.facts[name] = facts_after(self.facts.get(name, {}), view, key=bool(event.get("key")))
         graph = event.get("graph") or {}
         if graph.get("overlay") is not None:
             self.overlay = tuple((str(a), str(b)) for a, b in graph["overlay"])

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from faults.name_lists import abbreviate
 from runner import input_files
 from runner.networks.inventory.host import ALL, Host, InventoryError, hosts_by_selector
 from runner.redaction import register
@@ -193,7 +194,7 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
     if count < len(found):
         context.report.told.append(
             f"{where.file}:{where.line}: warning: 'count' is {count}, but the group selects {len(found)} "
-            f"hosts, so it has no node on {_list_hosts(found[count:])}; "
+            f"hosts, so it has no node on {abbreviate(found[count:], 5, ' …')}; "
             f"set count: {len(found)}, or narrow 'host'"
         )
     return assigned
@@ -205,8 +206,4 @@ def describe_shortage(assigned: Sequence[str]) -> str:
     if len(hosts) == len(assigned):
         return ""
     found = "1 host was" if len(hosts) == 1 else f"{len(hosts)} hosts were"
-    return f"only {found} found for {len(assigned)} nodes ({_list_hosts(hosts)})"
-
-
-def _list_hosts(names: Sequence[str]) -> str:
-    return ", ".join(names[:5]) + (" …" if len(names) > 5 else "")
+    return f"only {found} found for {len(assigned)} nodes ({abbreviate(hosts, 5, ' …')})"

@@ -11,6 +11,7 @@ from typing import Any
 from faults.bounds import is_point
 from runner.observers.peer_lists import ERROR_PREFIX, is_peer_fact
 from runner.records.journal import Event
+from runner.records.sample_decoding import facts_after
 from runner.tables.selection import require_known
 
 KEY_COLUMNS = ("time_s", "node")
@@ -53,7 +54,7 @@ class _States:
         self.current = dict.fromkeys(nodes, 0)
 
     def apply(self, sample: Event) -> None:
-        current, is_keyframe = self.current, sample.get("key")
+        current, is_keyframe = self.current, bool(sample.get("key"))
         known: dict[tuple[int, int], int] = {}  # identical entries are decoded as one object
         for node, entry in (sample.get("nodes") or {}).items():
             if (before := current.get(node)) is None:
@@ -61,8 +62,7 @@ class _States:
             code = known.get(transition := (before, id(entry)))
             if code is None:
                 code = known[transition] = len(self.facts)
-                kept = {} if is_keyframe and "facts" in entry else self.facts[before]
-                self.facts.append({**kept, **(entry.get("facts") or {})})
+                self.facts.append(facts_after(self.facts[before], entry, key=is_keyframe))
                 self.responds.append(entry.get("answers", self.responds[before]))
             current[node] = code
 

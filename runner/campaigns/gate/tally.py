@@ -6,6 +6,7 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from faults.name_lists import abbreviate
 from runner.campaigns.model import Baseline, Gate, Result, Series
 from runner.campaigns.statistics import Comparison, compare, wilson_interval
 from runner.campaigns.trial_identity import Identity, differences, with_outputs
@@ -108,4 +109,4 @@ def incomparable(baseline: Baseline, series: str, identity: Identity) -> str:
 
 def short_list(items: Sequence[str]) -> str:
     """Join the first three items, and count the rest."""
-    return ", ".join(items[:3]) + (f" and {len(items) - 3} more" if len(items) > 3 else "")
+    return abbreviate(items, 3)

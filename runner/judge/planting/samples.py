@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from runner.judge.planting.defects import Event, Events
+from runner.records.sample_decoding import facts_after
 
 Entry = Mapping[str, Any]
 
@@ -30,9 +31,7 @@ class RecordedNode:
         self.answered_before = bool(self.answers)
         entry = self.entry = (sample.get("nodes") or {}).get(self.name) or {}
         if "facts" in entry:
-            if sample.get("key"):
-                self.facts = {}
-            self.facts.update(entry["facts"])
+            self.facts = facts_after(self.facts, entry, key=bool(sample.get("key")))
         if "answers" in entry:
             self.answers, self.why = entry["answers"], entry.get("why") or ""
         for fact, polled in (entry.get("observed") or {}).items():

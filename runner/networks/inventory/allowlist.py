@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 
 from pydantic import ValidationError
 
+from faults.name_lists import abbreviate
 from runner.networks.inventory.host import Host, InventoryError
 
 MAX_HOSTS = 1000
@@ -102,8 +103,7 @@ def _host(machine: Machine) -> Host:
 
 def list_names(machines: Sequence[Machine]) -> str:
     """Join the first ``MAX_LISTED`` machine names for a message."""
-    names = [machine.name for machine in machines[:MAX_LISTED]]
-    return f"{', '.join(names)}{' …' if len(machines) > len(names) else ''}"
+    return abbreviate([machine.name for machine in machines], MAX_LISTED, " …")
 
 
 def report_lines(where: str, machines: Sequence[Machine], hosts: Sequence[Host]) -> Iterator[str]:

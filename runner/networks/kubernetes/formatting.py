@@ -5,14 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from faults.name_lists import abbreviate
+
 LISTED = 8
 """The maximum number of names listed in a message."""
 
 
 def join_names(names: Sequence[str]) -> str:
     """Join names for a message, truncating a long list."""
-    more = f" and {len(names) - LISTED} more" if len(names) > LISTED else ""
-    return ", ".join(names[:LISTED]) + more
+    return abbreviate(names, LISTED)
 
 
 def strip_errno(text: str) -> str:

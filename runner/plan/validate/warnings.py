@@ -19,6 +19,7 @@ from faults.conditions.versions import Version
 from faults.fault import ChoiceError, Hit, Pool, Undecided
 from faults.fields import Targets, has_selector
 from faults.model import ClockCondition, NetworkModel, NodeStatus, Status
+from faults.name_lists import abbreviate
 from faults.select import select
 from runner.plan import shaping, times
 from runner.plan.changes import active_units, change_times, holds_quorum, model_at, phases, surviving_stake
@@ -320,7 +321,9 @@ def _contradicts(plan: Plan, that: Is | Named, phase: PlannedPhase, trial: Plann
         deciding = frozenset().union(*phase.quorate)
         if lost := [n for n in nodes if n not in deciding]:
             whom = (
-                "no node can reach a quorum" if not deciding else f"{_abbreviate(lost)} cannot reach a quorum"
+                "no node can reach a quorum"
+                if not deciding
+                else f"{abbreviate(lost, 4)} cannot reach a quorum"
             )
             return f"expects '{that.text or predicate.name}', but {whom} {_describe_interval(phase)}"
     if predicate.name == "connected":
@@ -348,10 +351,6 @@ def _describe_interval(phase: PlannedPhase) -> str:
     until = "onwards" if phase.end_s is None else f"to {phase.end_s:g}s"
     by = f" ({', '.join(phase.active)})" if phase.active else ""
     return f"from {phase.start_s:g}s {until}{by}"
-
-
-def _abbreviate(names: Sequence[str]) -> str:
-    return ", ".join(names[:4]) + (f" and {len(names) - 4} more" if len(names) > 4 else "")
 
 
 def _running_targets(
