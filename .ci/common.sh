@@ -61,7 +61,7 @@ install_packages() {
 set_up() {
   required install_packages
   required python3 -m tests.cluster build ../shared/kubernetes/hyperkube.xz  # built from source if the file is absent
-  required python3 -m tests.networks build docker-compose helm cometbft geth gossip-node
+  required python3 -m tests.networks build docker-compose helm cometbft geth gossip-node porcupine
 }
 
 make_venv() {

@@ -1,24 +1,23 @@
-"""``seatrial export``: converts a scenario to a Chaos Toolkit experiment."""
+"""``seatrial export``: converts a scenario to a Chaos Toolkit experiment, or a run to a Jepsen history."""
 
 from __future__ import annotations
 
 import json as jsonlib
-from typing import TYPE_CHECKING
+from pathlib import Path
+from typing import Annotated
 
 import typer
 
 from runner.cli.shared import console, inputs
 from runner.cli.shared.conversion_output import print_conversion, write_output
-from runner.cli.shared.options import File, JsonFlag, NetworkFile, Output, Params, Seed, Sets
+from runner.cli.shared.options import JsonFlag, NetworkFile, Output, Params, Seed, Sets
 from runner.records import exit_codes
 from runner.reports.formatting import clean
 
-if TYPE_CHECKING:
-    pass
-
 EPILOG = (
     "\b\nExamples:\n"
-    "  seatrial export halves.yaml --output halves.json && chaos run halves.json\n\n"
+    "  seatrial export halves.yaml --output halves.json && chaos run halves.json\n"
+    "  seatrial export runs/20261124-101500-etcd --output history.edn\n\n"
     "\b\nParts that cannot be converted are listed on standard error, and in the experiment under\n"
     "'extensions'. --output writes YAML if the file name ends in .yaml or .yml."
 )
@@ -26,11 +25,15 @@ EPILOG = (
 
 def register(app: typer.Typer) -> None:
     """Add the command."""
-    app.command(epilog=EPILOG, short_help="Convert a scenario to a Chaos Toolkit experiment.")(export)
+    app.command(epilog=EPILOG, short_help="Convert a scenario for Chaos Toolkit, or a run for Jepsen.")(
+        export
+    )
 
 
 def export(
-    file: File,
+    file: Annotated[
+        Path, typer.Argument(metavar="FILE", help="A scenario file, or a run directory.", show_default=False)
+    ],
     output: Output = None,
     seed: Seed = None,
     network: NetworkFile = None,
@@ -41,7 +44,15 @@ def export(
     """Convert a scenario to a Chaos Toolkit experiment. To run it, 'chaos run' needs Seatrial installed.
 
     Expectations become the steady-state hypothesis, the timeline becomes the method, and rollbacks heal.
+
+    For a run directory, export the operations of its register workloads as a Jepsen history (EDN).
     """
+    if file.is_dir():
+        if seed is not None or network or param or sets:
+            console.fail(f"{file} is a directory: --seed, --network, --param and --set need a scenario file")
+        _export_history(inputs.run_folder(file), output, json=json)
+        return
+
     from runner.chaostoolkit.translation.exporter import export as exported
     from runner.scenario.steps import TIMELINE_ONLY
 
@@ -66,3 +77,22 @@ def export(
         write_output(output, text, "w")
     then = f"{output} written: 'chaos run {output}' runs it"
     print_conversion({"experiment": made.experiment}, text, made.left_out, output, then, json=json)
+
+
+def _export_history(run: Path, output: Path | None, *, json: bool) -> None:
+    from runner.judge.judge import index_of
+    from runner.records.journal import JournalError, Reader
+    from runner.reports.jepsen_history import jepsen_history
+
+    try:
+        loads = index_of(Reader(run / "journal.jsonl"))[0].loads.values()
+    except JournalError as error:
+        console.fail(clean(str(error)))
+    operations = [one for load in loads if load.register for one in load.register.operations]
+    if not operations:
+        console.fail(f"{run} has no operations of a register workload: see 'seatrial explain register'")
+    text = "".join(jepsen_history(operations))
+    if output is not None:
+        write_output(output, text, "w")
+    then = f"{output} written: {len(operations)} operations"
+    print_conversion({"history": text}, text, (), output, then, json=json)

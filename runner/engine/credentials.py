@@ -46,7 +46,7 @@ def preload(scenario: Scenario) -> list[str]:
     node may write it.
     """
     asks = [ask for group in scenario.network.groups for ask in queries_of(scenario.network, group)]
-    asks += [r.ask for load in scenario.workload for r in (load.send, load.find, load.read) if r]
+    asks += [r.ask for load in scenario.workload for r in load.requests]
     requests = step_queries(scenario)
     problems = missing_variables(requests, "request")
     asks += requests

@@ -79,7 +79,7 @@ class RunningWorkload:
         """Return the fields of the ``workload`` event."""
         find = self.load.find
         lookups = {"find": find, "read": self.load.read}
-        return {
+        fields: WorkloadEvent = {
             "load": self.load.name,
             "prefix": self.prefix,
             "every": self.every,
@@ -97,6 +97,9 @@ class RunningWorkload:
             "fanout": self.fanout,
             "rotation_s": RELAY_S * ceil(len(self.read_at) / MAX_FANOUT) if self.several_hosts else 0.0,
         }
+        if register := self.load.register:
+            fields["register"] = {"keys": register.keys, "cas": register.cas is not None}
+        return fields
 
 
 class WorkloadRequests:
@@ -125,7 +128,7 @@ class WorkloadRequests:
                     "stream": sending.senders.index(name),
                     "phase": sending.phase(name),
                     "number": of.get(name, 0),
-                    **self.build(load.send, name),
+                    **self.send_request(load, name),
                 }
                 for name in senders
             ],
@@ -148,7 +151,19 @@ class WorkloadRequests:
 
     def headers(self, load: Workload, node: str) -> list[Any]:
         """Return a node's request headers with its current credentials. Raises NetworkError."""
-        return [self.build(one, node).get("headers") for one in (load.send, load.find, load.read) if one]
+        return [self.build(one, node).get("headers") for one in load.requests]
+
+    def send_request(self, load: Workload, node: str) -> dict[str, Any]:
+        """Return the request of a node's stream, with those of its register. Raises NetworkError."""
+        out, register = self.build(load.send, node), load.register
+        if register is not None:
+            paths = {"value_path": list(register.value), "revision_path": list(register.revision)}
+            out["register"] = {
+                "keys": register.keys,
+                "read": {**self.build(register.read, node), **paths, "coded": register.read.coded},
+                "cas": register.cas and self.build(register.cas, node),
+            }
+        return out
 
     def read_back_request(self, load: Workload, node: str) -> dict[str, Any]:
         """Return a node's read-back request. Raises NetworkError."""

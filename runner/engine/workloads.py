@@ -21,8 +21,10 @@ from runner.engine.interfaces import EventLoop
 from runner.engine.observe.polling import AUTH_FAILURES
 from runner.engine.workload_requests import RunningWorkload, WorkloadRequests
 from runner.engine.workload_warm_up import WarmUp
+from runner.networks.agents.clock_offsets import DRIFT
 from runner.networks.agents.link import LinkError
 from runner.networks.base import NetworkError
+from runner.records.events.workloads import HostClock
 from runner.records.events.writing import relay
 from runner.scenario.model import Scenario
 from runner.scenario.windows import within_and_hold
@@ -39,6 +41,8 @@ MIN_AUDIT_S = 3.0
 """Minimum wait for each block audit, even if earlier audits used up the deadline."""
 FIRST_REQUESTS_S = 2.0
 """The warm-up waits only for the streams that start this soon."""
+REPORT_DELAY_S = 2.0
+"""The longest time from an operation's response to the event that reports it."""
 HEIGHTS = ("finalized", "height", "head")
 """Facts that give the first height to read, most reliable first."""
 COMPLETE = ("plan", "end", "decided")
@@ -81,7 +85,7 @@ class WorkloadController:
 
     def check(self) -> list[str]:
         """Return a problem for each unset environment variable that the workloads need."""
-        requests = [r for load in self._loads for r in (load.send, load.find, load.read) if r is not None]
+        requests = [r for load in self._loads for r in load.requests]
         return missing_variables((r.ask for r in requests), "workload")
 
     def on_sample(self, nodes: Mapping[str, Any]) -> None:
@@ -249,7 +253,19 @@ class WorkloadController:
                     self._refused.add(node)
         fields = {k: v for k, v in event.items() if k not in ("event", "at", "raw", "host", "seq")}
         fields["load"] = sending.load.name
+        if sending.load.register and event["event"] == "load":
+            fields["clock"] = self._host_clock(event, sending.timeout)
         relay(self._live.write, event["event"], t=self._live.clock.from_monotonic(event["at"]), **fields)
+
+    def _host_clock(self, event: Mapping[str, Any], timeout_s: float) -> HostClock:
+        """Return the conversion of an event's operations from their host's clock to the run clock."""
+        clock, measured = self._live.clock, self._live.driver.link.clocks()[event["host"]]
+        age_s = max(0.0, clock.now() - clock.from_monotonic(event["at"])) + timeout_s + REPORT_DELAY_S
+        return {
+            "host": event["host"],
+            "offset_s": clock.from_monotonic(-measured["offset_s"]),
+            "error_s": round(measured["error_s"] + DRIFT * age_s, 6),
+        }
 
     # -- the end
 

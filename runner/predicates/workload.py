@@ -40,12 +40,19 @@ class WorkloadPredicate(Predicate):
     """The request whose controls must have passed: ``find``, ``read`` or none."""
     whole_run: ClassVar[bool] = False
     """Whether the claim is about all writes and all nodes, whatever the window."""
+    registers: ClassVar[bool | None] = None
+    """True if the predicate applies only to register workloads, and False if only to the others."""
     load: LoadField | None = None
-    """Name of the workload to check. Default: all workloads."""
+    """Name of the workload to check. Default: all workloads that the predicate applies to."""
+
+    def selects(self, name: str, *, is_register: bool) -> bool:
+        """Return whether the predicate examines a workload."""
+        return self.load in (None, name) and self.registers in (None, is_register)
 
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
         """Collect the evidence for each selected workload."""
-        chosen = [load for load in view.memory.loads.values() if self.load in (None, load.name)]
+        loads = view.memory.loads.values()
+        chosen = [load for load in loads if self.selects(load.name, is_register=bool(load.register))]
         if not chosen:
             text = f"nothing{f' of {self.load}' if self.load else ''} was sent"
             return Evidence(gaps=(Gap(text, "the workload starts once all nodes respond: check their logs"),))
@@ -76,6 +83,7 @@ class ReadBackPredicate(WorkloadPredicate):
     cumulative: ClassVar[bool] = True
     afterwards: ClassVar[bool] = True
     lookup: ClassVar[str] = "find"
+    registers: ClassVar[bool | None] = False
 
 
 class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
@@ -192,6 +200,7 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
 
     cumulative: ClassVar[bool] = True
     lookup: ClassVar[str] = "read"
+    registers: ClassVar[bool | None] = False
 
     def is_clean(self, view: View) -> bool:
         """Return whether no workload has had a stale read yet."""

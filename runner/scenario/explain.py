@@ -58,7 +58,15 @@ from runner.scenario.problems import nearest_or_all
 from runner.scenario.pydantic_errors import keys_of
 from runner.scenario.scenario_fields import ScenarioFields
 from runner.scenario.synonyms import topic_for
-from runner.scenario.workload_fields import LookupFields, ReadFields, SendFields, WorkloadFields
+from runner.scenario.workload_fields import (
+    CasFields,
+    LookupFields,
+    ReadFields,
+    RegisterFields,
+    RegisterReadFields,
+    SendFields,
+    WorkloadFields,
+)
 
 _ALL: Mapping[str, type[BaseModel]] = {
     "abort": Abort,
@@ -82,6 +90,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "ready": Ready,
     "repeat": Repeat,
     "roll": Roll,
+    "register": RegisterFields,
     "scenario": ScenarioFields,
     "send": SendFields,
     "setup": Setup,
@@ -106,6 +115,8 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "process provider": ProcessProvider,
     "python provider": PythonProvider,
     "read": ReadFields,
+    "register cas": CasFields,
+    "register read": RegisterReadFields,
     "secret": SecretFields,
     "tls": TlsFields,
 }

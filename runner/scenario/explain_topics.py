@@ -164,6 +164,7 @@ PREDICATES: Mapping[str, str] = {
     "fresh_final": "{after: split, within: 30s, that: fresh_final}",
     "included": "{after: split, within: 15s, that: {included: {share: 99%, latency: 10s}}}",
     "isolated": "{during: split, that: {isolated: {share: none}}}",
+    "linearizable": "{always: linearizable}",
     "log": "{always: {not: {log: panic}}}",
     "matches_model": "{during: split, within: 2s, that: matches_model}",
     "never_back": "{always: {never_back: finalized}}",

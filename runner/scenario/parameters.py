@@ -23,7 +23,7 @@ _REFERENCE = re.compile(r"\$(?:(\$)|(\{)|([a-z][a-z0-9_-]*)(?:\.[a-z][a-z0-9_]*)
 _TOKEN = re.compile(f"{arithmetic.EXPRESSION}|{_REFERENCE.pattern}")
 _COMMANDS = frozenset(
     {"run", "env", "files", "lists", "ready", "versions", "setup", "observe", "each"}
-    | {"find", "addresses", "data", "log", "send", "read", "genesis", "deploy"}
+    | {"find", "addresses", "data", "log", "send", "read", "cas", "genesis", "deploy"}
 )
 _PER_NODE_SECTIONS = ("network", "workload")
 """Scenario sections whose strings may use per-node variables."""

@@ -24,7 +24,7 @@ TEST_LEVELS = {
 }
 """The levels to which a preset can have been tested."""
 _KINDS = {"network": "observer preset", "workload": "workload preset"}
-_KEYS = ("about", "source", "tried", "ran_against", "observe", "send", "find", "read")
+_KEYS = ("about", "source", "tried", "ran_against", "observe", "send", "find", "read", "register")
 
 
 def describe_testing(tried: str, ran_against: str) -> str:

@@ -15,7 +15,6 @@ from typing import Any
 
 import runner.workload
 from faults.fields import Duration, Targets
-from runner.scenario.model import ForeignProgram
 from runner.scenario.observe import apply_overrides, request_of
 from runner.scenario.observe_fields import check_headers
 from runner.scenario.parameters import NODE_VARIABLES, ensure_list
@@ -25,39 +24,29 @@ from runner.scenario.problems import Loc, spelling_hint
 from runner.scenario.pydantic_errors import validate_model
 from runner.scenario.verbatim_scalars import restore_source_text
 from runner.scenario.workload_fields import (
+    CasFields,
     LookupFields,
     ReadFields,
+    RegisterFields,
+    RegisterReadFields,
     RequestFields,
     SendFields,
     WorkloadFields,
-    json_path,
 )
-from runner.workload.config import REQUEST_VARIABLES, RequestTemplate, Workload
+from runner.scenario.workload_register import parse_register, reject_register_variables
+from runner.scenario.workload_request import REQUEST_KINDS, parse_request, request_text
+from runner.workload.config import REQUEST_VARIABLES, Register, RequestTemplate, Workload
 
 PRESETS = Path(runner.workload.__file__).parent / "presets"
-REQUEST_KINDS = ("rpc", "command", "program", "http")
-"""Request kinds in order of precedence. ``rpc`` precedes ``http``, which may give its path."""
 DEFAULT_RATE_HZ = 10.0
 _RUNTIME_FIELDS = ("where", "pick", "by")
-_OVER_HTTP = ("ports", "headers", "login", "token", "tls", "on", "ok", "errors")
-_KINDS_BY_KEY = {
-    "post": ("http",),
-    "body": ("http",),
-    "method": ("http",),
-    "params": ("rpc",),
-    "http": ("http", "rpc"),
-    "env": ("command", "program"),
-    **dict.fromkeys(_OVER_HTTP, ("http", "rpc")),
-}
-"""Optional key → the request kinds that accept it."""
-
-
 _REQUESTS: Mapping[str, type[RequestFields]] = {
     "send": SendFields,
     "find": LookupFields,
     "read": ReadFields,
 }
 """The workload keys that hold a request, with their models."""
+_REGISTER_REQUESTS: Mapping[str, type[RequestFields]] = {"read": RegisterReadFields, "cas": CasFields}
 _OF_PRESETS = frozenset({"use", "ports", "login", "token", "headers", "on", "tls"})
 """The keys of ``send`` that are allowed with a preset."""
 _NAMED = re.compile(r"\$([a-z][a-z0-9_]*)")
@@ -72,11 +61,12 @@ class WorkloadPreset:
     source: str
     tried: str
     send: RequestTemplate
-    find: RequestTemplate
+    find: RequestTemplate | None
     read: RequestTemplate | None
     text: str
     ran_against: str = ""
     """The real programs and versions that the preset has written to; empty if none."""
+    register: Register | None = None
 
 
 def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] = ()) -> tuple[Workload, ...]:
@@ -122,16 +112,29 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> W
             return None
         send: RequestTemplate | None = preset.send
     else:
-        send = _request(fields.send, raw["send"], (*loc, "send"), context)
+        send = parse_request(fields.send, raw["send"], (*loc, "send"), context)
         if send is not None and "$height" in str(send.ask):
             context.report.add(
                 (*loc, "send"), "'$height' reads a block, so it is allowed in 'find' but not in 'send'"
             )
-    find = _lookup("find", fields.find, preset.find if preset else None, raw, loc, context)
-    read = _lookup("read", fields.read, preset.read if preset else None, raw, loc, context)
+    register = preset.register if preset else None
+    find = read = None
+    if fields.register_ or register:
+        own = raw if isinstance(raw, dict) else {}
+        if preset and not register:
+            text = f"preset '{preset.name}' writes unique keys: use a register preset, or a request in 'send'"
+            context.report.add((*loc, "register"), text, key=True)
+            return None
+        register = send and parse_register(
+            fields.register_ or RegisterFields(), own, send, register, loc, context
+        )
+    else:
+        find = _lookup("find", fields.find, preset.find if preset else None, raw, loc, context)
+        read = _lookup("read", fields.read, preset.read if preset else None, raw, loc, context)
+        reject_register_variables(filter(None, (send, find, read)), known, loc, context)
     if send is None:
         return None
-    if (find or read) and send.program == () and preset is None and "$" not in _request_text(send):
+    if (find or read) and send.program == () and preset is None and "$" not in request_text(send):
         text = "every request would be the same, so no write could be read back: put '$key' in the request"
         context.report.add((*loc, "send"), text)
     return Workload(
@@ -146,6 +149,7 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> W
         preset.name if preset else "",
         read,
         fields.read.at if fields.read else None,
+        register,
     )
 
 
@@ -164,9 +168,9 @@ def _preset(
     preset = _find_preset(use, at, context)
     if preset is None:
         return None
-    requests = " ".join(_request_text(r) for r in (preset.send, preset.find, preset.read) if r).replace(
-        "$$", ""
-    )
+    register = preset.register
+    templates = preset.send, preset.find, preset.read, *((register.read, register.cas) if register else ())
+    requests = " ".join(request_text(r) for r in templates if r).replace("$$", "")
     variables = {name for name in _NAMED.findall(requests) if not name.startswith("port_")}
     for name in sorted(variables - {*REQUEST_VARIABLES, *NODE_VARIABLES, *known}):
         text = f"preset '{use}' needs '${name}' for each node: add a network 'setup' step with 'save: {name}'"
@@ -178,9 +182,10 @@ def _preset(
     def mine(request: RequestTemplate) -> RequestTemplate:
         return replace(request, ask=apply_overrides(request.ask, (request.ask,), own))
 
-    return replace(
-        preset, send=mine(preset.send), find=mine(preset.find), read=preset.read and mine(preset.read)
-    )
+    if register:
+        register = replace(register, read=mine(register.read), cas=register.cas and mine(register.cas))
+    find, read = (request and mine(request) for request in (preset.find, preset.read))
+    return replace(preset, send=mine(preset.send), find=find, read=read, register=register)
 
 
 def _find_preset(use: str, loc: Loc, context: Context) -> WorkloadPreset | None:
@@ -211,14 +216,14 @@ def _lookup(
 
 
 def _own_lookup(key: str, fields: ReadFields, raw: Any, loc: Loc, context: Context) -> RequestTemplate | None:
-    made = _request(fields, raw[key], (*loc, key), context)
-    if made is not None and ("$hash" in _request_text(made)) != (made.hash is not None):
+    made = parse_request(fields, raw[key], (*loc, key), context)
+    if made is not None and ("$hash" in request_text(made)) != (made.hash is not None):
         text = (
             "'$hash' and 'hash' must be used together: 'hash' names the RPC method that returns a block's "
             "hash, such as getblockhash"
         )
         context.report.add((*loc, key), text, key=True)
-    if made is not None and not made.program and "$key" not in _request_text(made):
+    if made is not None and not made.program and "$key" not in request_text(made):
         if key == "read":
             context.report.add((*loc, key), "the 'read' request must contain '$key'", key=True)
         elif not made.by_height:
@@ -231,17 +236,20 @@ def _own_lookup(key: str, fields: ReadFields, raw: Any, loc: Loc, context: Conte
     return made
 
 
-def _request_text(request: RequestTemplate) -> str:
-    return f"{request.ask} {request.body}"
-
-
-def _parts(given: Any, loc: Loc, context: Context) -> Any:
+def _parts(
+    given: Any, loc: Loc, context: Context, requests: Mapping[str, type[RequestFields]] = _REQUESTS
+) -> Any:
     """Validate each request separately, so that union types do not duplicate its errors.
 
     Returns the workload with its requests parsed, or None if a request is unusable.
     """
     out = given
-    for key, cls in _REQUESTS.items():
+    if requests is _REQUESTS and isinstance(given, dict) and isinstance(given.get("register"), dict):
+        register = _parts(given["register"], (*loc, "register"), context, _REGISTER_REQUESTS)
+        if register is None:
+            return None
+        out = {**out, "register": register}
+    for key, cls in requests.items():
         if isinstance(given, dict) and isinstance(given.get(key), dict):
             made = validate_model(cls, given[key], (*loc, key), context.report, what=f"'{key}'")
             if made is None:
@@ -254,9 +262,11 @@ def _restore_arguments(raw: Any, loc: Loc, context: Context) -> Any:
     """Restore the requests' command arguments, environment and body to their source text."""
     if not isinstance(raw, dict):
         return raw
+    if "register" in raw:
+        raw = {**raw, "register": _restore_arguments(raw["register"], (*loc, "register"), context)}
     return {
         key: restore_source_text(value, (*loc, key), ("command", "program", "env", "body"), context)
-        if key in _REQUESTS and isinstance(value, dict)
+        if (key in _REQUESTS or key in _REGISTER_REQUESTS) and isinstance(value, dict)
         else value
         for key, value in raw.items()
     }
@@ -276,52 +286,6 @@ def _sets(raw: Any, loc: Loc, context: Context) -> None:
                 context.report.add((*where, key), text, key=True)
 
 
-def _request(
-    fields: RequestFields, raw: Mapping[str, Any], loc: Loc, context: Context
-) -> RequestTemplate | None:
-    way = next((w for w in REQUEST_KINDS if getattr(fields, w) is not None), None)
-    if way is None:
-        if not context.report.found_within(loc):
-            context.report.add(loc, f"a request needs one of {', '.join(REQUEST_KINDS)}")
-        return None
-    others = [w for w in REQUEST_KINDS if w in raw and w != way and not (way == "rpc" and w == "http")]
-    for other in others:
-        context.report.add(
-            (*loc, other), f"'{way}' and '{other}' cannot be combined in one request: remove one", key=True
-        )
-    for key, ways in _KINDS_BY_KEY.items():
-        if key in raw and way not in ways and key not in others:
-            text = f"'{key}' cannot be used with '{way}', only with {' or '.join(ways)}"
-            context.report.add((*loc, key), text, key=True)
-    if "post" in raw and "body" in raw:
-        context.report.add(
-            (*loc, "body"),
-            "'post' and 'body' cannot be combined: use 'post' for JSON or 'body' for text",
-            key=True,
-        )
-    if way in ("http", "rpc") and not raw.get("ports"):
-        context.report.add(
-            loc, f"'{way}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}"
-        )
-    check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
-    words = fields.command or fields.program
-    if words:
-        line = " ".join(words).replace("$$", "$")
-        context.programs.append(ForeignProgram("workload", words[0], line, context.report.where(loc, False)))
-    return _to_request(fields)
-
-
-def _to_request(fields: RequestFields) -> RequestTemplate:
-    program = tuple(fields.program or ())
-    looks = fields if isinstance(fields, LookupFields) else LookupFields()
-    found = looks.coded, looks.behind, looks.counts, looks.hash
-    value = fields.value if isinstance(fields, ReadFields) else None
-    errors = tuple(map(json_path, fields.errors or ()))
-    return RequestTemplate(
-        request_of(fields), fields.method, fields.body, program, fields.ok, *found, value, errors
-    )
-
-
 def presets() -> Sequence[str]:
     """Return the names of all workload presets."""
     return sorted(path.stem for path in PRESETS.glob("*.yaml"))
@@ -334,7 +298,7 @@ def load_preset(name: str) -> WorkloadPreset:
 
 
 def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
-    if not file.has("send", "find"):
+    if not file.has("send", "register" if "register" in file.data else "find"):
         return None
     data = _restore_arguments(file.data, (), file.context)
     made: dict[str, RequestTemplate | None] = {}
@@ -343,11 +307,27 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
         if isinstance(fields, ReadFields):
             made[key] = _own_lookup(key, fields, data, (), file.context)
         else:
-            made[key] = None if fields is None else _request(fields, data[key], (key,), file.context)
+            made[key] = None if fields is None else parse_request(fields, data[key], (key,), file.context)
     send, find = made["send"], made["find"]
-    if send is None or find is None:
+    register = _preset_register(file, data, send) if send and "register" in data else None
+    if send is None or not (find or register):
         return None
     name = Path(file.name).stem
     return WorkloadPreset(
-        name, file.about, file.source, file.tried, send, find, made["read"], file.text, file.ran_against
+        name,
+        file.about,
+        file.source,
+        file.tried,
+        send,
+        find,
+        made["read"],
+        file.text,
+        file.ran_against,
+        register,
     )
+
+
+def _preset_register(file: PresetFile, data: Any, send: RequestTemplate) -> Register | None:
+    parts = _parts(data["register"], ("register",), file.context, _REGISTER_REQUESTS)
+    fields = None if parts is None else validate_model(RegisterFields, parts, ("register",), file.report)
+    return fields and parse_register(fields, data, send, None, (), file.context)

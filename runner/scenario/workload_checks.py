@@ -23,16 +23,23 @@ if TYPE_CHECKING:
 def check_workload_predicates(loads: Sequence[Workload], context: Context) -> None:
     """Check each workload predicate against the declared workloads."""
     for predicate, loc in context.of_loads:
-        chosen = [load for load in loads if predicate.load in (None, load.name)]
+        named = [load for load in loads if predicate.load in (None, load.name)]
+        chosen = [load for load in named if predicate.selects(load.name, is_register=bool(load.register))]
         if not loads:
             context.report.add(loc, f"'{predicate.name}' needs a workload: add a 'workload' section")
-        elif not chosen:
+        elif not named:
             known = nearest_or_all(str(predicate.load), [load.name for load in loads])
             context.report.add(loc, f"there is no workload '{predicate.load}'{known}")
+        elif not chosen and predicate.registers:
+            text = f"'{predicate.name}' needs a register workload, and '{named[0].name}' is none"
+            context.report.add(loc, f"{text}: use a preset such as etcd-register, or add 'register'")
+        elif not chosen:
+            text = f"'{predicate.name}' needs unique keys, but workload '{named[0].name}' overwrites its keys"
+            context.report.add(loc, f"{text}: use 'linearizable', or add a workload without 'register'")
         elif predicate.lookup == "read" and (mute := [load.name for load in chosen if not load.read]):
             text = f"'no_stale_read' needs a read request for workload '{mute[0]}': give it a 'read'"
             context.report.add(loc, text)
-        elif predicate.afterwards and (why := _unsupported_reason(predicate, chosen)):
+        elif predicate.lookup == "find" and (why := _unsupported_reason(predicate, chosen)):
             context.report.add(loc, why)
 
 

@@ -11,6 +11,7 @@ from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import BeforeValidator, Field, model_validator
 
+from faults.agent.workload.register_operations import MAX_KEYS
 from faults.fields import NUMBER, Duration, DurationField, SetField, Values, format_value, problem
 from runner.networks.config import SecretFields
 from runner.networks.description import Argument, PortField
@@ -25,7 +26,9 @@ _RATE = rf"{NUMBER}/[sm]"
 
 
 def json_path(text: str) -> tuple[str | int, ...]:
-    """Split ``kvs.0.value`` or ``kvs[0].value`` into keys and indexes."""
+    """Split ``kvs.0.value`` or ``kvs[0].value`` into keys and indexes. ``.`` is the whole document."""
+    if text == ".":
+        return ()
     steps = re.sub(r"\[([0-9]+)\]", r".\1", text).removeprefix(".").split(".")
     return tuple(int(step) if step.isdecimal() else step for step in steps)
 
@@ -87,6 +90,7 @@ SuccessConditionField = Annotated[
     Any, BeforeValidator(_parse_success_condition), _schema(_DEMAND, "result.height > 0")
 ]
 ValueField = Annotated[Any, BeforeValidator(_value), _schema(_VALUE, "data.value == $word")]
+JsonPathField = Annotated[str, Field(pattern=r"^[^\s$]+$")]
 RateField = Annotated[Any, BeforeValidator(_rate), _schema(_RATE, "50/s")]
 
 
@@ -181,6 +185,46 @@ class LookupFields(ReadFields):
     """Whether the ``program`` reports duplicates as ``KEY twice``."""
 
 
+class RegisterReadFields(RequestFields):
+    """The request that reads the register ``$key``.
+
+    The register is empty if the response has status 404 or 410, fails ``ok``, or has nothing at ``value``.
+    """
+
+    value: JsonPathField | None = None
+    """JSON path of the value, such as ``kvs.0.value``. Default: the whole response."""
+    coded: Literal["base64", "hex"] | None = None
+    """Encoding of the value in the response."""
+    revision: JsonPathField | None = None
+    """JSON path of the value's revision, for a ``cas`` that compares ``$revision`` instead of the value."""
+
+
+class CasFields(RequestFields):
+    """The request that writes ``$value`` to the register ``$key`` if its value is ``$expected``.
+
+    It can use ``$expected_base64`` or ``$revision`` instead. A failed ``ok``, status 409 or status 412 means
+    that the comparison failed.
+    """
+
+
+class RegisterFields(Values):
+    """Makes a workload read, write and compare-and-set a few shared keys, for ``linearizable``.
+
+    ``send`` is then the write of ``$value`` (or ``$value_base64``) to ``$key``. No value is written twice.
+
+    If ``send`` is a ``program``, it gets all operations, as the lines ``read ID KEY``, ``write ID KEY VALUE``
+    and ``cas ID KEY EXPECTED VALUE``. It replies with ``ID ok``, ``ID found VALUE``, ``ID missing``, ``ID
+    conflict`` (the comparison failed) or ``ID unknown WHY``.
+    """
+
+    keys: Annotated[int, Field(ge=1, le=MAX_KEYS)] = 3
+    """Number of registers. Fewer keys mean more contention."""
+    read: RegisterReadFields | None = None
+    """Request that reads a register. Required unless ``send`` is a preset or a ``program``."""
+    cas: CasFields | Literal[False] | None = None
+    """Compare-and-set request, or ``false`` for none. Default: that of the preset or ``program``, if any."""
+
+
 class WorkloadFields(Values):
     """Client requests that are sent from before the steady state until the end of the run.
 
@@ -189,13 +233,17 @@ class WorkloadFields(Values):
 
     short: ClassVar[str | None] = "send"
     send: str | SendFields
-    """Write request, or a preset: ``transactions``, ``bitcoind``, ``cometbft``, ``etcd`` or ``geth``."""
+    """Write request, or a preset: ``transactions``, ``bitcoind``, ``cometbft``, ``etcd``, ``geth``,
+    ``etcd-register`` or ``consul-register``.
+    """
     find: LookupFields | None = None
     """Request that reads acknowledged writes back at the end. A preset has its own, of which ``at``,
     ``within`` and ``behind`` can be overridden.
     """
     read: ReadFields | None = None
     """Request that reads each write from other nodes once it is acknowledged, for ``no_stale_read``."""
+    register_: RegisterFields | None = Field(None, alias="register")
+    """Reads and compare-and-sets of a few shared keys for ``linearizable``."""
     rate: RateField | None = None
     """Total request rate across all nodes. Default: ``10/s``."""
     to: SetField | None = None

@@ -6,10 +6,20 @@ import json
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from faults.agent.workload import register_operations
 from faults.fields import Duration, Targets
 from runner.networks.description import Observe
 
-REQUEST_VARIABLES = ("key", "key_base64", "key_hex", "number", "word", "height", "hash")
+REQUEST_VARIABLES = (
+    "key",
+    "key_base64",
+    "key_hex",
+    "number",
+    "word",
+    "height",
+    "hash",
+    *register_operations.VARIABLES,
+)
 """Per-request variables, substituted at send time in addition to the per-node variables."""
 
 
@@ -78,6 +88,19 @@ class RequestTemplate:
 
 
 @dataclass(frozen=True)
+class Register:
+    """The reads and compare-and-sets that make a workload's ``send`` the write of a few shared keys."""
+
+    keys: int
+    read: RequestTemplate
+    cas: RequestTemplate | None
+    value: tuple[str | int, ...] = ()
+    """The JSON path of the value in a read's response; empty for the whole response."""
+    revision: tuple[str | int, ...] = ()
+    """The JSON path of the text that ``cas`` gets as ``$revision``."""
+
+
+@dataclass(frozen=True)
 class Workload:
     """A workload: ``rate_hz`` requests per second in total, sent round-robin to the nodes in ``to``.
 
@@ -98,6 +121,13 @@ class Workload:
     """The request that reads each write from other nodes as soon as it is acknowledged."""
     read_at: Targets | None = None
     """The nodes that ``read`` goes to. Default: those of ``at``."""
+    register: Register | None = None
+
+    @property
+    def requests(self) -> tuple[RequestTemplate, ...]:
+        """All request templates."""
+        shared = (self.register.read, self.register.cas) if self.register else ()
+        return tuple(filter(None, (self.send, self.find, self.read, *shared)))
 
     @property
     def about(self) -> str:

@@ -14,10 +14,12 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from math import ceil, inf, log2
 from types import MappingProxyType
+from typing import Any
 
 from runner.workload.bitset import Bitset
 from runner.workload.lookups import Controls, Reads
 from runner.workload.read_back import Inclusion, MissingWrites
+from runner.workload.register_history import RegisterHistory
 
 UNRECORDED, REFUSED, UNKNOWN, ERROR, CLIENT_FAILED, ACKNOWLEDGED = range(6)
 """A request's outcome; ``ERROR`` is an indefinite error response. Higher codes give the latency."""
@@ -282,6 +284,10 @@ class WorkloadHistory:
     """The cached inclusion counts, by latency limit in seconds."""
     calm: dict[tuple[object, ...], Baseline] = field(default_factory=dict)
     """The cached baselines, keyed by the destination nodes and the baseline's end time."""
+    register: RegisterHistory | None = None
+    """The operations, if this is a register workload."""
+    register_evidence: Any = None
+    """The cached evidence of ``linearizable``."""
 
     @cached_property
     def nodes(self) -> dict[int, str]:

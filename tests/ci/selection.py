@@ -26,6 +26,8 @@ FULL_ONLY = (
     "networks/test_reported_peers.py::test_peer_lists_follow",
     "networks/test_cometbft.py::test_twins",
     "networks/test_known_bugs.py",
+    "networks/test_registers.py",
+    "runner/workload/test_linearizability.py::test_porcupine_agrees[many]",
     "networks/test_tls_and_grpc.py::test_blocks_are_compared",
     "networks/test_geth.py::test_shipped",
     "networks/test_geth.py::test_signed_raw",

@@ -19,6 +19,7 @@ _BY_FILE = {
     "cometbft/halves.yaml": "networks/test_cometbft.py::test_scenario_with_partition_crash_and_clock_skew",
     "cometbft/twins.yaml": "networks/test_cometbft.py::test_twins",
     "docker/crash.yaml": "system/test_docker.py::test_the_shipped_scenario",
+    "etcd/linearizable.yaml": "networks/test_registers.py::test_etcd",
     "etcd/power-loss.yaml": "networks/test_etcd.py::test_power_loss",
     "etcd/leader.yaml": "networks/test_etcd.py::test_leader_scenario_holds_and_changes_every_preset_fact",
     "ethereum/launch.yaml": "networks/test_ethereum.py::test_the_gate_runs_each_scenario_twice",

@@ -164,6 +164,7 @@ PROGRAMS: Mapping[str, GoProgram | PackagedProgram | CondaProgram] = {
         ("-ldflags=-checklinkname=0",),
     ),
     "gossip-node": OwnGoProgram.of("scenarios/libp2p/node", "two minutes"),
+    "porcupine": OwnGoProgram.of("tests/networks/porcupine", "ten seconds"),
     "kwok": GoProgram("sigs.k8s.io/kwok/cmd/kwok", "v0.7.0", "five minutes"),
     "otelcol": Collector(
         "go.opentelemetry.io/collector/cmd/builder",
@@ -174,6 +175,7 @@ PROGRAMS: Mapping[str, GoProgram | PackagedProgram | CondaProgram] = {
             "exporters": "github.com/open-telemetry/opentelemetry-collector-contrib/exporter/fileexporter",
         },
     ),
+    "consul": CondaProgram(("consul=1.7.3",), "bin/consul", "half a minute"),
     "docker-compose": CondaProgram(("docker-compose=5.5.1",), "bin/docker-compose", "half a minute"),
     "etcd": PackagedProgram("etcd-server"),
     "helm": CondaProgram(("kubernetes-helm=4.2.0",), "bin/helm", "half a minute"),

@@ -19,6 +19,7 @@ from faults.agent.workload.keys import MAX_FANOUT, Key, KeyFinder, validate_pref
 from faults.agent.workload.lookup_controls import Control, Lookup
 from faults.agent.workload.outcomes import DONE, Outcome, value_of
 from faults.agent.workload.read_after_write import Reader, Reads
+from faults.agent.workload.register_client import RegisterClient
 from faults.agent.workload.request_stream import Stream
 from faults.agent.workload.request_template import RandomWords
 from faults.agent.workload.scheduler import RequestScheduler
@@ -52,7 +53,8 @@ class Workload:
         self._prefix = validate_prefix(fields["prefix"])
         self._timeout = request.seconds("timeout", 5.0)
         self._asker, self._pressure = QueryRouter(loop, nodes), CpuPressure()
-        words = RandomWords(int(request.number("seed", 0, -(2**63), 2**64)))
+        self._seed = int(request.number("seed", 0, -(2**63), 2**64))
+        words = RandomWords(self._seed)
         self._means = TransportFactory(loop, nodes, words, self._prefix, most)
         self._streams: list[Stream] = []
         self._walks: list[ChainReader] = []
@@ -124,7 +126,10 @@ class Workload:
             if said is DONE and (readers or controls):
                 self._look_up(asked, node, self._fanout)
 
-        stream.way = self._means.create(described, responded)
+        if described.get("register") is None:
+            stream.way = self._means.create(described, responded)
+        else:
+            stream.way = RegisterClient(self._means, described, self._seed, done)
         return stream
 
     def _look_up(self, key: Key, writer: str, fanout: int) -> None:
@@ -179,6 +184,9 @@ class Workload:
         """Emit events for the results since the last report."""
         at = monotonic()
         told = {stream.node: news for stream in self._streams if (news := stream.report()) is not None}
+        for stream in self._streams:
+            if isinstance(stream.way, RegisterClient) and (operations := stream.way.report()):
+                told[stream.node]["operations"] = operations
         if told:
             about = {"load": self.name, "late_s": round(self._turns.max_lag(self.name), 4), "nodes": told}
             busy = self._pressure.fraction()

@@ -90,7 +90,7 @@ class Value:
         wanted, found = fill(self.text), body.decode(errors="replace").strip()
         if self._place:
             try:
-                value = _at(json.loads(body), self._place)
+                value = value_at(json.loads(body), self._place)
             except (ValueError, RecursionError):
                 return UNKNOWN, "the response is not JSON"
             if value is None:
@@ -123,7 +123,7 @@ class ResponseCondition:
 
     def mismatch(self, answer: Any, fill: Fill) -> str:
         """Describe the actual value if the condition fails; otherwise return ""."""
-        found = _at(answer, self._place)
+        found = value_at(answer, self._place)
         value, wanted = _number(found), self._value
         if isinstance(wanted, str) and "$" in wanted:
             wanted = _number(fill(wanted))
@@ -167,7 +167,7 @@ class ResponseClassifier:
                 why
             ) if status in _SERVER_ERRORS else why
         for place in self._errors:
-            if error := _number(_at(answer, place)):
+            if error := _number(value_at(answer, place)):
                 why = f"{_dotted(place)} is {excerpt(json.dumps(error), _LONGEST)}"
                 return (UNKNOWN, f"error: {why}") if self._finding else (REFUSED, why)
         if self._wanted is not None and (why := self._wanted.mismatch(answer, fill)):
@@ -208,7 +208,8 @@ def _dotted(place: Sequence[str | int]) -> str:
     return ".".join(map(str, place))
 
 
-def _at(answer: Any, place: Sequence[str | int]) -> Any:
+def value_at(answer: Any, place: Sequence[str | int]) -> Any:
+    """Return the value at a JSON path, or None."""
     for step in place:
         if isinstance(answer, Mapping):
             answer = answer.get(str(step))

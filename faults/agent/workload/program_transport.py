@@ -115,6 +115,9 @@ class ProgramTransport:
         line = b"find %b\n" % key
         if self._compare is None:
             line = b"send %b %d %b\n" % (key, asked[1], self._words.of(*asked))
+        self._submit(asked, key, line, until)
+
+    def _submit(self, asked: Key, key: bytes, line: bytes, until: float) -> None:
         self._waiting.append((asked, key, line, until))
         if self._child is not None and len(self._waiting) == 1 and self._child.returncode is None:
             self._write_requests(0)
@@ -175,16 +178,18 @@ class ProgramTransport:
         asked = self._owed.pop(key, None)
         if asked is None:
             return
-        word, _, why = said.strip().partition(b" ")
+        self._done(asked, now, self._outcome(asked, said))
+
+    def _outcome(self, asked: Key, reply: bytes) -> Outcome:
+        word, _, why = reply.strip().partition(b" ")
         if word == self._yes:
-            self._done(asked, now, self._compare(asked, why) if self._compare else DONE)
-        else:
-            kind = self._no.get(word)
-            text = (why if kind else b"it said: " + said).decode(errors="replace").strip()
-            text = excerpt(text, _LONGEST) or word.decode(errors="replace")
-            if kind == UNKNOWN and _NODE_ERROR.match(why):
-                text = error_reason(text)
-            self._done(asked, now, (kind or UNKNOWN, text))
+            return self._compare(asked, why) if self._compare else DONE
+        kind = self._no.get(word)
+        text = (why if kind else b"it said: " + reply).decode(errors="replace").strip()
+        text = excerpt(text, _LONGEST) or word.decode(errors="replace")
+        if kind == UNKNOWN and _NODE_ERROR.match(why):
+            text = error_reason(text)
+        return kind or UNKNOWN, text
 
     def _ended(self, _: int) -> None:
         """Handle the program's exit: mark outstanding requests as unknown and restart it."""

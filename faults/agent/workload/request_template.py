@@ -10,7 +10,7 @@ import binascii
 import json
 import random
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from string import ascii_lowercase
 from typing import Any
 
@@ -77,6 +77,12 @@ class Template:
         self._format = _PLACE.sub("%b", whole).replace(DOLLAR, "$").encode()
         self._keys = len(self._places) if set(self._places) <= {"key"} else 0
         self._most = 10**digits if "number" in self._places else 1 << 62
+
+    def filled(self, fill: Callable[[str], str]) -> bytes:
+        """Return the serialized request, with ``fill`` substituting the variables of its head and body."""
+        parts = self.question.data[: self._head], self.question.data[self._head :]
+        head, body = (fill(part.decode()).replace(DOLLAR, "$").encode() for part in parts)
+        return _LENGTH.sub(rb"\g<1>%d" % len(body), head, count=1) + body
 
     def request(self, key: bytes, stream: int, number: int) -> bytes:
         """Return the serialized request."""

@@ -31,12 +31,14 @@ from faults.agent.workload.request_template import RandomWords, substitute
 from runner.engine.observe.queries import HEX, at_height, map_strings
 from runner.engine.probe.client import ProbeClient
 from runner.engine.probe.exchange import Exchange, exchange_of
+from runner.engine.probe.registers import register_problems
 from runner.engine.workload_requests import WorkloadRequests
 from runner.workload.config import Workload
 
 _SEED = 0
 _RETRY_S = 1.0
 _SEND_ROUNDS = 3
+_REGISTER_EVERY_S = 0.02
 _NEVER_SENT = number_ranges.MOST
 _TEMPLATED = ("path", "headers", "body", "command")
 Request = Mapping[str, Any]
@@ -64,6 +66,9 @@ class WorkloadProbe:
             [node for node in selected if node in nodes] or selected[:1]
             for selected in map(select, (load.to, load.at, load.read_at or load.at))
         )
+        if load.register:
+            yield from self._register(senders[0])
+            return
         number, attempts = self._write(senders)
         yield from attempts
         if number is None:
@@ -77,6 +82,25 @@ class WorkloadProbe:
             yield from (
                 self._in_blocks(request, number) if by_height else self._look_up("find", request, number)
             )
+
+    def _register(self, node: str) -> Iterator[Exchange]:
+        """Run a register workload at one node until each of its requests has passed its control."""
+        request, clock = self._requests.send_request(self._load, node), self._client.live.clock
+        steps = {"send": request, "read": request["register"]["read"], "cas": request["register"]["cas"]}
+        until = clock.now() + self._within_s
+        with self._generator(streams=[{**request, "node": node, "stream": 0}], every=_REGISTER_EVERY_S):
+            while True:
+                self._client.pause(_RETRY_S)
+                results = [event["nodes"][node] for event in self._events]
+                problems = register_problems(results, has_cas=bool(steps["cas"]))
+                if not problems or clock.now() > until:
+                    break
+        for step, own in steps.items():
+            if own:
+                exchange = exchange_of(f"{self._load.name} {step}", {**own, "node": node}, {})
+                yield replace(
+                    exchange, error=problems.get(step, ""), outcome="" if step in problems else "works"
+                )
 
     def _write(self, senders: Sequence[str]) -> tuple[int | None, list[Exchange]]:
         """Return the number of an acknowledged write. Followers and starting nodes may refuse, so retry."""
@@ -144,9 +168,9 @@ class WorkloadProbe:
 
     @contextmanager
     def _generator(self, **fields: Any) -> Iterator[None]:
-        """Start a workload in the load generator, with an interval so long that it sends once."""
+        """Start a workload in the load generator, by default with an interval so long that it sends once."""
         self._events.clear()
-        fields |= {"prefix": self._prefix, "seed": _SEED, "timeout": self._timeout_s, "every": 1e6}
+        fields = {"prefix": self._prefix, "seed": _SEED, "timeout": self._timeout_s, "every": 1e6, **fields}
         self._client.request("load", load=self._prefix, **fields)
         yield
         self._client.request("drop", load=self._prefix)

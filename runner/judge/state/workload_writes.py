@@ -24,6 +24,7 @@ from runner.workload.history import (
     tally,
 )
 from runner.workload.lookups import Controls, Reads
+from runner.workload.register_history import RegisterHistory
 
 LATE_S = 0.02
 """The minimum send delay of the load generator that is recorded."""
@@ -41,7 +42,7 @@ def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
         node: Stream(node, int(number), at + float(phase), every, heard=at)
         for node, (number, phase) in event["streams"].items()
     }
-    walks = bool(event.get("walks"))
+    walks, register = bool(event.get("walks")), event.get("register")
     loads[event["load"]] = WorkloadHistory(
         event["load"],
         event["prefix"],
@@ -60,6 +61,7 @@ def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
             max(1, int(event.get("fanout", 1))),
             float(event.get("rotation_s", 0.0)),
         ),
+        register=RegisterHistory(event["prefix"], bool(register["cas"])) if register else None,
     )
 
 
@@ -84,6 +86,8 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
         _acknowledge(load, stream, told.get("acked") or "", told.get("ms") or ())
         if told.get("refused") or told.get("unknown"):
             _record_failures(load, stream, told)
+        if load.register and "operations" in told:
+            load.register.record(node, stream.number, told["operations"], event["clock"])
 
 
 def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) -> None:
@@ -157,7 +161,7 @@ def excuse(
     ready_times: Mapping[str, Sequence[float]] | None = None,
 ) -> None:
     """Record the intervals in which nodes need not serve reads."""
-    if any(load.reads.readers for load in loads.values()):
+    if any(load.reads.readers or load.register for load in loads.values()):
         excused = excused_intervals(line, header)
         for node, span in slow_starts(header, life, ready_times or {}):
             excused[node] = sorted([*excused.get(node, ()), span])

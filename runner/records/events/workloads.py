@@ -6,6 +6,21 @@ from typing import Literal, NotRequired, TypedDict
 from runner.records.events.base import Ranges, Stamped
 
 
+class RegisterSettings(TypedDict):
+    """The number of keys of a register workload, and whether it has a compare-and-set."""
+
+    keys: int
+    cas: bool
+
+
+class HostClock(TypedDict):
+    """The conversion of a host's monotonic clock to the run clock, with its error bound."""
+
+    host: str
+    offset_s: float
+    error_s: float
+
+
 class WorkloadEvent(Stamped):
     """A workload began."""
 
@@ -26,6 +41,7 @@ class WorkloadEvent(Stamped):
     read_at: NotRequired[Sequence[str]]
     fanout: NotRequired[int]
     rotation_s: NotRequired[float]
+    register: NotRequired[RegisterSettings]
 
 
 class Outcomes(TypedDict):
@@ -37,6 +53,7 @@ class Outcomes(TypedDict):
     refused: NotRequired[Ranges]
     unknown: NotRequired[Ranges]
     causes: NotRequired[Ranges]
+    operations: NotRequired[Sequence[tuple[int, str, int, int, int, str, str | None]]]
 
 
 class LoadEvent(Stamped):
@@ -47,6 +64,7 @@ class LoadEvent(Stamped):
     late_s: float
     nodes: Mapping[str, Outcomes]
     busy: NotRequired[float | None]
+    clock: NotRequired[HostClock]
 
 
 class LoadControlEvent(Stamped):

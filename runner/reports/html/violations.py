@@ -16,6 +16,7 @@ from runner.predicates.workload import WorkloadPredicate
 from runner.records.cause import Cause
 from runner.reports.formatting import format_names
 from runner.reports.html.log_reading import printable
+from runner.reports.html.register_anomalies import unordered_operations
 from runner.reports.html.request_histories import LABELS, Anomalies, count_track, success_track
 from runner.reports.html.timeline import Scale, failure_time
 from runner.reports.html.tracks import Track
@@ -180,6 +181,8 @@ class Explainer:
         self, predicate: WorkloadPredicate, found: Violation, causes: Sequence[Cause]
     ) -> Iterator[Chart]:
         kind, faults = _ANOMALIES.get(predicate.name), self.verdict.get("faults", ())
+        if predicate.registers and (history := unordered_operations(self.index, causes)):
+            found.request, found.at_s = history, max(0.0, history["steps"][-1][0])
         for load in (load for load in self.index.loads.values() if predicate.load in (None, load.name)):
             key = f"{kind or 'acknowledged'}:{load.name}"
             requests = {cause.key for cause in causes if cause.workload in ("", load.name)}

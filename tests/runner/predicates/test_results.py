@@ -276,8 +276,9 @@ def test_every_predicate_has_held_violated_and_unknown_test_cases():
     for expression, _, answer, _ in CASES:
         name = expression if isinstance(expression, str) else next(iter(expression))
         answers.setdefault(name, set()).add(answer)
-    # judge/test_propagation.py and judge/test_proposals.py have the three results of these.
-    for name in catalogue().keys() - {"propagates", "missed_slots", "proposed", "layers_agree"}:
+    # These have the three results in test files of their own.
+    elsewhere = {"propagates", "missed_slots", "proposed", "layers_agree", "linearizable"}
+    for name in catalogue().keys() - elsewhere:
         # Processes and logs come as events, not as samples: there is nothing that our eye could miss one by one.
         wanted = {HELD, VIOLATED} if name in ("no_crash", "log") else {HELD, VIOLATED, UNKNOWN}
         assert answers.get(name, set()) >= wanted, name

@@ -40,7 +40,7 @@ def test_examples_are_right(kind):
 @pytest.mark.parametrize("kind", topics()["predicates"])
 def test_examples_of_predicates_are_right(kind):
     step = "{at: 10s, for: 20s, partition: halves, name: split}"
-    load_ = "etcd" if kind == "no_stale_read" else "transactions"  # not every network can tell all
+    load_ = {"no_stale_read": "etcd", "linearizable": "etcd-register"}.get(kind, "transactions")
     given = scenario(step=step, expect=explain(kind)["example"], more=f"workload: {load_}\n")
     assert [str(p) for p in load(given, file="x.yaml").problems] == []
 

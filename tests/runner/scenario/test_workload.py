@@ -25,7 +25,7 @@ def test_a_preset_by_its_name_alone():
 def test_every_preset_can_be_read():
     assert {"cometbft", "etcd", "transactions"} <= set(presets())
     for name in presets():
-        assert load_preset(name).find is not None, name
+        assert load_preset(name).find or load_preset(name).register, name
 
 
 def test_a_preset_is_asked_as_the_nodes_want_it():

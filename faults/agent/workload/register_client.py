@@ -1,0 +1,101 @@
+"""Turns a request stream into reads, writes and compare-and-sets of a few registers, and records them.
+
+A stream alternates between reading a random register and changing it. A change is a write or, half of the
+time, a compare-and-set that expects the value that the stream last read there.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping
+from math import ceil
+from time import monotonic
+from typing import Any
+
+from faults.agent.excerpt import excerpt
+from faults.agent.reply import Refused
+from faults.agent.workload import outcomes
+from faults.agent.workload.keys import Key
+from faults.agent.workload.register_operations import (
+    CAS,
+    CONFLICT,
+    MAX_KEYS,
+    NEVER_WRITTEN,
+    NO_REVISION,
+    OK,
+    READ,
+    UNKNOWN,
+    UNSENT,
+    WRITE,
+    origin,
+    register_key,
+    written_value,
+)
+from faults.agent.workload.register_transports import Call, Response, open_transport
+from faults.agent.workload.transports import Done, TransportFactory
+
+_LONGEST = 80  # characters of an unexpected value that are reported
+_OUTCOMES = {outcomes.ACKED: OK, CONFLICT: CONFLICT, outcomes.UNSENT: UNSENT}
+"""Any other failure is indefinite: some stores respond with status 4xx to a write that they still apply."""
+
+
+class RegisterClient:
+    """The transport of one node's register stream. Raises Refused for invalid settings.
+
+    ``done`` sees a rejected compare-and-set and a read of an empty register as acknowledged: the node served.
+    """
+
+    def __init__(
+        self, factory: TransportFactory, described: Mapping[str, Any], seed: int, done: Done
+    ) -> None:
+        register = described["register"]
+        keys = register.get("keys") if isinstance(register, Mapping) else None
+        if not isinstance(keys, int) or not 1 <= keys <= MAX_KEYS or not register.get(READ):
+            raise Refused(f"'register' needs 'read', and 'keys' from 1 to {MAX_KEYS}")
+        self._keys, self._prefix, self._done = keys, factory.prefix, done
+        self._has_cas = bool(register.get(CAS))
+        self._random = random.Random(f"{seed} {described['stream']}")
+        self._index = 0
+        self._last_read: dict[int, tuple[str, str]] = {}
+        """Register → the value and the revision that this stream last read."""
+        self._needs_control = True
+        self._pending: dict[Key, tuple[Call, int, float]] = {}
+        self._finished: list[list[Any]] = []
+        self._transport = open_transport(factory, described, self._responded)
+        self.look, self.reset, self.close = self._transport.look, self._transport.reset, self._transport.close
+
+    def ask(self, asked: Key, key: bytes, until: float) -> None:
+        """Send the stream's next operation."""
+        call = self._next_call(asked)
+        self._pending[asked] = call, self._index, monotonic()
+        self._transport.call(asked, key, call, until)
+
+    def _next_call(self, asked: Key) -> Call:
+        if sum(asked) % 2 == 0:  # adjacent streams read and write at the same time
+            self._index = self._random.randrange(self._keys)
+            return Call(READ, register_key(self._prefix, self._index))
+        key, value = register_key(self._prefix, self._index), written_value(*asked)
+        if self._has_cas and self._random.random() < 0.5:
+            if self._needs_control:
+                return Call(CAS, key, value, NEVER_WRITTEN, NO_REVISION)
+            if self._index in self._last_read:
+                return Call(CAS, key, value, *self._last_read[self._index])
+        return Call(WRITE, key, value)
+
+    def _responded(self, asked: Key, at: float, response: Response) -> None:
+        call, index, start = self._pending.pop(asked)
+        outcome, value = _OUTCOMES.get(response.outcome[0], UNKNOWN), None
+        if call.kind == READ and response.value is not None:
+            value = excerpt(response.value, _LONGEST)
+            if origin(value):  # other text from a node never goes into a request
+                self._last_read[index] = value, response.revision
+        elif call.expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
+            self._needs_control = False
+        times = int(start * 1e6), ceil(at * 1e6)
+        self._finished.append([asked[1], call.kind, index, *times, outcome, value or call.expected or None])
+        self._done(asked, at, outcomes.DONE if outcome in (OK, CONFLICT) else response.outcome)
+
+    def report(self) -> list[list[Any]]:
+        """Return the operations that have finished since the last report, for a ``load`` event."""
+        finished, self._finished = self._finished, []
+        return finished

@@ -1,0 +1,186 @@
+"""Sends a register's operations over HTTP or through a client program, and interprets the responses."""
+
+from __future__ import annotations
+
+import binascii
+import json
+import re
+from collections.abc import Callable, Mapping
+from functools import partial
+from time import monotonic
+from typing import Any, NamedTuple
+
+from faults.agent.workload.connection_pool import Pool
+from faults.agent.workload.keys import Key
+from faults.agent.workload.outcomes import (
+    ACKED,
+    DONE,
+    REFUSED,
+    UNKNOWN,
+    UNSENT,
+    Outcome,
+    ResponseClassifier,
+    value_at,
+)
+from faults.agent.workload.program_transport import ProgramTransport
+from faults.agent.workload.register_operations import CAS, CONFLICT, READ, WRITE
+from faults.agent.workload.request_template import Template
+from faults.agent.workload.transports import TransportFactory
+
+_VARIABLE = re.compile(r"\$(?:(key|value|expected)(_base64|_hex)?|revision)")
+_REVISION = re.compile(r"[\w.-]{1,80}", re.ASCII)
+_CONFLICT_STATUSES = (409, 412)
+
+
+class Call(NamedTuple):
+    """The arguments of an operation."""
+
+    kind: str
+    key: str
+    value: str = ""
+    expected: str = ""
+    revision: str = ""
+
+    def fill(self, text: str) -> str:
+        """Substitute the arguments for their variables."""
+        return _VARIABLE.sub(self._variable, text)
+
+    def _variable(self, found: re.Match[str]) -> str:
+        text: str = getattr(self, found[1] or "revision")
+        if found[2] == "_base64":
+            return binascii.b2a_base64(text.encode(), newline=False).decode()
+        return text.encode().hex() if found[2] else text
+
+
+class Response(NamedTuple):
+    """An operation's outcome. A successful read has the value, or None if the register is empty."""
+
+    outcome: Outcome
+    value: str | None = None
+    revision: str = ""
+
+
+Responded = Callable[[Key, float, Response], None]
+
+
+def open_transport(
+    factory: TransportFactory, described: Mapping[str, Any], responded: Responded
+) -> HttpRegisters | ProgramRegisters:
+    """Open the transport of a stream that has a ``register``. Raises Refused."""
+    kind = HttpRegisters if described.get("program") is None else ProgramRegisters
+    return kind(factory, described, responded)
+
+
+class HttpRegisters:
+    """One connection pool for each kind of operation, because their ports may differ."""
+
+    def __init__(self, factory: TransportFactory, described: Mapping[str, Any], responded: Responded) -> None:
+        register, self._responded = described["register"], responded
+        self._read = register[READ]
+        self._routes: dict[str, tuple[Template, Pool]] = {}
+        for kind, request in ((WRITE, described), (READ, self._read), (CAS, register.get(CAS))):
+            if request:
+                template = Template(str(described["node"]), request, 0, factory.words)
+                answered = partial(self._answered, ResponseClassifier(request, finding=kind == READ))
+                most = max(2, factory.most // 3)
+                pool = Pool(factory.loop, factory.nodes, template.question, most, answered, self._failed)
+                self._routes[kind] = template, pool
+
+    def call(self, asked: Key, key: bytes, call: Call, until: float) -> None:
+        """Send an operation; it times out at ``until``."""
+        template, pool = self._routes[call.kind]
+        pool.ask((asked, call), template.filled(call.fill), until)
+
+    def _failed(self, token: tuple[Key, Call], begun: bool, why: str) -> None:
+        self._responded(token[0], monotonic(), Response((UNKNOWN if begun else UNSENT, why)))
+
+    def _answered(
+        self, classifier: ResponseClassifier, token: tuple[Key, Call], at: float, status: int, body: bytes
+    ) -> None:
+        asked, call = token
+        response = Response(classifier.judge(status, body, call.fill))
+        is_refused = response.outcome[0] == REFUSED
+        if call.kind == READ and response.outcome is DONE:
+            response = read_response(self._read, body)
+        elif call.kind == READ and is_refused:  # a lookup's refusal means that the key is missing
+            response = Response(DONE)
+        elif call.kind == CAS and is_refused and (status // 100 == 2 or status in _CONFLICT_STATUSES):
+            response = Response((CONFLICT, ""))
+        self._responded(asked, at, response)
+
+    def look(self, now: float) -> None:
+        """Expire overdue operations."""
+        for _, pool in self._routes.values():
+            pool.look(now)
+
+    def reset(self, why: str) -> None:
+        """Close all connections, and fail the operations in flight."""
+        for _, pool in self._routes.values():
+            pool.reset(why)
+
+    def close(self) -> None:
+        """Close all connections without invoking callbacks."""
+        for _, pool in self._routes.values():
+            pool.close()
+
+
+def read_response(request: Mapping[str, Any], body: bytes) -> Response:
+    """Extract the value and the revision from the body of a successful read."""
+    value_path, revision_path = request.get("value_path"), request.get("revision_path")
+    try:
+        document = json.loads(body) if value_path or revision_path else None
+    except (ValueError, RecursionError):
+        return Response((UNKNOWN, "the response is not JSON"))
+    value = value_at(document, value_path) if value_path else body.decode(errors="replace").strip().strip('"')
+    if value is None or value == "":
+        return Response(DONE)
+    revision = value_at(document, revision_path) if revision_path else ""
+    if revision_path and (revision is None or not _REVISION.fullmatch(str(revision))):
+        return Response((UNKNOWN, "the response has no valid 'revision'"))
+    text = value if isinstance(value, str) else json.dumps(value)
+    return Response(DONE, _decoded(text, request.get("coded")), str(revision))
+
+
+def _decoded(text: str, coded: str | None) -> str:
+    """Decode a value. Text that is not in the encoding stays as it is, and so matches no write."""
+    if not coded:
+        return text
+    try:
+        data = binascii.a2b_base64(text) if coded == "base64" else bytes.fromhex(text.removeprefix("0x"))
+    except ValueError:
+        return text
+    return data.decode(errors="replace") or text
+
+
+class ProgramRegisters(ProgramTransport):
+    """A client program that reads ``read ID KEY``, ``write ID KEY VALUE`` and ``cas ID KEY EXPECTED VALUE``.
+
+    It replies ``ID ok``, to a read ``ID found VALUE`` or ``ID missing``, and to a compare-and-set whose
+    comparison failed ``ID conflict``. ``ID refused WHY`` and ``ID unknown WHY`` are failures.
+    """
+
+    def __init__(self, factory: TransportFactory, described: Mapping[str, Any], responded: Responded) -> None:
+        self._kinds: dict[Key, str] = {}
+
+        def done(asked: Key, at: float, outcome: Outcome) -> None:
+            del self._kinds[asked]
+            is_served = outcome[0] == ACKED
+            responded(asked, at, Response(DONE, outcome[1] or None) if is_served else Response(outcome))
+
+        super().__init__(factory.loop, factory.nodes, factory.words, described, done, None)
+
+    def call(self, asked: Key, key: bytes, call: Call, until: float) -> None:
+        """Send an operation whose ID is ``key``; it times out at ``until``."""
+        self._kinds[asked] = call.kind
+        words = filter(None, (call.kind, key.decode(), call.key, call.expected, call.value))
+        self._submit(asked, key, " ".join(words).encode() + b"\n", until)
+
+    def _outcome(self, asked: Key, reply: bytes) -> Outcome:
+        kind, (word, _, value) = self._kinds[asked], reply.strip().partition(b" ")
+        if kind == READ and word == b"missing":
+            return DONE
+        if kind == READ and word == b"found" and value:
+            return ACKED, value.strip().decode(errors="replace")
+        if kind == READ and word == b"ok":
+            return UNKNOWN, "a read needs the reply 'found VALUE' or 'missing'"
+        return (CONFLICT, "") if (kind, word) == (CAS, b"conflict") else super()._outcome(asked, reply)

@@ -1,0 +1,28 @@
+"""Decides from a short run of a register workload which of its requests work. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from faults.agent.workload.register_operations import CAS, OK, WRITE
+from runner.workload.register_history import RegisterHistory
+
+_ONE_CLOCK = {"host": "", "offset_s": 0.0, "error_s": 0.0}
+
+
+def register_problems(results: Sequence[Mapping[str, Any]], *, has_cas: bool) -> dict[str, str]:
+    """Map ``send``, ``read`` and ``cas`` to their problems, given one node's entries of ``load`` events."""
+    history = RegisterHistory("", has_cas)
+    for result in results:
+        history.record("", 0, result.get("operations", ()), _ONE_CLOCK)
+    reasons = {why for result in results for kind in ("refused", "unknown") for why in result.get(kind, ())}
+    problems = {}
+    if not any(one.kind in (WRITE, CAS) and one.outcome == OK for one in history.operations):
+        problems["send"] = "not acknowledged"
+    if not history.reads_written:
+        problems["read"] = "no written value was returned: check 'value' and 'coded'"
+    if problem := history.cas_problem:
+        problems["cas"] = problem
+    suffix = f" (failures: {'; '.join(sorted(reasons))})" if reasons else ""
+    return {step: text + suffix for step, text in problems.items()}

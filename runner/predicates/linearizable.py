@@ -1,0 +1,148 @@
+"""The predicate that checks a register workload's history for linearizability."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator
+from itertools import pairwise
+from math import inf
+from typing import ClassVar
+
+from faults.agent.workload.register_operations import OK, READ
+from runner.predicates import workload_coverage as rules
+from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.predicates.share import names
+from runner.predicates.view import View
+from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S, subtract
+from runner.predicates.workload import WorkloadPredicate
+from runner.records.cause import Cause
+from runner.workload.history import WorkloadHistory
+from runner.workload.linearizability import Anomaly
+from runner.workload.operations import Operation
+from runner.workload.register_history import RegisterHistory
+
+LISTED = 8
+"""The most operations of an anomaly that a reason lists."""
+READ_TURNS = 2
+"""The number of its reads that a node may fail, in addition to the resolution."""
+PROBLEMS = {
+    "order": "no order of these operations is valid",
+    "lost_update": "two compare-and-sets replaced the same value",
+    "unwritten": "a value was returned that nothing wrote to this key",
+    "rejected": "the value of a failed operation was returned",
+}
+_CHECK_CAS = "check the request and 'ok' of 'register.cas'; if responses are slow, raise 'register.keys'"
+
+
+class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
+    """Checks linearizability: each read, write and compare-and-set of a register workload appears to take
+    effect at one instant between its request and its response. This finds stale reads and lost updates.
+
+    An operation without a definite response may take effect at any later time, or never. The whole run is
+    checked, at its end. The result is unknown if a running node with a quorum serves no read for more than
+    2 s while writes succeed.
+    """
+
+    cumulative: ClassVar[bool] = True
+    afterwards: ClassVar[bool] = True
+    whole_run: ClassVar[bool] = True
+    registers: ClassVar[bool | None] = True
+
+    def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
+        """Report the first anomaly, or the operations that were checked."""
+        if load.register is None or not load.whole:
+            return Evidence(gaps=(Gap("the history is checked at the end", "let the run finish"),))
+        evidence: Evidence = load.register_evidence or _evidence(load, load.register, view)
+        load.register_evidence = evidence
+        return evidence
+
+
+def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Evidence:
+    if history.anomalies:
+        first = history.anomalies[0]
+        return Evidence(
+            counterexample=_describe(first, view),
+            causes=(Cause(workload=load.name, key=first.key),),
+            distance=float(len(history.anomalies)),
+            unit="keys",
+        )
+    done = [one for one in history.operations if one.outcome == OK]
+    starts, readers = [one.start for one in done], {one.node for one in done if one.kind == READ}
+    during = {
+        fault: bisect_right(starts, end) - bisect_left(starts, start)
+        for fault, (start, end) in rules.faults_within(view, (-inf, inf)).items()
+    }
+    recorded = sum(history.recorded(stream.number) for stream in load.streams.values())
+    sent = sum(stream.sent for stream in load.streams.values())
+    unrecorded = Gap(f"{sent - recorded} operations were not recorded", rules.CHECK_AGENT)
+    unread = [node for node in load.streams if node not in readers]
+    caveats = [f"{names(unread)} served no read"] if unread else []
+    if not history.has_cas:
+        caveats.append("the workload has no 'register.cas', so lost updates were not checked")
+    if history.clock_error_s:
+        caveats.append(
+            f"the hosts' clocks agree within {2000 * history.clock_error_s:.1f} ms, "
+            "so operations that were closer count as concurrent"
+        )
+    return Evidence(
+        summary=f"the history of {len(done)} successful operations is linearizable",
+        coverage=(
+            Coverage("operations", recorded, sent, gap=unrecorded),
+            Coverage("nodes", len(load.streams) - len(unread), len(load.streams), minimum=0),
+            *rules.per_fault("successful operations", during),
+        ),
+        gaps=(*_failed_controls(load, history), *_silences(load, done, view)),
+        caveats=tuple(caveats),
+        distance=0.0,
+        unit="keys",
+    )
+
+
+def _describe(anomaly: Anomaly, view: View) -> str:
+    def interval(one: Operation) -> str:
+        end = f"to {one.end - view.zero:.3f} s" if one.outcome == OK else "s on"
+        return f" from {one.start - view.zero:.3f} {end}" if one.start > -inf else ""
+
+    texts = [one.describe() + interval(one) for one in anomaly.operations]
+    if len(texts) > LISTED:
+        texts[LISTED // 2 : -LISTED // 2] = [f"{len(texts) - LISTED} more"]
+    return f"key {anomaly.key} is not linearizable, {PROBLEMS[anomaly.kind]}: {'; '.join(texts)}"
+
+
+def _failed_controls(load: WorkloadHistory, history: RegisterHistory) -> Iterator[Gap]:
+    """Yield the reasons to distrust the requests, or the order of their operations."""
+    if not any(one.kind != READ and one.outcome == OK for one in history.operations):
+        yield Gap("no write was acknowledged", rules.CHECK_SEND)
+    if not history.reads_written:
+        remedy = "check that the request, 'value' and 'coded' of 'register.read' match what 'send' writes"
+        yield Gap("no read returned a written value", remedy)
+    if history.cas_problem:
+        yield Gap(history.cas_problem, _CHECK_CAS)
+    if 2 * history.clock_error_s > RESOLUTION_S:
+        text = f"the hosts' clocks are only known to agree within {2 * history.clock_error_s:.1f} s"
+        yield Gap(text, "run Seatrial closer to the hosts, or limit 'to' to the nodes of one host")
+
+
+def _silences(load: WorkloadHistory, done: list[Operation], view: View) -> Iterator[Gap]:
+    """Yield the intervals in which writes succeeded, but a node that had to serve completed no read.
+
+    A fault's start or end may cause an election, after which any node may need time to serve again.
+    """
+    loads = view.memory.loads
+    elections = [(t, t + STARTUP_GRACE_S) for fault in loads.faults.values() for t in fault]
+    writes = [one.start for one in done if one.kind != READ]
+    reads: dict[str, list[float]] = {node: [] for node in load.streams}
+    for one in done:
+        if one.kind == READ:
+            reads[one.node].append(one.start)
+    span = min(view.zero, load.ready or view.zero), load.stopped
+    longest = RESOLUTION_S + 2 * READ_TURNS * load.every
+    for node, times in reads.items():
+        for start, end in subtract(span, sorted([*elections, *loads.excused.get(node, ())])):
+            for a, b in pairwise([start, *times[bisect_left(times, start) : bisect_right(times, end)], end]):
+                first, last = bisect_left(writes, a), bisect_right(writes, b) - 1
+                if first < last and writes[last] - writes[first] > longest:
+                    yield Gap(
+                        f"{node} served no read from {view.at(a)} to {view.at(b)}, while writes succeeded",
+                        f"make 'register.read' succeed at {node}, or leave the node out of 'to'",
+                    )

@@ -1,0 +1,107 @@
+"""Parsing of a workload's ``register``: the reads and compare-and-sets that ``linearizable`` checks."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from faults.agent.workload.register_operations import VARIABLES
+from runner.scenario.parse_context import Context
+from runner.scenario.problems import Loc
+from runner.scenario.workload_fields import RegisterFields, RequestFields, json_path
+from runner.scenario.workload_request import parse_request, request_text
+from runner.workload.config import REQUEST_VARIABLES, Register, RequestTemplate
+
+_VARIABLE = re.compile(r"\$([a-z][a-z0-9_]*)")
+_STEMS = {"send": ("key", "value"), "read": ("key",), "cas": ("key", "value", "expected", "revision")}
+"""Request → its variables, without the suffixes of their encodings."""
+
+
+def parse_register(
+    fields: RegisterFields,
+    raw: Mapping[str, Any],
+    send: RequestTemplate,
+    preset: Register | None,
+    loc: Loc,
+    context: Context,
+) -> Register | None:
+    """Return the register of the workload ``raw`` at ``loc``, or None after reporting its problems."""
+    found, at = len(context.report.found), (*loc, "register")
+    for key in (key for key in ("find", "read") if raw.get(key) is not None):
+        text = f"'{key}' needs unique keys, but a register overwrites its keys: use a second workload"
+        context.report.add((*loc, key), text, key=True)
+    register = preset or Register(fields.keys, send, send if send.program else None)
+    if "keys" in fields.model_fields_set:
+        register = replace(register, keys=fields.keys)
+    if fields.read and (read := _request("read", fields.read, raw, send, at, context)):
+        value, revision = (json_path(path or ".") for path in (fields.read.value, fields.read.revision))
+        register = replace(
+            register, read=replace(read, coded=fields.read.coded), value=value, revision=revision
+        )
+    elif not (fields.read or preset or send.program):
+        context.report.add(
+            at, "'register' needs 'read': the request that returns the value of '$key'", key=True
+        )
+    if fields.cas is not None:
+        cas = _request("cas", fields.cas, raw, send, at, context) if fields.cas else None
+        register = replace(register, cas=cas)
+    if not send.program and len(context.report.found) == found:
+        _check_variables("send", send, (*loc, "send"), context)
+        _check_comparison(register, at, context)
+    return register if len(context.report.found) == found else None
+
+
+def reject_register_variables(
+    requests: Iterable[RequestTemplate], known: Collection[str], loc: Loc, context: Context
+) -> None:
+    """Report a register's variables in a workload that has none. ``known`` has the per-node variables."""
+    for name in sorted({name for one in requests for name in _variables(one)} & {*VARIABLES} - {*known}):
+        context.report.add(loc, f"'${name}' is neither a parameter nor a node variable, and needs 'register'")
+
+
+def _request(
+    key: str, fields: RequestFields, raw: Mapping[str, Any], send: RequestTemplate, loc: Loc, context: Context
+) -> RequestTemplate | None:
+    if send.program or fields.program:
+        text = f"a register's 'program' gets all operations: put it in 'send', and remove '{key}'"
+        context.report.add((*loc, key), text, key=True)
+        return None
+    request = parse_request(fields, (raw.get("register") or raw["register_"])[key], (*loc, key), context)
+    if request is not None:
+        _check_variables(key, request, (*loc, key), context)
+    return request
+
+
+def _variables(request: RequestTemplate) -> set[str]:
+    return set(_VARIABLE.findall(f"{request_text(request)} {request.program}".replace("$$", "")))
+
+
+def _stems(request: RequestTemplate) -> set[str]:
+    return {name.partition("_")[0] for name in _variables(request) & {*REQUEST_VARIABLES}}
+
+
+def _check_variables(key: str, request: RequestTemplate, loc: Loc, context: Context) -> None:
+    if request.ask.command:
+        text = "a register cannot use 'command', whose exit code is ambiguous: use 'http', 'rpc' or 'program'"
+        context.report.add(loc, text, key=True)
+        return
+    used = _stems(request)
+    for name in sorted(used - {*_STEMS[key]}):
+        allowed = ", ".join(f"${stem}" for stem in _STEMS[key])
+        context.report.add(loc, f"a register's '{key}' cannot use '${name}': use {allowed}", key=True)
+    for name in (name for name in _STEMS[key][:2] if name not in used):
+        context.report.add(loc, f"a register's '{key}' must contain '${name}'", key=True)
+
+
+def _check_comparison(register: Register, loc: Loc, context: Context) -> None:
+    if register.cas is None:
+        return
+    used = _stems(register.cas)
+    if not used & {"expected", "revision"}:
+        context.report.add(loc, "'cas' compares nothing: put '$expected' or '$revision' in it", key=True)
+    elif "revision" in used and not register.revision:
+        context.report.add(
+            loc, "'cas' uses '$revision': give its JSON path as 'revision' in 'read'", key=True
+        )

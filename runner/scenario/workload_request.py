@@ -1,0 +1,80 @@
+"""Parsing of one request of a workload."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from runner.scenario.model import ForeignProgram
+from runner.scenario.observe import request_of
+from runner.scenario.observe_fields import check_headers
+from runner.scenario.parse_context import Context
+from runner.scenario.problems import Loc
+from runner.scenario.workload_fields import LookupFields, ReadFields, RequestFields, json_path
+from runner.workload.config import RequestTemplate
+
+REQUEST_KINDS = ("rpc", "command", "program", "http")
+"""Request kinds in order of precedence. ``rpc`` precedes ``http``, which may give its path."""
+_OVER_HTTP = ("ports", "headers", "login", "token", "tls", "on", "ok", "errors")
+_KINDS_BY_KEY = {
+    "post": ("http",),
+    "body": ("http",),
+    "method": ("http",),
+    "params": ("rpc",),
+    "http": ("http", "rpc"),
+    "env": ("command", "program"),
+    **dict.fromkeys(_OVER_HTTP, ("http", "rpc")),
+}
+"""Optional key → the request kinds that accept it."""
+
+
+def request_text(request: RequestTemplate) -> str:
+    """Return the text in which a request's variables appear."""
+    return f"{request.ask} {request.body}"
+
+
+def parse_request(
+    fields: RequestFields, raw: Mapping[str, Any], loc: Loc, context: Context
+) -> RequestTemplate | None:
+    """Return the template of a request, and report keys that do not fit its kind."""
+    way = next((w for w in REQUEST_KINDS if getattr(fields, w) is not None), None)
+    if way is None:
+        if not context.report.found_within(loc):
+            context.report.add(loc, f"a request needs one of {', '.join(REQUEST_KINDS)}")
+        return None
+    others = [w for w in REQUEST_KINDS if w in raw and w != way and not (way == "rpc" and w == "http")]
+    for other in others:
+        context.report.add(
+            (*loc, other), f"'{way}' and '{other}' cannot be combined in one request: remove one", key=True
+        )
+    for key, ways in _KINDS_BY_KEY.items():
+        if key in raw and way not in ways and key not in others:
+            text = f"'{key}' cannot be used with '{way}', only with {' or '.join(ways)}"
+            context.report.add((*loc, key), text, key=True)
+    if "post" in raw and "body" in raw:
+        context.report.add(
+            (*loc, "body"),
+            "'post' and 'body' cannot be combined: use 'post' for JSON or 'body' for text",
+            key=True,
+        )
+    if way in ("http", "rpc") and not raw.get("ports"):
+        context.report.add(
+            loc, f"'{way}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}"
+        )
+    check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
+    words = fields.command or fields.program
+    if words:
+        line = " ".join(words).replace("$$", "$")
+        context.programs.append(ForeignProgram("workload", words[0], line, context.report.where(loc, False)))
+    return _to_request(fields)
+
+
+def _to_request(fields: RequestFields) -> RequestTemplate:
+    program = tuple(fields.program or ())
+    looks = fields if isinstance(fields, LookupFields) else LookupFields()
+    found = looks.coded, looks.behind, looks.counts, looks.hash
+    value = fields.value if isinstance(fields, ReadFields) else None
+    errors = tuple(map(json_path, fields.errors or ()))
+    return RequestTemplate(
+        request_of(fields), fields.method, fields.body, program, fields.ok, *found, value, errors
+    )

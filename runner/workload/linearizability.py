@@ -1,0 +1,251 @@
+"""Decides in O(n log n) whether a history of registers is linearizable. Pure.
+
+No value is written twice, so each read names its write and no search is needed (Gibbons and Korach, "Testing
+Shared Memories", 1997). A write, the compare-and-sets that build on it and the reads of their values form a
+*chain*. The order inside a chain is fixed, and no other operation can take effect in the middle of one. A
+history is linearizable unless a chain's order contradicts real time, or two chains must precede each other.
+
+A rejected compare-and-set has no effect and, as in Jepsen, is no evidence of the register's value.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+from math import inf
+from operator import itemgetter
+from typing import Literal, NamedTuple
+
+from faults.agent.workload.register_operations import OK, READ, UNKNOWN, WRITE
+from runner.workload.operations import Operation
+
+Value = str | None
+Kind = Literal["order", "lost_update", "unwritten", "rejected"]
+
+
+class Anomaly(NamedTuple):
+    """A few operations on one register that have no valid order, sorted by their start."""
+
+    kind: Kind
+    operations: tuple[Operation, ...]
+
+    @property
+    def key(self) -> str:
+        """The register."""
+        return self.operations[0].key
+
+    @property
+    def t(self) -> float:
+        """The time at which the last of the operations began."""
+        return self.operations[-1].start
+
+
+class _Chain(NamedTuple):
+    first_end: float
+    last_start: float
+    root: Value
+
+
+_Candidate = tuple[float, Callable[[], Anomaly]]
+"""The approximate time of an anomaly, and a function that collects its operations in linear time."""
+
+
+def anomalies(operations: Iterable[Operation]) -> list[Anomaly]:
+    """Return an early anomaly of each register that is not linearizable, in order of time.
+
+    Registers start empty. Each value must be written at most once, and a compare-and-set must expect a value.
+    Operations whose intervals touch are concurrent.
+    """
+    by_key: dict[str, list[Operation]] = defaultdict(list)
+    for operation in operations:
+        by_key[operation.key].append(operation)
+    found = (min(_Register(own).candidates(), key=itemgetter(0), default=None) for own in by_key.values())
+    return sorted((candidate[1]() for candidate in found if candidate), key=lambda anomaly: anomaly.t)
+
+
+def _deadline(operation: Operation) -> float:
+    """Return the latest time at which an operation can take effect."""
+    return operation.end if operation.outcome == OK else inf
+
+
+class _Register:
+    """The operations on one key, grouped by value."""
+
+    def __init__(self, operations: Sequence[Operation]) -> None:
+        self._operations = operations
+        self._writers: dict[Value, Operation] = {}
+        self._reads: dict[Value, list[float]] = {}
+        """Value → the earliest end and the latest start of its reads."""
+        self._next: dict[Value, Operation] = {}
+        """Value → the compare-and-set that replaced it."""
+        self._roots: list[Value] = [None]
+        writers, reads = self._writers, self._reads
+        for operation in operations:
+            start, end, kind, _, value, _, outcome, _ = operation
+            if kind != READ:
+                writers[value] = operation
+            elif outcome == OK:
+                if (span := reads.get(value)) is None:
+                    reads[value] = [end, start]
+                    continue
+                if end < span[0]:
+                    span[0] = end
+                if start > span[1]:
+                    span[1] = start
+
+    def candidates(self) -> Iterator[_Candidate]:
+        """Yield the contradictions in the history."""
+        yield from self._link()
+        chains: list[_Chain] = []
+        for root in self._roots:
+            if candidate := self._follow(root, chains):
+                yield candidate
+        yield from self._overlaps(chains)
+        yield from self._cycles()
+
+    def _link(self) -> Iterator[_Candidate]:
+        """Find the writes that took effect: those that were acknowledged or observed.
+
+        The others can be left out, because nothing depends on them.
+        """
+        writers = self._writers
+        needed = [value for value, writer in writers.items() if writer.outcome == OK]
+        needed += self._reads
+        seen: set[Value] = {None}
+        for value in needed:  # grows while it is traversed
+            if value in seen:
+                continue
+            seen.add(value)
+            writer = writers.get(value)
+            if writer is None or writer.outcome not in (OK, UNKNOWN):
+                t = self._reads[value][0] if value in self._reads else inf
+                yield t, partial(self._never_written, value)
+            elif writer.kind == WRITE:
+                self._roots.append(value)
+            elif (rival := self._next.setdefault(writer.expected, writer)) is writer:
+                needed.append(writer.expected)
+            else:
+                yield max(rival.start, writer.start), partial(self._lost_update, rival, writer)
+
+    def _follow(self, value: Value, chains: list[_Chain]) -> _Candidate | None:
+        """Add the chain that begins with a value, or return the first contradiction inside it."""
+        root, writer = value, self._writers.get(value)
+        first_end, last_start = (inf if writer else -inf), -inf
+        while True:
+            end = inf
+            if writer is not None:
+                if writer.start > last_start:
+                    last_start = writer.start
+                if writer.outcome == OK:
+                    end = writer.end
+            span = self._reads.get(value)
+            if span is not None and span[0] < end:
+                end = span[0]
+            if end < last_start:
+                return end, partial(self._reversal, root, value, end)
+            if end < first_end:
+                first_end = end
+            if span is not None and span[1] > last_start:
+                last_start = span[1]
+            if (writer := self._next.get(value)) is None:
+                chains.append(_Chain(first_end, last_start, root))
+                return None
+            value = writer.value
+
+    def _overlaps(self, chains: list[_Chain]) -> Iterator[_Candidate]:
+        """Yield the first two chains in which each has an operation that precedes one of the other."""
+        chains.sort(key=itemgetter(0))
+        longest = _Chain(inf, -inf, None)
+        for chain in chains:
+            if chain.first_end < longest.last_start and longest.first_end < chain.last_start:
+                yield chain.first_end, partial(self._interleaving, longest, chain)
+                return
+            if chain.last_start > longest.last_start and chain.first_end < chain.last_start:
+                longest = chain
+
+    def _cycles(self) -> Iterator[_Candidate]:
+        """Yield compare-and-sets that each replaced the value of another, without a write at the start."""
+        remaining = dict(self._next)
+        for value in self._roots:
+            while (writer := remaining.pop(value, None)) is not None:
+                value = writer.value
+        while remaining:
+            first = remaining.popitem()[1]
+            path = [first]
+            while (writer := remaining.pop(path[-1].value, None)) is not None:
+                path.append(writer)
+            if path[-1].value == first.expected:
+                yield max(one.start for one in path), partial(self._anomaly, "order", *path)
+
+    # -- the operations that show an anomaly
+
+    def _anomaly(self, kind: Kind, *operations: Operation | None) -> Anomaly:
+        """Return the operations as an anomaly, with evidence that its indefinite writes took effect."""
+        shown = list(dict.fromkeys(filter(None, operations)))
+        observed = {one.value if one.kind == READ else one.expected for one in shown if one.outcome == OK}
+        for one in shown:  # grows while it is traversed
+            if one.outcome == UNKNOWN and one.value not in observed:
+                observed.add(one.value)
+                shown += filter(None, [self._observer(one.value)])
+        return Anomaly(kind, tuple(sorted(dict.fromkeys(shown), key=itemgetter(0, 1, 2))))
+
+    def _observer(self, value: Value) -> Operation | None:
+        """Return the first operation that shows that the register had a value."""
+        if value not in self._reads:
+            return self._next.get(value)
+        reads = (one for one in self._operations if one.kind == READ and one.outcome == OK)
+        return min((one for one in reads if one.value == value), key=itemgetter(1))
+
+    def _never_written(self, value: Value) -> Anomaly:
+        writer = self._writers.get(value)
+        return self._anomaly("rejected" if writer else "unwritten", writer, self._observer(value))
+
+    def _lost_update(self, *rivals: Operation) -> Anomaly:
+        return self._anomaly("lost_update", self._writers.get(rivals[0].expected), *rivals)
+
+    def _members(self, root: Value) -> tuple[list[Operation], dict[Value, int]]:
+        """Return the operations of a chain, and the position of each of its values."""
+        positions, value = {root: 0}, root
+        while (writer := self._next.get(value)) is not None:
+            value = writer.value
+            positions[value] = len(positions)
+        members = (one for one in self._operations if one.value in positions)
+        return [one for one in members if one.kind != READ or one.outcome == OK], positions
+
+    def _between(self, positions: dict[Value, int], *ends: Operation) -> list[Operation | None]:
+        """Return some operations of a chain with the writes that connect them."""
+        places = [positions[one.value] for one in ends]
+        return [*ends, *map(self._writers.get, list(positions)[min(places) : max(places) + 1])]
+
+    def _reversal(self, root: Value, value: Value, end: float) -> Anomaly:
+        members, positions = self._members(root)
+        early = next(one for one in members if one.value == value and _deadline(one) == end)
+        before = (
+            one
+            for one in members
+            if positions[one.value] < positions[value] or (one.value == value and one.kind != READ)
+        )
+        late = min((one for one in before if one.start > end), key=itemgetter(0))
+        return self._anomaly("order", *self._between(positions, early, late))
+
+    def _interleaving(self, outer: _Chain, inner: _Chain) -> Anomaly:
+        end, start, around = self._straddle(outer.root, inner.last_start, inner.first_end)
+        return self._anomaly("order", *around, *self._straddle(inner.root, start, end)[2])
+
+    def _straddle(
+        self, root: Value, ends_before: float, starts_after: float
+    ) -> tuple[float, float, list[Operation | None]]:
+        """Pick two close operations of a chain: one ends before a time, and one starts after another.
+
+        Return that end, that start and the operations.
+        """
+        members, positions = self._members(root)
+        late = min((one for one in members if one.start > starts_after), key=itemgetter(0))
+        if late.value is None:  # the register was empty before any operation
+            return -inf, late.start, [late]
+        early = min(
+            (one for one in members if _deadline(one) < ends_before),
+            key=lambda one: (abs(positions[one.value] - positions[late.value]), one.kind == READ),
+        )
+        return early.end, late.start, self._between(positions, early, late)

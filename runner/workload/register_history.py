@@ -1,0 +1,130 @@
+"""The recorded operations of a register workload, on one clock, with the results of its controls."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from math import inf
+from typing import Any, NamedTuple
+
+from faults.agent.workload.register_operations import (
+    CAS,
+    CONFLICT,
+    NEVER_WRITTEN,
+    OK,
+    READ,
+    UNKNOWN,
+    UNSENT,
+    WRITE,
+    origin,
+    register_key,
+    written_value,
+)
+from runner.workload.linearizability import Anomaly, anomalies
+from runner.workload.operations import Operation
+
+_OUTCOMES = {name: name for name in (OK, CONFLICT, UNKNOWN, UNSENT)}
+_KINDS = {name: name for name in (READ, WRITE, CAS)}
+"""These tables validate a recorded word, and let all operations share one copy of it."""
+
+
+class _Batch(NamedTuple):
+    """Operations on their host's clock. Adding ``offset_s`` gives the run clock, within ``error_s``."""
+
+    host: str
+    offset_s: float
+    error_s: float
+    operations: list[Operation]
+
+
+@dataclass
+class RegisterHistory:
+    """The operations of one workload. The cached properties need the whole journal."""
+
+    prefix: str
+    has_cas: bool
+    rejects_unwritten: bool | None = None
+    """Whether every compare-and-set that expected a value that was never written was rejected."""
+    _batches: list[_Batch] = field(default_factory=list)
+    _recorded: dict[int, set[int]] = field(default_factory=dict)
+    _keys: dict[int, str] = field(default_factory=dict)
+
+    def record(self, node: str, stream: int, rows: Sequence[Sequence[Any]], clock: Mapping[str, Any]) -> None:
+        """Add a node's operations from a ``load`` event. Raises KeyError or ValueError if one is invalid."""
+        recorded, operations = self._recorded.setdefault(stream, set()), []
+        for number, kind, index, start_us, end_us, outcome, text in rows:
+            if number in recorded or end_us < start_us:
+                raise ValueError(f"operation {number} of {node} is recorded twice, or ends before it starts")
+            recorded.add(number)
+            key = self._keys.get(index) or self._keys.setdefault(index, register_key(self.prefix, index))
+            value, expected = (text, None) if kind == READ else (written_value(stream, number), text)
+            if expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
+                self.rejects_unwritten = outcome == CONFLICT and self.rejects_unwritten is not False
+            times = start_us / 1e6, end_us / 1e6
+            operations.append(Operation(*times, _KINDS[kind], key, value, expected, _OUTCOMES[outcome], node))
+        self._batches.append(
+            _Batch(clock["host"], float(clock["offset_s"]), float(clock["error_s"]), operations)
+        )
+
+    def recorded(self, stream: int) -> int:
+        """Count the recorded operations of a stream."""
+        return len(self._recorded.get(stream, ()))
+
+    @cached_property
+    def clock_error_s(self) -> float:
+        """The most by which an operation's interval was widened at each end; 0 on a single host."""
+        is_one_clock = len({batch.host for batch in self._batches}) < 2
+        return 0.0 if is_one_clock else max(batch.error_s for batch in self._batches)
+
+    @cached_property
+    def operations(self) -> list[Operation]:
+        """All operations on the run clock, by start. Each interval contains the true one.
+
+        A single host's clock orders its operations exactly, so later offset measurements are ignored.
+        """
+        found = []
+        for batch in self._batches:
+            early = late = self._batches[0].offset_s
+            if self.clock_error_s:
+                early, late = batch.offset_s - batch.error_s, batch.offset_s + batch.error_s
+            found += [Operation(one.start + early, one.end + late, *one[2:]) for one in batch.operations]
+        return sorted(found, key=lambda one: one.start)
+
+    @cached_property
+    def reads_written(self) -> bool:
+        """Whether any read returned a value that the workload writes, which is the control of ``read``."""
+        return any(one.kind == READ and one.value and origin(one.value) for one in self.operations)
+
+    @cached_property
+    def cas_problem(self) -> str:
+        """Why the outcomes of compare-and-set cannot be trusted; empty if it has responded both ways."""
+        if not self.has_cas:
+            return ""
+        if self.rejects_unwritten is None:
+            return "no compare-and-set with a wrong expected value was rejected"
+        if not self.rejects_unwritten:
+            return "a compare-and-set succeeded although its expected value was never written"
+        succeeded = any(one.kind == CAS and one.outcome == OK for one in self.operations)
+        return "" if succeeded else "no compare-and-set succeeded"
+
+    @cached_property
+    def anomalies(self) -> list[Anomaly]:
+        """An anomaly of each register that is not linearizable. Requests that failed a control prove none."""
+        if not self.reads_written:
+            return []
+        operations = self.operations
+        if self.cas_problem:
+            operations = [
+                one._replace(kind=WRITE, expected=None, outcome=UNKNOWN) if one.kind == CAS else one
+                for one in operations
+            ]
+        return anomalies([*operations, *self._unrecorded_writes()])
+
+    def _unrecorded_writes(self) -> Iterator[Operation]:
+        """Yield an indefinite write for each observed value whose request is missing in the journal."""
+        seen = {(one.key, one.value if one.kind == READ else one.expected) for one in self.operations}
+        for key, value in sorted(pair for pair in seen if pair[1]):
+            source = origin(str(value))
+            if source and source[1] not in self._recorded.get(source[0], ()):
+                yield Operation(-inf, inf, WRITE, key, value, None, UNKNOWN, "an unrecorded request")

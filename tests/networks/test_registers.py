@@ -1,0 +1,59 @@
+"""The register presets on real etcd and Consul, with Porcupine's result for each recorded history."""
+
+import pytest
+
+from runner.judge.judge import index_of
+from runner.records.journal import Reader
+from tests.builders.register_histories import porcupine
+from tests.networks.conftest import needs
+from tests.system.conftest import ROOT
+
+pytestmark = [
+    pytest.mark.system,
+    pytest.mark.lab,
+    pytest.mark.thirdparty,
+    pytest.mark.timeout(300),
+    needs("porcupine"),
+]
+CONSUL = """
+seatrial: 1
+network:
+  driver: local
+  quorum: 1/2
+  observe: {http: /v1/status/leader, ports: {api: 8500}, facts: {leader: .}}
+  nodes:
+    count: 3
+    run: [consul, agent, -server, -bootstrap-expect=3, -node=$name, -bind=$address, -data-dir=$data,
+          -retry-join=$n1.address, -retry-interval=2s, -dns-port=-1,
+          -hcl, disable_update_check=true, -hcl, 'performance{raft_multiplier=2}']
+    ready: {port: 8500}
+workload: {send: consul-register, rate: 30/s, timeout: 2s}
+timeline: [{at: 2s, for: 8s, isolate: {where: leader}}]
+expect:
+  - {before: faults, that: {is: leader, share: exactly 1}}
+  - {always: linearizable}
+"""
+
+
+def check(live, code):
+    ended = live.end(180)
+    assert ended.code == code, str(ended)
+    [load] = index_of(Reader(live.directory / "journal.jsonl"))[0].loads.values()
+    assert bool(load.register.anomalies) == bool(code)
+    # Porcupine's search is exponential in the number of indefinite writes, and may time out.
+    assert porcupine([load.register.operations])[0][0] != ("Ok" if code else "Illegal")
+
+
+@needs("etcd")
+@pytest.mark.parametrize(
+    ("serializable", "code"), [("false", 0), ("true", 1)], ids=["default", "serializable"]
+)
+def test_etcd(trial, serializable, code):
+    file = ROOT / "scenarios" / "etcd" / "linearizable.yaml"
+    check(trial(file, "--json", "--brief", "--param", f"serializable={serializable}"), code)
+
+
+@needs("consul")
+def test_consul(trial, tmp_path):
+    (tmp_path / "consul.yaml").write_text(CONSUL)
+    check(trial(tmp_path / "consul.yaml", "--json"), 0)

@@ -1,0 +1,61 @@
+"""Parsing of a workload's ``register``."""
+
+import pytest
+
+from runner.scenario import load
+from tests.runner.scenario.scenario_texts import scenario
+
+PORT = "ports: {api: 1}"
+SEND = f"send: {{http: /$key, body: $value, {PORT}}}"
+READ = f"read: {{http: /$key, {PORT}}}"
+
+
+def loaded(workload, that="linearizable"):
+    return load(scenario(more=f"workload: {workload}\n", expect=f"{{always: {that}}}"))
+
+
+def register(workload):
+    found = loaded(workload)
+    assert not found.problems
+    return found.scenario.workload[0].register
+
+
+def test_a_preset_takes_overrides():
+    own = register("{send: {use: consul-register, ports: {api: 9}}, register: {keys: 7}}")
+    assert (own.keys, own.read.ask.ports, own.cas.ask.ports) == (7, {"api": 9}, {"api": 9})
+    assert (own.value, own.revision) == ((0, "Value"), (0, "ModifyIndex"))
+    assert register("{send: etcd-register, register: {cas: false}}").cas is None
+    assert register(f"{{send: etcd-register, register: {{{READ}}}}}").value == ()
+
+
+def test_a_program_gets_all_operations():
+    own = register("{send: {program: [client]}, register: {}}")
+    assert own.read.program == own.cas.program == ("client",)
+
+
+def test_predicates_choose_the_workloads_that_they_apply_to():
+    assert not loaded("[etcd, etcd-register]", "[linearizable, nothing_lost, no_stale_read, serves]").problems
+
+
+@pytest.mark.parametrize(
+    ("workload", "that", "word"),
+    [
+        ("etcd", "linearizable", "register workload"),
+        ("etcd-register", "nothing_lost", "unique keys"),
+        ("etcd-register", "no_stale_read", "unique keys"),
+        ("{send: etcd, register: {}}", "no_crash", "unique keys"),
+        (f"{{{SEND}}}", "no_crash", "$value"),
+        (f"{{{SEND}, register: {{}}}}", "no_crash", "'read'"),
+        (f"{{{SEND}, {READ}, register: {{{READ}}}}}", "no_crash", "unique keys"),
+        (f"{{send: {{http: /$key, {PORT}}}, register: {{{READ}}}}}", "no_crash", "$value"),
+        (f"{{{SEND}, register: {{read: {{http: /$key/$word, {PORT}}}}}}}", "no_crash", "$word"),
+        (f"{{{SEND}, register: {{read: {{command: [get, $key]}}}}}}", "no_crash", "'command'"),
+        (f"{{{SEND}, register: {{read: {{program: [get]}}}}}}", "no_crash", "'program'"),
+        (f"{{{SEND}, register: {{{READ}, cas: {{http: /$key/$value, {PORT}}}}}}}", "no_crash", "$expected"),
+        (f"{{send: consul-register, register: {{{READ}}}}}", "no_crash", "$revision"),
+        ("{send: etcd-register, register: {keys: 0}}", "no_crash", ">= 1"),
+    ],
+)
+def test_one_problem_names_the_mistake(workload, that, word):
+    [problem] = loaded(workload, that).problems
+    assert word in str(problem)

@@ -1,0 +1,86 @@
+"""The linearizability check, on written-out histories and against Porcupine."""
+
+from collections import Counter
+
+import pytest
+
+from runner.workload.linearizability import anomalies
+from runner.workload.operations import Operation
+from tests.builders.register_histories import porcupine, random_history
+from tests.networks.conftest import needs
+
+
+def history(text):
+    """Parse ``0-1 write a; 2-3 cas a b unknown; 4-5 read b``. A read of ``-`` found the register empty."""
+    operations = []
+    for span, kind, *words in map(str.split, text.split(";")):
+        expected = words.pop(0) if kind == "cas" else None
+        value = None if words[0] == "-" else words[0]
+        operations.append(Operation(*map(int, span.split("-")), kind, "k", value, expected, *words[1:]))
+    return operations
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "0-1 read -; 2-3 write a; 4-5 read a",
+        "0-1 write a; 2-9 write b; 3-4 read a; 5-6 read b",
+        "0-1 write a; 2-3 write b; 3-4 read a",  # touching intervals are concurrent
+        "0-1 write a unknown; 2-3 write b; 4-5 read b; 8-9 read a",  # applied after its time-out
+        "0-1 write a; 2-3 write b unknown; 8-9 read a",  # never applied
+        "0-1 write a; 2-3 cas a b unknown; 2-3 cas a c; 4-5 read c",
+        "0-1 write a unknown; 2-3 cas a b unknown; 4-5 cas b c",
+        "0-1 write a; 2-3 cas a b conflict; 4-5 read a; 6-7 read x unknown",
+    ],
+)
+def test_linearizable(text):
+    assert anomalies(history(text)) == []
+
+
+@pytest.mark.parametrize(
+    ("text", "kind", "shown"),
+    [
+        ("0-1 write a; 2-3 read a; 4-5 write b; 6-7 read a; 8-9 read a", "order", [0, 2, 3]),
+        ("0-1 write a; 2-3 read -", "order", [0, 1]),
+        ("0-1 read a; 2-3 write a", "order", [0, 1]),
+        ("0-1 write a; 2-9 write b; 3-4 read b; 5-6 read a", "order", [0, 1, 2, 3]),
+        ("0-1 write a; 2-3 cas a b; 4-5 cas b c; 6-7 read b", "order", [1, 2, 3]),
+        ("0-1 write a; 2-3 write b; 4-5 cas a c", "order", [0, 1, 2]),
+        ("0-9 cas a b; 1-9 cas b a", "order", [0, 1]),
+        ("0-1 write a; 2-5 cas a b; 3-5 cas a c", "lost_update", [0, 1, 2]),
+        ("0-1 write a; 2-5 cas a b unknown; 3-5 cas a c; 4-6 read b", "lost_update", [0, 1, 2, 3]),
+        ("0-1 write a; 2-3 cas a b conflict; 4-5 read b", "rejected", [1, 2]),
+        ("0-1 write a; 2-3 read x", "unwritten", [1]),
+    ],
+)
+def test_an_anomaly_has_only_the_operations_that_show_it(text, kind, shown):
+    operations = history(text)
+    assert anomalies(operations) == [(kind, tuple(operations[index] for index in shown))]
+
+
+def on_their_own(operations):
+    """Make an anomaly a history: a compare-and-set whose source is left out becomes a write."""
+    written = {one.value for one in operations if one.kind != "read"}
+    has_rival = Counter(one.expected for one in operations)
+    return [
+        one._replace(kind="write", expected=None)
+        if one.kind == "cas" and one.expected not in written and has_rival[one.expected] == 1
+        else one
+        for one in operations
+    ]
+
+
+@needs("porcupine")
+@pytest.mark.parametrize("seeds", [range(1000), range(1000, 11_000)], ids=["sample", "many"])
+def test_porcupine_agrees(seeds):
+    histories = list(map(random_history, seeds))
+    found = list(map(anomalies, histories))
+    reference = [result for result, _ in porcupine(histories)]
+    differing = [
+        s for s, own, other in zip(seeds, found, reference, strict=True) if bool(own) != (other != "Ok")
+    ]
+    assert differing == []
+    assert set(reference) == {"Ok", "Illegal"}
+    assert 0.25 < reference.count("Ok") / len(seeds) < 0.75
+    shown = [on_their_own(one.operations) for own in found for one in own if one.kind != "unwritten"]
+    assert {result for result, _ in porcupine(shown)} == {"Illegal"}
