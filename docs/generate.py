@@ -193,7 +193,7 @@ def public_api() -> str:
             raise SystemExit(f"{path} has lost its public members {sorted(missing)}")
         return [f"`{module}.{name}`", ", ".join(f"`{member}`" for member in members.split())]
 
-    names = sorted(set(seatrial.__all__) - {"__version__"}, key=lambda name: (name.lower(), name))
+    names = sorted(set(dir(seatrial)) - {"__version__"}, key=lambda name: (name.lower(), name))
     schemas = {name: import_module(f"runner.{module}").SCHEMA for name, module in SCHEMA_MODULES.items()}
     return (
         (HERE / "public-api.template")

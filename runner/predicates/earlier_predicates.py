@@ -19,6 +19,7 @@ from runner.predicates.evidence import Evidence, Gap, NodeEvidence, Observed
 from runner.predicates.logic import conjunction
 from runner.predicates.predicate import Answer, Finding, Predicate
 from runner.predicates.share import grouped, parse_share
+from runner.predicates.snapshot import Snapshot
 from runner.predicates.view import View
 
 Judged = tuple[Answer, str]
@@ -50,10 +51,14 @@ def decide(predicate: Predicate, view: View) -> Finding:
         name: seen._replace(facts=_RecordedFacts(seen.facts, reads.setdefault(name, set())))
         for name, seen in view.now.nodes.items()
     }
+    recorded = replace(view, now=replace(view.now, nodes=nodes))
+    earlier = _EarlierView(recorded, _RecordedSnapshot(recorded.now, []))
     try:
-        found = predicate.judge(cast(View, _EarlierView(replace(view, now=replace(view.now, nodes=nodes)))))
+        found = predicate.judge(cast(View, earlier))
         if not isinstance(found.answer, Answer):
             raise TypeError(f"{found.answer!r} is not an Answer")
+        if graphs := earlier.now.missing_graphs:
+            found = Finding(Answer.UNKNOWN, f"the graph '{graphs[0]}' was not observed")
         evidence = _evidence(predicate, found, view, _gaps(predicate, view, reads), reads)
     except (Exception, SystemExit) as error:
         evidence = Evidence(error=f"'{predicate.name}' raised {type(error).__name__}: {error}")
@@ -148,10 +153,24 @@ class _RecordedFacts(Mapping[str, Any]):
 
 
 @dataclass(frozen=True)
+class _RecordedSnapshot:
+    """A snapshot that notes the unobserved graphs that are read."""
+
+    _snapshot: Snapshot
+    missing_graphs: list[str]
+
+    def __getattr__(self, name: str) -> Any:
+        if (value := getattr(self._snapshot, name)) is None and name in ("overlay", "sockets", "reach"):
+            self.missing_graphs.append(name)
+        return value
+
+
+@dataclass(frozen=True)
 class _EarlierView:
     """A view with the methods of commit 655a1e8. Silence is a gap here; the soundness rules judge it."""
 
     _view: View
+    now: _RecordedSnapshot
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._view, name)

@@ -148,12 +148,27 @@ def following(**n3):
     return split(lambda t, node: {**chain(t), **(n3 if node == "n3" and 12 <= t < 18 else {})})
 
 
+def has_no_stranger(view):
+    return finding(all("stranger" not in edge for edge in view.now.overlay or ()))
+
+
+def without_graph():
+    events = following().events()
+    return [{**e, "graph": None} if e["event"] == "sample" and e["t"] >= 12 else e for e in events]
+
+
 UNREPORTED = following(synced=None)
 SOUNDNESS = {
     "a silent node is left out": (Named(scripted(skips_silent_nodes)), SILENT, "unknown"),
     "a missing fact passes": (Named(scripted(assumes_synced)), UNREPORTED, "unknown"),
     "a missing fact has a default": (Named(scripted(reads_the_snapshot)), UNREPORTED, "unknown"),
     "no node has the fact": (Named(scripted(reads_an_unknown_fact)), HEALTHY, "unknown"),
+    "the graph is unobserved": (Named(scripted(has_no_stranger)), without_graph(), "unknown"),
+    "the result is about the run": (
+        Named(scripted(lambda _: finding(True, overall=True))),
+        SILENT,
+        "unknown",
+    ),
     "only the last sample is seen": (Named(scripted(assumes_synced, cumulative=True)), SILENT, "unknown"),
     "silence meets the negation": (Not(Named(scripted(finds_a_lagging_node))), SILENT, "unknown"),
     "neutral with running targets": (Named(scripted(evades(neutral=True))), BEHIND, "unknown"),
@@ -177,6 +192,7 @@ def test_a_careless_predicate_cannot_pass_without_evidence(that, journal, verdic
         Named(scripted(assumes_synced, cumulative=True)),
         Not(Named(scripted(finds_a_lagging_node))),
         Named(Stricter(fact="height")),
+        Named(scripted(has_no_stranger)),
     ],
 )
 def test_the_same_predicates_hold_on_a_healthy_network(that):
