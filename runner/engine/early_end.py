@@ -12,6 +12,7 @@ from runner.judge.live import LiveJudge
 from runner.judge.state.occurrences import Event
 from runner.plan.model import Plan
 from runner.predicates.predicate import Answer
+from runner.records.verdict import FaultVerdict
 from runner.scenario.model import Scenario
 
 EarlyEndMode = Literal["", "violated", "decided"]
@@ -20,6 +21,8 @@ EVERY_S = 1.0
 MAX_INTERVAL_S = 8.0
 AFTER_S = 2.0
 """Time allowed after the last fault for verifying its heal."""
+EVIDENCE_S = 4.0
+"""Time after a fault's end in which evidence of its effect may still arrive."""
 UNREPORTED_S = 1.0
 """A host stall is reported this much later, so a liveness failure that is more recent is not certain."""
 
@@ -56,7 +59,20 @@ class EarlyEnd:
         if any(e.verdict == "violated" for e in found.expectations):
             return "violated"
         held = all(e.verdict == "held" for e in found.expectations if e.phase == "after")
-        if not lost and is_held and is_over and held and all(map(is_proved, found.faults)):
+        if (
+            not lost
+            and is_held
+            and is_over
+            and held
+            and all(_is_settled(fault, at) for fault in found.faults)
+        ):
             return "decided"
         self._every_s = min(2 * self._every_s, MAX_INTERVAL_S)  # judging a large network is slow
         return ""
+
+
+def _is_settled(fault: FaultVerdict, at: float) -> bool:
+    """Return whether waiting cannot change a fault's result: it is verified, or it ended without effect."""
+    if fault.effective or fault.healed is False:
+        return is_proved(fault)
+    return all(one.ended_s is not None and one.ended_s + EVIDENCE_S < at for one in fault.intervals)

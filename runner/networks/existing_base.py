@@ -61,6 +61,8 @@ class FoundDriver(abc.ABC):
         self._complaints: Path
         """The file that collects the stderr of agents and relays."""
         self._run = ""
+        self._directory = Path()
+        """The run directory, which is ``$run``."""
         self._lease_s = 0.0
         self._owner = ""
         """This runner's identity, shown to other runs that find the network locked."""
@@ -101,7 +103,7 @@ class FoundDriver(abc.ABC):
         (folder / "logs").mkdir(exist_ok=True)
         self._complaints = folder.resolve() / "logs" / "agent.log"
         self._complaints.touch()
-        self._lease_s = lease_s
+        self._lease_s, self._directory = lease_s, folder.resolve()
         self._run = f"{run}.{secrets.token_hex(3)}"  # run names are not unique
         self._owner = owner_label(_user(), os.getpid(), socket.gethostname(), str(folder.resolve()))
 
@@ -183,6 +185,10 @@ class FoundDriver(abc.ABC):
         text = group_of(self.network, name).log
         return self._logs.get(name) if text is None else self._path(text, name)
 
+    def saved(self, name: str) -> Mapping[str, str]:
+        """Return ``$run``. An existing network has no set-up steps that save other variables."""
+        return {"run": str(self._directory)}
+
     def data_of(self, name: str) -> Path | None:
         """Return the configured data directory, if any."""
         text = group_of(self.network, name).data
@@ -229,7 +235,7 @@ class FoundDriver(abc.ABC):
         """Expand a node's variables in ``text``. Raises UnknownVariable."""
         everyone = {
             n.name: command_variables.node_variables(
-                n, run="", data="", ports=group_of(self.network, n.name).ports, saved={}
+                n, run=str(self._directory), data="", ports=group_of(self.network, n.name).ports, saved={}
             )
             for n in self.nodes
         }

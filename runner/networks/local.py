@@ -187,7 +187,7 @@ class LocalDriver:
 
     def saved(self, name: str) -> Mapping[str, str]:
         """Return the values that set-up steps stored for a node with ``save``, and ``$run``."""
-        return {"run": str(self._run), **self._setting_up.saved(name)}
+        return self._setting_up.saved(name)
 
     def log_of(self, name: str) -> Path:
         """Return the file that receives a node's stdout and stderr."""

@@ -60,8 +60,8 @@ class SetupRunner:
         """Node → the snapshot of its data directory before the first start, restored after a wipe."""
 
     def saved(self, node: str) -> dict[str, str]:
-        """Return the variables stored by ``save`` that a node's commands can use."""
-        return {**self._shared, **self._saved[node]}
+        """Return the variables stored by ``save`` that a node's commands can use, and ``$run``."""
+        return {"run": str(self._run), **self._shared, **self._saved[node]}
 
     def before_start(self, meanwhile: Meanwhile) -> None:
         """Run the steps that precede the first start. Raises NetworkError, LinkError, UnknownVariable."""

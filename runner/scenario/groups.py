@@ -61,7 +61,9 @@ class GroupFields(Values):
     env: dict[str, Argument] | None = None
     """Environment variables added for ``run``."""
     files: dict[str, Argument] | None = None
-    """Files to write into the node's data folder before it starts, as relative path and content."""
+    """Files to write into the node's data folder before it starts. Each key is a path inside that folder, and
+    its value is the path of a template, in which the node's variables are expanded.
+    """
     lists: dict[NameField, NodeList] = Field(default_factory=dict)
     """Named lists, such as peer addresses, that commands use as ``$NAME``."""
     ports: dict[Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")], PortField] | None = None

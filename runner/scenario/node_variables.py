@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
+import os
 import random
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 
 from faults.fault import ChoiceError, Pool, Undecided
+from faults.fields import format_value
 from faults.select import select
 from runner.networks import arithmetic, topology
 from runner.networks.base import describe_nodes
-from runner.networks.command_variables import UnknownVariable, differs_by_node, listed_nodes, node_variables
+from runner.networks.command_variables import (
+    UnknownVariable,
+    differs_by_node,
+    listed_nodes,
+    node_variables,
+    substitute,
+)
 from runner.scenario.groups import ParsedGroup
 from runner.scenario.model import Group, Network
 from runner.scenario.parse_context import Context
@@ -40,6 +49,25 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
                 context.report.add((*parsed.loc, *key), problem)
         for key, problem in _list_problems(group, everyone, pool):
             context.report.add((*parsed.loc, *key), problem, key=True)
+
+
+def check_templates(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:
+    """Report the first missing template of each entry of ``files``. Set-up steps may still create one."""
+    if context.report.found or network.setup or not any(group.files for group in network.groups):
+        return
+    everyone = {
+        node.name: node_variables(node, run="", data="", ports={}, saved={})
+        for node in describe_nodes(network)
+    }
+    for values in everyone.values():
+        del values["run"], values["data"]
+    for parsed, group in zip(groups, network.groups, strict=True):
+        for name, source in group.files.items():
+            with suppress(UnknownVariable):  # the path is known only during the run
+                paths = (substitute(source, everyone[node], everyone) for node in group.members)
+                if missing := next((p for p in paths if not os.path.exists(context.folder / p)), None):
+                    text = f"there is no template {format_value(missing)}: give the path of a file"
+                    context.report.add((*parsed.loc, "files", name), f"{text}, not its content")
 
 
 def _texts(group: Group) -> Iterator[tuple[Loc, str]]:

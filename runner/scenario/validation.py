@@ -27,6 +27,7 @@ from runner.scenario.name_resolution import (
     name_steps,
 )
 from runner.scenario.network import ParsedNetwork, read_network
+from runner.scenario.node_variables import check_templates
 from runner.scenario.parse_context import Context
 from runner.scenario.plugin_usage import PluginUsage
 from runner.scenario.predicates import read_condition
@@ -109,6 +110,7 @@ class Checker:
             check_upgrades(drafts, read.network.groups, self.context)
             if not self.origin:  # stored runs stay readable
                 check_protocol_times(read.network, self.context)
+                check_templates(read.network, read.groups, self.context)
         self._links(read)
         self.report.told += self.context.plugins.warnings
         if not self.report.found and (read.network is None or top is None):

@@ -28,6 +28,7 @@ from faults.agent.clock.ptrace_stops import WALL, Tracer, status_field
 from faults.agent.clock.skew_parameters import Line
 from faults.agent.clock.traced_node import TracedNode
 from faults.agent.clock.vdso_patch import Target, available
+from faults.agent.monitor.process_state import AUXILIARY
 
 _ROUNDS = 100
 _LOOKS, _TRIES, _LOOK_AGAIN_S = 60, 12, 0.001
@@ -174,7 +175,7 @@ class TracerService:
                 if name.isdigit() and (where := _namespace(int(name))):
                     self._census.setdefault(where, []).append(int(name))
             self._glanced = time.monotonic()
-        return [p for p in self._census.get(inode, ()) if p not in self._never]
+        return [p for p in self._census.get(inode, ()) if p not in self._never and not _is_auxiliary(p)]
 
     def _build_reply(
         self, follower: TracedNode, line: Line, problems: dict[int, str], only: int | None = None
@@ -290,6 +291,15 @@ def _for_each_pid(pids: Iterable[int], act: Callable[[int], None]) -> dict[int, 
 def _process_message(pid: int, text: str) -> str:
     name = status_field(pid, "Name") if pid else ""
     return f"process {pid} ({name}): {text}" if name else f"process {pid}: {text}" if pid else text
+
+
+def _is_auxiliary(pid: int) -> bool:
+    """Return whether Seatrial started a process beside the node, such as an observer's command."""
+    try:
+        with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
+            return AUXILIARY in file.read(1 << 16)
+    except OSError:
+        return False
 
 
 def _namespace(pid: int) -> int:

@@ -104,6 +104,12 @@ def test_every_way_of_asking_for_the_time_is_bent_and_made_true_again(
     assert_all_clocks(node.ask(), Line())
 
 
+def test_an_observers_command_is_neither_skewed_nor_measured(folder: Path, keeper: Keeper, run) -> None:
+    beside = run(compiled(folder, "shows"), SEATRIAL_BESIDE="1")
+    assert keeper.set("a", beside.inode, {"offset_ns": HOUR})["pids"] == []
+    assert_all_clocks(beside.ask(), Line())
+
+
 def test_a_musl_program_is_bent(folder: Path, keeper: Keeper, run) -> None:
     node = run(compiled(folder, "shows", "-static", compiler="musl-gcc"))
     keeper.set("a", node.inode, {"offset_ns": HOUR})
