@@ -1,6 +1,6 @@
 """Quiet periods: times far from any fault, in which a run uses less CPU.
 
-Samples keep their rate. Only the heartbeats that date faults and the runner's own timers slow down.
+Samples keep their rate. Only the probes that verify faults and the runner's own timers slow down.
 """
 
 from __future__ import annotations

@@ -6,7 +6,6 @@ from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from math import inf
-from statistics import median_high
 
 Span = tuple[float, float]
 
@@ -106,7 +105,9 @@ class Visibility:
 
 
 def _interval_s(polls: Sequence[Span]) -> float:
-    return median_high(b - a for (_, a), (_, b) in pairwise(polls[-6:]))
+    """Return the upper median of the last five intervals."""
+    intervals = sorted([b[1] - a[1] for a, b in pairwise(polls[-6:])])
+    return intervals[len(intervals) // 2]
 
 
 def subtract(span: Span, others: Iterable[Span]) -> Iterator[Span]:

@@ -142,6 +142,7 @@ class Monitor:
         routes = read_routes(request.fields.get("routes"))
         request.ok({"pairs": self._beats.watch(pairs, hz, patience, mark, ports, routes)})
         self._sweeper.patience = patience
+        self._observer.is_quiet = False
 
     def _do_processes(self, request: Request) -> None:
         at = monotonic()
@@ -254,6 +255,7 @@ class Monitor:
     def _do_silence(self, request: Request) -> None:
         self._beats.expect_silence(request.fields["cut"])
         self._beats.set_slow(bool(request.fields.get("slow")))
+        self._observer.is_quiet = self._beats.is_slow
         request.ok({})
 
     def _do_logs(self, request: Request) -> None:

@@ -11,10 +11,11 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from faults.agent.conditions.limits.cgroup_hierarchies import CPU, Hierarchy, find, read, with_controller
-from faults.agent.monitor.open_files import OpenFiles
+from faults.agent.monitor.open_files import MAX_BYTES, OpenFiles
 
 MAX_THREADS = 32
 """The most threads of one node whose run-queue delay is read."""
+MAX_MEMBERSHIPS = 64
 _TICKS = os.sysconf("SC_CLK_TCK")
 _CPU_COUNT = os.cpu_count() or 1
 _FULL = re.compile(rb"^full .*total=([0-9]+)", re.MULTILINE)
@@ -59,6 +60,8 @@ class KernelDelays:
         self._own = self._cgroups(os.getpid())
         self._cpus = len(os.sched_getaffinity(0))
         self._files = OpenFiles()
+        self._folders: dict[bytes, list[str]] = {}
+        """The contents of ``/proc/PID/cgroup`` → the folders that they name."""
 
     def capacity(self) -> float:
         """Return the cores that the nodes can use. A quota below one core counts as a shortage."""
@@ -85,7 +88,7 @@ class KernelDelays:
             cpu_s[pid] = sum(map(int, fields[11:15])) / _TICKS  # with its finished children
             for thread in threads[: MAX_THREADS - len(times)]:
                 times[thread] = self.thread(f"{pid}/task/{thread}")
-        limits = {group for pid in list(cpu_s)[:1] for group in self._cgroups(pid)} - set(self._own)
+        limits = {group for pid in list(cpu_s)[:1] for group in self._cached_cgroups(pid)} - set(self._own)
         return NodeDelays(cpu_s, times, sum(map(self._throttled_s, limits)))
 
     def thread(self, task: str) -> ThreadTimes:
@@ -100,6 +103,16 @@ class KernelDelays:
     def _throttled_s(self, cgroup: str) -> float:
         found = _THROTTLED.search(self._files.read(cgroup + "/cpu.stat"))
         return int(found[2]) / (1e6 if found[1] == b"usec" else 1e9) if found else 0.0
+
+    def _cached_cgroups(self, pid: int) -> list[str]:
+        membership = self._files.read(f"/proc/{pid}/cgroup")
+        if len(membership) == MAX_BYTES:  # it may be truncated
+            return self._cgroups(pid)
+        if not self._folders.get(membership):
+            if len(self._folders) > MAX_MEMBERSHIPS:
+                self._folders.clear()
+            self._folders[membership] = self._cgroups(pid)
+        return self._folders[membership]
 
     def _cgroups(self, pid: int) -> list[str]:
         """Return the folders of a process's CPU cgroup and of its ancestors."""

@@ -24,6 +24,8 @@ from faults.agent.monitor.queries.router import QueryRouter
 
 SCANNED_NODES = 16
 """The largest network for which every sample includes a reachability scan."""
+QUIET_SCAN_S = 5.0
+"""The interval of those scans while no fault is near and all heartbeats pass."""
 CALM_S = 5.0
 """After this long without a change, larger networks read connections only every second sample."""
 LISTENED_S = 5.0
@@ -120,6 +122,9 @@ class RoundObserver:
         self._processes: dict[str, ProcessSummary] = {}  # last reported
         self._seen: dict[str, ProcessSummary] = {}  # in this round
         self._sweeping = False
+        self._scanned_at = 0.0
+        self.is_quiet = False
+        """Whether the runner has announced a period without faults."""
         self._stirred = 0.0
         self._skips = False
         """Whether this round leaves the connections out."""
@@ -188,7 +193,9 @@ class RoundObserver:
         self._table = None
         self._left = 1
         self._due = due
-        if wanted.sweep and len(self._nodes) <= SCANNED_NODES and not self._nodes.far:
+        is_scan_due = not self.is_quiet or now - self._scanned_at > QUIET_SCAN_S
+        if wanted.sweep and is_scan_due and len(self._nodes) <= SCANNED_NODES and not self._nodes.far:
+            self._scanned_at = now
             self._sweep(this)
         is_calm = now - self._stirred > CALM_S and len(self._nodes) > SCANNED_NODES
         self._skips = is_calm and not self._skips
