@@ -18,6 +18,7 @@ from runner.campaigns import scheduler
 from runner.campaigns.gate.folder import GateFolderError, create_folder
 from runner.campaigns.run_discovery import find
 from runner.campaigns.summary import summarize
+from runner.engine.run import RunOptions
 from runner.limits import MAX_JOBS
 from runner.records.exit_codes import HELD
 
@@ -87,6 +88,10 @@ class Session:
         validate_targets(self._export)
         self.exports: Exports | None = None
         self._processes: list[scheduler.TrialProcesses] = []
+
+    def trial_options(self, *, keep_failed: bool = False, seed: int | None = None) -> RunOptions:
+        """Return the options that all trials share."""
+        return RunOptions(allow_exec=self.allow_exec, keep_failed=keep_failed, seed=seed)
 
     def note(self, text: str) -> None:
         """Print a progress line."""

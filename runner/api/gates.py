@@ -102,7 +102,7 @@ def gate(
             baseline=before,
             results=listed,
             whole=run_all,
-            words=["--allow-exec"] * session.allow_exec + ["--keep-failed"] * keep_failed,
+            options=session.trial_options(keep_failed=keep_failed),
             told=output.trial_reporter(earlier, quiet=session.quiet),
             note=session.note,
             trials=lambda: session.processes(

@@ -13,6 +13,8 @@ from runner.api.errors import error_of
 from runner.api.loading import lease_seconds, parse_pairs, wall_seconds
 from runner.api.stored_run import Run
 from runner.engine.control.run_process import RunProcess
+from runner.engine.run import RunOptions
+from runner.engine.trial_request import CHILD, TrialRequest
 from runner.records import exit_codes
 
 Source = str | os.PathLike[str] | Mapping[str, Any]
@@ -58,7 +60,7 @@ def run(
     return finished_run(process)
 
 
-def start(scenario: Source, options: Options, **engine: object) -> RunProcess:
+def start(scenario: Source, options: Options, **engine: Any) -> RunProcess:
     """Validate the options and start a trial's process. ``engine`` holds further ``RunOptions``."""
     if unknown := sorted(options.keys() - Options.__optional_keys__):
         raise TypeError(f"unknown option '{unknown[0]}': use {', '.join(Options.__annotations__)}")
@@ -70,26 +72,27 @@ def start(scenario: Source, options: Options, **engine: object) -> RunProcess:
         "lease_s": None if lease is None else lease_seconds("lease", duration(lease)),
         "allow_exec": options.get("allow_exec") is True,
     }
-    given = {
-        "scenario": to_json(scenario) if isinstance(scenario, Mapping) else os.path.expanduser(scenario),
-        "params": parse_pairs("--param", assignments("params", options.get("params"))),
-        "sets": assignments("overrides", options.get("overrides")),
-        "network": os.path.expanduser(network) if (network := options.get("network")) else None,
-        "out": os.path.expanduser(options.get("out", "runs")),
-        "progress": bool(options.get("progress")),
-        "options": engine,
-    }
-    return RunProcess("runner.api.trial_process", given)
+    request = TrialRequest(
+        to_json(scenario) if isinstance(scenario, Mapping) else os.path.expanduser(scenario),
+        os.path.expanduser(options.get("out", "runs")),
+        RunOptions(**engine),
+        os.path.expanduser(options.get("network") or ""),
+        parse_pairs("--param", assignments("params", options.get("params"))),
+        parse_pairs("--set", assignments("overrides", options.get("overrides"))),
+        network_only=bool(engine.get("led")),
+        progress=bool(options.get("progress")),
+    )
+    return RunProcess(CHILD, request.to_json())
 
 
 def finished_run(process: RunProcess) -> Run:
     """Return the run of a process that has exited, or raise the error that ended it."""
     __tracebackhide__ = True
-    outcome = process.over or {"exit_code": exit_codes.ABORTED, "message": process.exit_reason}
-    if outcome["exit_code"] in (exit_codes.HELD, exit_codes.VIOLATED, exit_codes.INCONCLUSIVE):
+    code = process.over.get("exit_code", exit_codes.ABORTED)
+    if code in (exit_codes.HELD, exit_codes.VIOLATED, exit_codes.INCONCLUSIVE):
         return Run(process.run)
     folder = process.run if process.run.name and process.run.is_dir() else None
-    raise error_of(outcome["exit_code"], [outcome.get("message", ""), *outcome.get("problems", ())], folder)
+    raise error_of(code, process.reasons or [process.exit_reason], folder)
 
 
 def abort(process: RunProcess, cause: BaseException) -> None:

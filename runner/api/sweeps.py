@@ -58,7 +58,6 @@ def sweep(
             asked, done = sweep_setup.load_resumed(path, times)
     gate, folder, jobs = asked.gate(), SweepFolder(path, asked), session.jobs or 1
     session.note(f"{_describe_size(asked, len(gate.series))}; {path}")
-    words = ["--allow-exec"] * session.allow_exec + ["--keep-failed"] * keep_failed
     with session.running():
         gate = ChartPins(path).apply(gate, path)
         scheduler = CampaignScheduler(
@@ -66,7 +65,7 @@ def sweep(
             folder,
             parallel=jobs,
             results=done,
-            words=[*words, *(["--seed", str(asked.seed)] if asked.seed is not None else [])],
+            options=session.trial_options(keep_failed=keep_failed, seed=asked.seed),
             whole=True,
             told=output.trial_reporter(len(done), quiet=session.quiet),
             trials=lambda: session.processes(jobs),

@@ -31,6 +31,17 @@ class TrialResult:
     unsupported: Mapping[str, str] = field(default_factory=dict)
 
 
+def placeholder_verdict(done: TrialResult) -> dict[str, Any]:
+    """Return an inconclusive placeholder for a trial without a verdict, so that it cannot pass."""
+    return {
+        "scenario": {"name": Path(done.label).stem},
+        "verdict": "inconclusive",
+        "exit_code": done.exit_code,
+        "reasons": [done.message or "the trial produced no verdict"],
+        **({"unsupported": done.unsupported} if done.unsupported else {}),
+    }
+
+
 def complete_trial(label: str, scenario: Scenario, outcome: Outcome, *, warn: Warn) -> TrialResult:
     """Write the reports of a trial that has ended, and return its result."""
     if outcome.directory is None:

@@ -1,21 +1,28 @@
-"""The subprocess in which the API runs a trial: ``python -m runner.api.trial_process``.
+"""The entry point of every trial's subprocess. It reads a ``TrialRequest``; see ``run_process``.
 
 The caller's event loop, threads and debugger can thus neither delay sampling nor prevent the heal.
 """
 
 from __future__ import annotations
 
+import atexit
+import gc
 from collections.abc import Mapping
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+from runner.api.diagnostic_log import diagnostic_log
 from runner.api.errors import InputError, SeatrialError
-from runner.api.loading import plan_problems, with_example_hint
-from runner.api.trial import complete_trial
+from runner.api.export_targets import open_exports
+from runner.api.loading import plan_problems, refuse, with_example_hint
+from runner.api.trial import complete_trial, placeholder_verdict
 from runner.engine.control.run_process import emit, serve
 from runner.engine.exec_policy import exec_problems
-from runner.engine.run import Listener, RunOptions, run_scenario
+from runner.engine.run import Listener, run_scenario
 from runner.engine.stop_signals import Stop
+from runner.engine.trial_request import TrialRequest
+from runner.judge.outcome import fault_summary
 from runner.networks import drivers
 from runner.networks.base import NetworkError
 from runner.plan import edits
@@ -29,39 +36,67 @@ from runner.scenario.file_kinds import top_level_keys
 from runner.scenario.model import Scenario
 
 
-def _run(given: Mapping[str, Any], stop: Stop) -> dict[str, Any]:
-    options, out = RunOptions(**given["options"]), Path(given["out"])
+def _run(task: Mapping[str, Any], stop: Stop) -> dict[str, Any]:
+    """Run a request, and return its outcome. ``events`` is a pipe to a parent that exports them."""
+    request = TrialRequest.from_json({key: value for key, value in task.items() if key != "events"})
     try:
-        scenario = _load(given, options)
-        listener = _listener(out, progress=given["progress"])
-        outcome = run_scenario(scenario, out=out, options=options, listener=listener, stop=stop)
+        with open_exports((), task.get("events")) as exports:
+            over = _run_trial(request, stop, [exports.feed] if exports else [])
+            if exports and "run" in over["document"]:
+                exports.emit_verdict(over["document"])
+            return over
     except SeatrialError as error:
         return {"exit_code": error.exit_code, "problems": error.reasons}
     except (NetworkError, DirectoryError, JournalError) as error:
         return {"exit_code": ABORTED, "message": str(error)}
-    if options.led and outcome.directory:  # the caller has added steps and expectations
+
+
+def _run_trial(request: TrialRequest, stop: Stop, listeners: list[Listener]) -> dict[str, Any]:
+    scenario, out = _load(request), Path(request.out)
+    reporter = ProgressReporter() if request.progress else None
+
+    def listen(event: Mapping[str, Any]) -> None:
+        if event["event"] == "run":
+            emit(run=str((out / event["run"]).absolute()))
+        for line in reporter.feed(event) if reporter else ():
+            emit(note=line.show(Paint(False)))
+        for listener in listeners:
+            listener(event)
+
+    with ExitStack() as stack:
+        if request.verbose:
+            listeners.append(stack.enter_context(diagnostic_log(scenario, out)))
+        outcome = run_scenario(scenario, out=out, options=request.options, listener=listen, stop=stop)
+    if request.options.led and outcome.directory:  # the caller has added steps and expectations
         scenario = load(RunDirectory(outcome.directory).scenario).scenario or scenario
     result = complete_trial(scenario.name, scenario, outcome, warn=lambda text: emit(note=text))
-    problems = [*outcome.problems, *(outcome.verdict.reasons if outcome.verdict else ())]
-    message = "" if any(result.message in problem for problem in problems) else result.message
-    return {"exit_code": result.exit_code, "message": message, "problems": problems}
+    verdict = outcome.verdict
+    return {
+        "exit_code": result.exit_code,
+        "message": result.message,
+        "problems": outcome.problems,
+        "verdict": verdict.verdict if verdict else None,
+        "reasons": verdict.reasons if verdict else (),
+        **({"faults": fault_summary(verdict.faults)} if verdict and not verdict.expectations else {}),
+        "document": result.verdict or placeholder_verdict(result),
+    }
 
 
-def _load(given: Mapping[str, Any], options: RunOptions) -> Scenario:
+def _load(request: TrialRequest) -> Scenario:
     """Load and validate the scenario as ``seatrial run`` does. Raises InputError and NetworkError."""
-    source, file = given["scenario"], None
-    if isinstance(source, str):
-        file = source
-        source = Path(file)
-    keys = top_level_keys(source) if file else source.keys()
-    if options.led and keys and keys.isdisjoint({"seatrial", "network"}):  # only a network
-        source = {"seatrial": 1, "network": str(source.absolute()) if file else source}
+    options, source = request.options, request.scenario
+    file = Path(source) if isinstance(source, str) else None
+    content = Path(source) if isinstance(source, str) else source
+    if request.network_only:
+        keys = top_level_keys(content) if isinstance(content, Path) else content.keys()
+        if keys and set(keys).isdisjoint({"seatrial", "network"}):
+            content = {"seatrial": 1, "network": str(file.absolute()) if file else source}
     loaded = load(
-        source,
-        file=file,
-        params=given["params"],
-        sets=given["sets"],
-        network=given["network"],
+        content,
+        file=str(source) if file else request.label,
+        params=request.params,
+        sets=[f"{path}={value}" for path, value in request.sets.items()],
+        network=request.network or None,
         survey=drivers.survey,
         allow_exec=options.allow_exec,
     )
@@ -69,28 +104,16 @@ def _load(given: Mapping[str, Any], options: RunOptions) -> Scenario:
         emit(note=clean(line))
     if (scenario := loaded.scenario) is None:
         raise InputError(*(str(with_example_hint(problem)) for problem in loaded.problems))
-    if options.led:
+    if request.network_only:
         try:
             scenario = edits.without_steps(scenario)
         except edits.InvalidStep as error:
             raise InputError(f"{scenario.file}: network() ignores the file's timeline: {error}") from None
-    problems = [] if options.allow_exec else exec_problems(scenario)
-    if problems := problems or plan_problems(Path(scenario.file), scenario, options.seed)[0]:
-        raise InputError(*(str(problem).replace("--allow-exec", "allow_exec=True") for problem in problems))
+    refuse([] if options.allow_exec else exec_problems(scenario))
+    refuse(plan_problems(Path(scenario.file), scenario, options.seed)[0])
     return scenario
 
 
-def _listener(out: Path, *, progress: bool) -> Listener:
-    reporter = ProgressReporter()
-
-    def listen(event: Mapping[str, Any]) -> None:
-        if event["event"] == "run":
-            emit(run=str((out / event["run"]).absolute()))
-        for line in reporter.feed(event) if progress else ():
-            emit(note=line.show(Paint(False)))
-
-    return listen
-
-
 if __name__ == "__main__":
+    atexit.register(gc.freeze)  # skips a full garbage collection at shutdown
     serve(_run, orphaned="the Python process that started the run has ended")

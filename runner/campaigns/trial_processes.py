@@ -21,13 +21,16 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from types import FrameType, TracebackType
-from typing import IO, Generic, Self, TypeVar
+from typing import IO, Any, Generic, Self, TypeVar
 
 from faults.agent.kernel import syscalls
+from runner.campaigns.model import GateTrial, Series
+from runner.engine.control.run_process import child_command
 from runner.engine.stop_signals import LEADER, STOP_SIGNALS
+from runner.engine.trial_request import CHILD, TrialRequest, flags_of
 from runner.exporters.event_pipe import EventPipeReader
 from runner.exporters.exporter import RUN_KEY, Event
-from runner.records.exit_codes import BAD_INPUT
+from runner.records.exit_codes import ABORTED, BAD_INPUT, HELD, VIOLATED
 
 POLL_INTERVAL_S = 0.2
 
@@ -82,14 +85,14 @@ class ProcessExit(Generic[Key]):
 
 
 @dataclass
-class _Child(Generic[Key]):
-    key: Key
+class _Child:
     process: subprocess.Popen[bytes]
     out: IO[bytes]
     err: IO[bytes]
     ended: int
     """A pidfd, which becomes readable when the process exits."""
-    told: EventPipeReader | None
+    events: EventPipeReader | None
+    key: Any = None
     run: str = ""
 
 
@@ -107,7 +110,9 @@ class Processes(Generic[Key]):
 
     def __init__(self, heard: EventCallback | None = None, *, side_by_side: bool = False) -> None:
         self._heard, self._side_by_side = heard, side_by_side
-        self._running: dict[int, _Child[Key]] = {}
+        self._running: dict[int, _Child] = {}
+        self._spare: _Child | None = None
+        """A trial process that has no request yet."""
         self._before: dict[signal.Signals, object] = {}
         self._deferred: list[int] | None = None
         """The signals that arrived while a child was starting, and so could not be forwarded to it."""
@@ -132,11 +137,67 @@ class Processes(Generic[Key]):
             self.stop("error")
         while len(self):
             self.wait()
+        if self._spare:
+            _discard(self._spare)
+            self._spare = None
         for number, handler in self._before.items():
             signal.signal(number, handler)  # type: ignore[arg-type]
 
     def __len__(self) -> int:
         return len(self._running)
+
+    def submit(
+        self: Processes[Any], trial: GateTrial, request: TrialRequest, words: Sequence[str] = ()
+    ) -> None:
+        """Start a trial. With further flags, or in a subclass that starts trials itself, call ``begin``."""
+        if words or self._is_customised:
+            series = Series(
+                trial.series, str(request.scenario), 1, request.network, request.params, request.sets
+            )
+            flags = [*words, *flags_of(request.options, verbose=request.verbose)]
+            self.begin(trial, series, out=Path(request.out), words=flags, run=request.options.name)
+            return
+        with self._signals_deferred():
+            self.prestart()
+            child, self._spare = self._spare, None
+            assert child is not None
+            child.key, self._running[child.ended] = trial, child
+            task = {**request.to_json(), "events": child.events and child.events.write_fd}
+            assert child.process.stdin is not None
+            with suppress(BrokenPipeError), child.process.stdin as stdin:
+                stdin.write(json.dumps(task).encode() + b"\n")
+
+    def prestart(self) -> None:
+        """Start the next trial's process now, so that it has done its imports when its request arrives."""
+        if self._spare and self._spare.process.poll() is not None:
+            _discard(self._spare)
+            self._spare = None
+        if not (self._spare or self._is_customised):
+            events = EventPipeReader() if self._heard else None
+            self._spare = _spawn(child_command(CHILD), subprocess.PIPE, None, events, self.inherited)
+            if events:
+                events.started()
+
+    @property
+    def _is_customised(self) -> bool:
+        return (type(self).begin, type(self).start_trial) != (Processes.begin, Processes.start_trial)
+
+    def begin(
+        self: Processes[Any],
+        trial: GateTrial,
+        series: Series,
+        *,
+        out: Path,
+        words: Sequence[str],
+        run: str = "",
+    ) -> None:
+        """Start ``seatrial run`` with the flags ``words``. Its folder is made in ``out``, named ``run``."""
+        argv = ["run", series.file, "--json", "--quiet", "--out", str(out), *words]
+        argv += ["--run-name", run] if run else []
+        argv += ["--network", series.network] if series.network else []
+        argv += [w for name, value in series.params.items() for w in ("--param", f"{name}={value}")]
+        argv += [w for path, value in series.sets.items() for w in ("--set", f"{path}={value}")]
+        self.start_trial(trial, seatrial(*argv))
 
     def start_trial(self, key: Key, argv: Sequence[str]) -> None:
         """Start a trial (``seatrial run …``)."""
@@ -158,20 +219,9 @@ class Processes(Generic[Key]):
         keep: Sequence[int] = (),
     ) -> None:
         """Start a command in its own session, so that Ctrl-C reaches it only once, via this process."""
-        out, err = tempfile.TemporaryFile(), tempfile.TemporaryFile()  # noqa: SIM115 - read when it is over
         with self._signals_deferred():
-            process = subprocess.Popen(
-                argv,
-                cwd=folder,
-                stdin=subprocess.DEVNULL,
-                stdout=out,
-                stderr=err,
-                env={**os.environ, LEADER: str(os.getpid())},
-                start_new_session=True,
-                pass_fds=(told.write_fd, *keep) if told else keep,
-            )
-            ended = syscalls.pidfd_open(process.pid)
-            self._running[ended] = _Child(key, process, out, err, ended, told)
+            child = _spawn(argv, subprocess.DEVNULL, folder, told, keep)
+            child.key, self._running[child.ended] = key, child
 
     def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:
         """Return exited processes, waiting up to ``within_s`` for the first."""
@@ -181,8 +231,8 @@ class Processes(Generic[Key]):
             look = select.poll()
             for descriptor, child in self._running.items():
                 look.register(descriptor, select.POLLIN)
-                if child.told and child.told.is_open:
-                    look.register(child.told.read_fd, select.POLLIN)
+                if child.events and child.events.is_open:
+                    look.register(child.events.read_fd, select.POLLIN)
             ready = {descriptor for descriptor, _ in look.poll(max(until - time.monotonic(), 0) * 1000)}
             for child in self._running.values():
                 self._read_events(child)
@@ -201,22 +251,22 @@ class Processes(Generic[Key]):
         if self.cancel and self.cancel.is_set() and not self.stopped:
             self.stop("the stop event")
 
-    def _read_events(self, child: _Child[Key]) -> None:
+    def _read_events(self, child: _Child) -> None:
         """Forward a trial's pending events."""
-        for event in child.told.events() if child.told and self._heard else ():
+        for event in child.events.events() if child.events and self._heard else ():
             if event["event"] in ("run", "verdict"):
                 child.run = str(event["run"])
             self._forward_event(child, event)
 
-    def _forward_event(self, child: _Child[Key], event: Event) -> None:
+    def _forward_event(self, child: _Child, event: Event) -> None:
         if self._heard:
             self._heard({**event, RUN_KEY: child.run} if self._side_by_side else event)
 
-    def _ended(self, child: _Child[Key]) -> ProcessExit[Key]:
+    def _ended(self, child: _Child) -> ProcessExit[Key]:
         ended = _ended(child)
         self._read_events(child)
-        if child.told:
-            child.told.close()
+        if child.events:
+            child.events.close()
             now = datetime.now(UTC).isoformat()
             self._forward_event(child, {"event": "exit", "wall": now, "code": ended.code})
         return ended
@@ -241,12 +291,46 @@ class Processes(Generic[Key]):
             self.stop("Ctrl-C" if number == signal.SIGINT else signal.Signals(number).name)
 
 
-def _ended(child: _Child[Key]) -> ProcessExit[Key]:
+def _spawn(
+    argv: Sequence[str], stdin: int, folder: str | None, events: EventPipeReader | None, keep: Sequence[int]
+) -> _Child:
+    out, err = tempfile.TemporaryFile(), tempfile.TemporaryFile()  # noqa: SIM115 - read when it is over
+    process = subprocess.Popen(
+        argv,
+        cwd=folder,
+        stdin=stdin,
+        stdout=out,
+        stderr=err,
+        env={**os.environ, LEADER: str(os.getpid())},
+        start_new_session=True,
+        pass_fds=(events.write_fd, *keep) if events else keep,
+    )
+    return _Child(process, out, err, syscalls.pidfd_open(process.pid), events)
+
+
+def _discard(spare: _Child) -> None:
+    with spare.process:
+        spare.process.kill()
+    _ended(spare)
+    if spare.events:
+        spare.events.close()
+
+
+def _ended(child: _Child) -> ProcessExit[Any]:
     code = child.process.wait()
     os.close(child.ended)
-    texts = []
-    for file in (child.out, child.err):
-        with file:
-            file.seek(0)
-            texts.append(file.read().decode("utf-8", "replace"))
-    return ProcessExit(child.key, code, *texts)
+    with child.out, child.err:
+        out, err = (_content(file) for file in (child.out, child.err))
+    if child.process.stdin is None:
+        return ProcessExit(child.key, code, out, err)
+    try:
+        over = json.loads(out[out.rindex('{"over":') :].partition("\n")[0])["over"]
+    except ValueError:  # Python also exits with 1 after an exception
+        return ProcessExit(child.key, ABORTED if code in (HELD, VIOLATED) else code, "", err)
+    reasons = "\n".join([err.strip(), *over.get("problems", ()), over.get("message", "")])
+    return ProcessExit(child.key, code, json.dumps(over.get("document")), reasons)
+
+
+def _content(file: IO[bytes]) -> str:
+    file.seek(0)
+    return file.read().decode("utf-8", "replace")

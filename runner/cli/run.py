@@ -181,20 +181,16 @@ def run(
     if dry_run:
         _print_dry_run(zip(files, scenarios, strict=True), seed)
         return
-    also = {"--brief": brief, "--fail-early": fail_early, "--undisturbed": undisturbed, "--verbose": verbose}
-    also["--blind-spots"] = blind_spots
     if in_cluster:
         from runner.cli.shared import cluster_trial
+        from runner.engine.trial_request import flags_of
 
         if len(files) * repeat > 1 or options.keep != "never" or keep_failed:
             console.fail(
                 "--in-cluster runs a single trial, and cannot be used with --keep, --keep-on-violation "
                 "or --keep-failed"
             )
-        given = {"--seed": seed, "--timeout": timeout, "--lease": lease}
-        words = [str(word) for option in given.items() if option[1] is not None for word in option]
-        words += ["--allow-exec"] if allow_exec else []
-        words += [w for w, wanted in also.items() if wanted]
+        words = flags_of(options.engine, verbose=verbose)
         pod = cluster_trial.pod_options(pod_template, pod_timeout)
         with open_exports(export) as exports:
             cluster_trial.run(scenarios[0], replace(options, exports=exports), words, image=image, pod=pod)
@@ -206,15 +202,14 @@ def run(
     if jobs > 1 and len(work) > 1:
         from runner.campaigns.gate.gate_file import shared_network
         from runner.cli.shared import parallel_trials
+        from runner.engine.trial_request import TrialRequest
 
-        extra = [*(["--network", str(network)] if network else [])]
-        extra += ["--allow-exec"] * allow_exec + ["--keep-failed"] * keep_failed
-        extra += [w for w, wanted in also.items() if wanted]
-        extra += [w for p in param for w in ("--param", p)] + [w for s in sets for w in ("--set", s)]
+        pairs = inputs.parse_pairs("--param", param), inputs.parse_pairs("--set", sets)
+        template = TrialRequest("", str(out), options.engine, str(network or ""), *pairs, verbose=verbose)
         shared = [shared_network(s.network) for _, s in work]
         with open_exports(export) as exports:
             done, interrupted = parallel_trials.run_all(
-                [f for f, _ in work], options, extra,
+                [f for f, _ in work], options, (), template=template,
                 jobs=jobs, fail_fast=fail_fast, shared=shared, heard=event_callback(exports),
             )  # fmt: skip
     else:

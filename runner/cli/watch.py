@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from runner.campaigns.watch.history import HistoryEntry
     from runner.campaigns.watch.quiet_hours import QuietHours
     from runner.campaigns.watch.scheduler import WatchScheduler
+    from runner.engine.early_end import EarlyEndMode
     from runner.exporters.dispatcher import Exports
     from runner.scenario.model import Scenario
 
@@ -110,6 +111,7 @@ def watch(
     from runner.campaigns.watch.pacing import Pace
     from runner.campaigns.watch.preconditions import watched_network
     from runner.campaigns.watch.scheduler import WatchScheduler
+    from runner.engine.run import RunOptions
     from runner.records.run_directory import DirectoryError
 
     validate_targets(export, json=json)
@@ -134,7 +136,7 @@ def watch(
                     for name, s in scenarios.items()
                     if s.limits.time
                 },
-                words=[early, *(["--allow-exec"] if allow_exec else [])],
+                options=RunOptions(early=early, allow_exec=allow_exec),
                 told=_trial_reporter(
                     len(history.past), shares, outage_reporter(exports), json=json, quiet=quiet
                 ),
@@ -173,8 +175,8 @@ def _quiet_hours(hours: Sequence[str], days: str, zone: str) -> tuple[QuietHours
 
 def _load_series(
     files: Sequence[Path], network: Path | None, *, allow_exec: bool
-) -> tuple[Sequence[Series], dict[str, Scenario], str]:
-    """Return the series, their scenarios, and the flag that lets a trial end early."""
+) -> tuple[Sequence[Series], dict[str, Scenario], EarlyEndMode]:
+    """Return the series, their scenarios, and when a trial may end early."""
     from runner.campaigns.gate.gate_file import shared_network
     from runner.campaigns.model import Series
 
@@ -184,7 +186,7 @@ def _load_series(
     if gates:
         read = inputs.load_gate(gates[0], network, allow_exec=allow_exec)
         assert read.gate is not None
-        return read.gate.series, dict(read.scenarios), "--brief" if read.gate.brief else "--fail-early"
+        return read.gate.series, dict(read.scenarios), "decided" if read.gate.brief else "violated"
     found = inputs.load(files, network=network, allow_exec=allow_exec)
     inputs.require_plannable(zip(files, found, strict=True), None)
     place = str(network.absolute()) if network else ""
@@ -195,7 +197,7 @@ def _load_series(
     scenarios = {s.name: s for s in found}
     if len(scenarios) < len(found):
         console.fail("two scenarios have the same name: give each a unique 'name'")
-    return series, scenarios, "--fail-early"
+    return series, scenarios, "violated"
 
 
 def _wait_exporter(exports: Exports | None) -> Callable[[datetime, str, str], None]:

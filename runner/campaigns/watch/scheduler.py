@@ -10,12 +10,14 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 from runner.campaigns import trial_identity
 from runner.campaigns.history import LOST
 from runner.campaigns.model import GateTrial, Result, Series
 from runner.campaigns.resume import locked
-from runner.campaigns.scheduler import Key, TrialProcesses, result_of
+from runner.campaigns.scheduler import TrialProcesses, request_for, result_of
+from runner.campaigns.trial_pool import TrialPool
 from runner.campaigns.trial_processes import ProcessExit
 from runner.campaigns.trial_results import read_result
 from runner.campaigns.watch.error_budget import ErrorBudget
@@ -23,6 +25,7 @@ from runner.campaigns.watch.history import History, HistoryEntry, HistoryError
 from runner.campaigns.watch.pacing import HEAL_S, HEALTH_CHECK_INTERVAL_S, Pace, next_trial
 from runner.campaigns.watch.quiet_hours import TrialWindow
 from runner.campaigns.watch.retention import KEEP_ALL, Retention, apply_retention, is_full
+from runner.engine.run import RunOptions
 from runner.exporters.exporter import UNHEALTHY_NETWORK
 from runner.plan.descriptions import format_time
 from runner.records.exit_codes import BAD_INPUT, NOT_HEALED
@@ -55,11 +58,12 @@ class WatchScheduler:
         waits: Callable[[datetime, str, str], None] = lambda until, why, detail: None,
         now: Callable[[], datetime] = wall_clock,
         trials: Callable[[], TrialProcesses] = TrialProcesses,
+        options: RunOptions | None = None,
     ) -> None:
         self._series, self._history, self._pace = {s.name: s for s in series}, history, pace
         self._budgets, self._kept, self._limits = budgets, kept, limits or {}
         self._words, self._told, self._note, self._waits = list(words), told, note, waits
-        self._now, self._trials = now, trials
+        self._now, self._trials, self._options = now, trials, options or RunOptions()
         self._inputs: dict[str, trial_identity.Identity] = {}
         self.spent = ""
         """Why the error budget is exhausted; empty if it is not."""
@@ -72,6 +76,7 @@ class WatchScheduler:
         """Resume from the history, and run until a budget is exhausted or another stop condition is met."""
         with locked(self._history.path, self._note) as lock, self._trials() as processes:
             processes.inherited = (lock,)
+            pool = TrialPool(processes, words=self._words, note=self._note)
             self._recover()
             while not (processes.stopped or self.ended_by):
                 self._apply_retention()
@@ -91,8 +96,10 @@ class WatchScheduler:
                         _first_reason(past[-1].result) if why == UNHEALTHY_NETWORK else "",
                     )
                     self._wait(opening.begins, processes)
+                elif pool.has_room(self._series[trial.series].network_key):
+                    self._run_trial(trial, opening, pool)
                 else:
-                    self._run_trial(trial, opening, processes)
+                    pool.wait(SIGNAL_POLL_S)
             if processes.stopped:
                 self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
 
@@ -108,7 +115,7 @@ class WatchScheduler:
                 self._note(f"{folder.name} was missing from the history, and is counted now")
                 self._record_trial(HistoryEntry(ended - timedelta(seconds=result.took_s), ended, result))
 
-    def _result(self, trial: GateTrial, ended: ProcessExit[Key], earlier: Sequence[Path]) -> Result:
+    def _result(self, trial: GateTrial, ended: ProcessExit[Any], earlier: Sequence[Path]) -> Result:
         """Read a trial's result, also if its process died before it named its folder."""
         result = result_of(trial, ended, self._history.trials)
         if not result.run and (new := [path for path in self._history.unlisted() if path not in earlier]):
@@ -139,25 +146,26 @@ class WatchScheduler:
         while not processes.stopped and (left := (until - self._now()).total_seconds()) > 0:
             processes.wait(min(left, SIGNAL_POLL_S))
 
-    def _run_trial(self, trial: GateTrial, opening: TrialWindow, processes: TrialProcesses) -> None:
+    def _run_trial(self, trial: GateTrial, opening: TrialWindow, pool: TrialPool) -> None:
         """Run one trial, with a timeout that ends it before quiet hours. Raises HistoryError."""
         self._refuse_full_disk()
-        began, words = self._now(), list(self._words)
+        began, series = self._now(), self._series[trial.series]
         lasts = opening.left_s(began) - HEAL_S
         is_cut = lasts < self._limits.get(trial.series, float("inf"))
-        if is_cut:
-            words += ["--timeout", f"{lasts:.3f}s"]
+        options = replace(self._options, timeout_s=lasts if is_cut else None)
         earlier = self._history.unlisted()
-        processes.begin(trial, self._series[trial.series], out=self._history.trials, words=words)
-        found: list[ProcessExit[Key]] = []
-        while not found:
-            found = processes.wait()
+        pool.offer(trial, request_for(series, self._history.trials, options), series.network_key)
+        found: list[ProcessExit[GateTrial]] = []
+        while pool.is_busy:
+            found = pool.wait()
+        if not found:
+            return  # a signal came first
         ended = self._now()
         result = self._result(trial, found[0], earlier)
         self.left_fault = result.exit_code == NOT_HEALED
         if self.left_fault:
             self.ended_by = f"{trial} left a fault behind; run 'seatrial heal' to remove it"
-        elif processes.stopped and not result.counts:
+        elif pool.processes.stopped and not result.counts:
             return  # cancelled: the trial runs again on resume
         if is_cut and result.outcome == "inconclusive" and result.took_s >= lasts:
             result = replace(result, unwell=False)

@@ -12,11 +12,13 @@ import typer
 
 from runner.api import manifest
 from runner.api.trial import TrialResult as TrialResult
+from runner.api.trial import placeholder_verdict as placeholder_verdict
 from runner.cli.shared import console
 from runner.records import exit_codes
 from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
+    from runner.engine.run import RunOptions
     from runner.exporters.dispatcher import Exports
 
 
@@ -45,6 +47,13 @@ class TrialOptions:
     """Whether more than one trial was requested, regardless of how many ran."""
     verbose: bool = False
     blind_spots: bool = False
+
+    @property
+    def engine(self) -> RunOptions:
+        """The options that the engine takes."""
+        from runner.engine.run import RunOptions
+
+        return RunOptions(**{k: v for k, v in vars(self).items() if k in RunOptions.__annotations__})
 
 
 def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool = False) -> NoReturn:
@@ -98,14 +107,3 @@ def _report(done: list[TrialResult], options: TrialOptions) -> None:
         and only.exit_code in (exit_codes.ABORTED, exit_codes.NOT_HEALED)
     ):
         console.note(f"seatrial: {clean(only.message)}")
-
-
-def placeholder_verdict(done: TrialResult) -> dict[str, Any]:
-    """Return an inconclusive placeholder for a trial without a verdict, so that it cannot pass."""
-    return {
-        "scenario": {"name": Path(done.label).stem},
-        "verdict": "inconclusive",
-        "exit_code": done.exit_code,
-        "reasons": [done.message or "the trial produced no verdict"],
-        **({"unsupported": done.unsupported} if done.unsupported else {}),
-    }

@@ -23,27 +23,14 @@ Listener = Callable[[Mapping[str, Any]], None]
 
 def engine(scenario: Scenario, options: TrialOptions, listener: Listener) -> Outcome:
     """Import and call ``run_scenario``; tests replace this function."""
-    from runner.engine.run import RunOptions, run_scenario
+    from runner.engine.run import run_scenario
 
-    how = RunOptions(
-        seed=options.seed,
-        choices=options.choices,
-        lease_s=options.lease_s,
-        keep=options.keep,
-        timeout_s=options.timeout_s,
-        early=options.early,
-        undisturbed=options.undisturbed,
-        name=options.name,
-        keep_failed=options.keep_failed,
-        allow_exec=options.allow_exec,
-        blind_spots=options.blind_spots,
-    )
-    return run_scenario(scenario, out=options.out, options=how, listener=listener)
+    return run_scenario(scenario, out=options.out, options=options.engine, listener=listener)
 
 
 def run_trial(label: str, scenario: Scenario, options: TrialOptions) -> TrialResult:
     """Run one trial in this process, show its progress on stderr, and write its reports."""
-    from runner.cli.shared.diagnostic_log import diagnostic_log
+    from runner.api.diagnostic_log import diagnostic_log
     from runner.cli.shared.progress_display import show_progress
     from runner.records.journal import JournalError
     from runner.records.run_directory import DirectoryError

@@ -20,10 +20,19 @@ from typing import Any
 
 import runner
 from runner.engine.control.client import ControlError, is_listening, request
-from runner.engine.stop_signals import Stop
+from runner.engine.stop_signals import LEADER, Stop
 
 POLL_INTERVAL_S = 0.05
 FINISH_WITHIN_S = 60.0
+_ROOT = str(Path(runner.__file__).parents[1])
+
+
+def child_command(module: str) -> list[str]:
+    """Return the command that runs a module of this installation, whatever the working directory holds."""
+    start = (
+        "import runpy, sys; sys.path.insert(0, sys.argv[2]); runpy.run_module(sys.argv[1], {}, '__main__')"
+    )
+    return [sys.executable, "-P", "-c", start, module, _ROOT]
 
 
 class RunProcess:
@@ -31,10 +40,9 @@ class RunProcess:
 
     def __init__(self, module: str, task: Mapping[str, Any]) -> None:
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 - it lives as long as the program
-        root = str(Path(runner.__file__).parents[1])
-        path = os.pathsep.join([root, *filter(None, [os.environ.get("PYTHONPATH")])])
+        path = os.pathsep.join([_ROOT, *filter(None, [os.environ.get("PYTHONPATH")])])
         self._process = subprocess.Popen(
-            [sys.executable, "-P", "-m", module],
+            child_command(module),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._stderr,
@@ -88,10 +96,14 @@ class RunProcess:
         """The reason that the subprocess ended; empty while it is running."""
         if not self.wait(0) and not self.over:
             return ""
-        problems = [str(p) for p in self.over.get("problems", ())]
-        return (
-            "; ".join([str(self.over.get("message") or ""), *problems]).strip("; ") or self._last_error_line
-        )
+        return "; ".join(self.reasons) or self._last_error_line
+
+    @property
+    def reasons(self) -> list[str]:
+        """The outcome's message, unless another reason contains it, with its problems and reasons."""
+        others = [str(one) for key in ("problems", "reasons") for one in self.over.get(key, ())]
+        message = str(self.over.get("message") or "")
+        return [message, *others] if message and not any(message in one for one in others) else others
 
     def await_steady(self) -> str:
         """Wait for the steady state; return an error message, or an empty string on success."""
@@ -114,18 +126,24 @@ class RunProcess:
 
 
 def serve(work: Callable[[Mapping[str, Any], Stop], Mapping[str, Any]], *, orphaned: str) -> None:
-    """Run the child's side. ``orphaned`` is the stop reason for EOF."""
+    """Run the child's side. ``orphaned`` is the stop reason for EOF, unless the task has one."""
     sys.stdout = sys.stderr  # keep stray output out of the protocol
     # Not sys.stdin: a thread that is still reading it would abort the interpreter's shutdown.
     parent = os.fdopen(os.dup(0), "rb")
-    task, stop = json.loads(parent.readline()), Stop()
-    threading.Thread(
-        target=lambda: stop.ask(parent.readline().decode().strip() or orphaned), daemon=True
-    ).start()
-    emit(over=work(task, stop))
+    if not (line := parent.readline()):
+        return
+    task, stop = json.loads(line), Stop()
+    orphaned = task.pop("orphaned", orphaned)
+    if os.environ.get(LEADER) != str(os.getppid()):  # a pool stops its trials with signals
+        threading.Thread(
+            target=lambda: stop.ask(parent.readline().decode().strip() or orphaned), daemon=True
+        ).start()
+    over = work(task, stop)
+    emit(over=over)
+    sys.exit(over.get("exit_code"))
 
 
 def emit(**what: Any) -> None:
     """Send a message to the parent."""
-    with contextlib.suppress(BrokenPipeError):
+    with contextlib.suppress(OSError):
         print(json.dumps(what), file=sys.__stdout__, flush=True)

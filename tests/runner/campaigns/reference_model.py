@@ -19,7 +19,7 @@ from pathlib import Path
 
 import pytest
 
-from runner.campaigns import resume, scheduler
+from runner.campaigns import resume, scheduler, trial_pool
 from runner.campaigns.gate import state
 from runner.campaigns.gate.folder import GateFolder, GateFolderError
 from runner.campaigns.model import Baseline, Gate, Reset, Rules, Series
@@ -86,7 +86,7 @@ class GateHistory:
         answer = "never decided"
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(RunDirectory, "write", lambda *arguments: self._write(*arguments))
-            patch.setattr(scheduler, "LOCK_EXPIRY_S", 0)
+            patch.setattr(trial_pool, "LOCK_EXPIRY_S", 0)
             patch.setattr("os.fsync", lambda descriptor: None)
             # Parsing the same scenario again would take most of the time.
             patch.setattr(resume, "scenario_of", lambda series: self._project.scenario())

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import pytest
 
-from runner.campaigns import scheduler as courses
+from runner.campaigns import trial_pool, trial_processes
 from runner.campaigns.gate.folder import GateFolder, read
 from runner.campaigns.model import Reset, Series
 from runner.campaigns.scheduler import CampaignScheduler
@@ -18,9 +18,8 @@ from tests.runner.campaigns.builders import gate
 STAND_IN = """
 import json, os, sys, time
 from pathlib import Path
-words = sys.argv[1:]
-here = Path(words[words.index("--out") + 1])
-name = Path(words[1]).stem
+request = json.loads(sys.stdin.readline())
+here, name = Path(request["out"]), Path(request["scenario"]).stem
 with open(here.parent / "log", "a") as log: log.write(f"{name} begins\\n")
 while "together" in json.loads((here.parent.parent / "outcomes").read_text()):
     if (here.parent / "log").read_text().count("begins") > 1: break
@@ -33,7 +32,7 @@ outcome = plan[min(number, len(plan) - 1)]
 with open(here.parent / "log", "a") as log: log.write(f"{name} ends\\n")
 if outcome == "dies": sys.exit("seatrial: no way to the place")
 if outcome == "missing": print("n1: no such pid file\\nnothing was touched", file=sys.stderr); sys.exit(2)
-run = here / words[words.index("--run-name") + 1]
+run = here / request["options"]["name"]
 run.mkdir()
 if outcome == "killed":
     lost.write_text(str(time.monotonic() + HELD_S))
@@ -47,7 +46,7 @@ events = [{"event": "run", "schema": 0}, {"event": "end", "why": "abort" if outc
     "seatrial": "", "schema": 0, "run": run.name, "scenario": {}, "seed": 1, "verdict": verdict,
     "exit_code": {"held": 0, "violated": 1, "stays": 5}.get(outcome, 3), "reasons": [outcome],
     "expectations": [{"name": "before", "phase": "before", "verdict": before, "reason": ""}]}))
-print(json.dumps({"run": run.name}))
+print(json.dumps({"over": {"document": {"run": run.name}}}))
 sys.exit({"held": 0, "violated": 1, "stays": 5}.get(outcome, 3))
 """
 
@@ -59,8 +58,8 @@ HELD_S = 1.0
 def run(tmp_path, monkeypatch):
     """Runs a gate whose trials end as told, series by series."""
     code = STAND_IN.replace("HELD_S", str(HELD_S))
-    monkeypatch.setattr(courses, "seatrial", lambda *words: [sys.executable, "-c", code, *words])
-    monkeypatch.setattr(courses, "LOCK_EXPIRY_S", HELD_S)
+    monkeypatch.setattr(trial_processes, "child_command", lambda module: [sys.executable, "-c", code])
+    monkeypatch.setattr(trial_pool, "LOCK_EXPIRY_S", HELD_S)
 
     def call(asked, outcomes, **how):
         (tmp_path / "outcomes").write_text(json.dumps(outcomes))

@@ -82,11 +82,13 @@ def test_it_is_passed_on_to_trials_beside_each_other(call, monkeypatch):
 
     asked = []
     monkeypatch.setattr(
-        parallel_trials, "run_all", lambda files, options, extra, **rest: asked.append(extra) or []
+        parallel_trials,
+        "run_all",
+        lambda *_, template, **rest: asked.append(template.options.allow_exec) or [],
     )
     call("run", "beside.yaml", "good.yaml", "--jobs", 2, "--allow-exec")
     call("run", "good.yaml", "good.yaml", "--jobs", 2)
-    assert asked == [["--allow-exec"], []]
+    assert asked == [True, False]
 
 
 def test_it_is_passed_on_into_the_cluster(call, monkeypatch):

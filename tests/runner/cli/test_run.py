@@ -1,6 +1,7 @@
 """``seatrial run``: engine options, output and exit codes."""
 
 import json
+import sys
 from xml.etree import ElementTree as ET
 
 import pytest
@@ -169,46 +170,48 @@ def test_a_mistake_in_showing_does_not_disturb_the_trial(call, engine, monkeypat
     assert done.stderr.count("the progress display failed") == 1
 
 
-def test_jobs_run_as_processes_of_their_own(call, engine, monkeypatch):
-    """The children are stood in for by a program that answers like one and shows what it was given."""
-    import sys
+@pytest.fixture
+def child(monkeypatch):
+    """Replaces the trial process with Python code."""
+    from runner.campaigns import trial_processes
 
-    from runner.cli.shared import parallel_trials
+    return lambda code: monkeypatch.setattr(
+        trial_processes, "child_command", lambda module: [sys.executable, "-c", code]
+    )
 
-    real = parallel_trials._argv
 
-    def argv(file, options, extra):
-        asked = real(file, options, extra)
-        assert asked[:5] == [sys.executable, "-m", "runner.cli.main", "run", "good.yaml"]
-        code = "import json, sys; print(json.dumps({'verdict': 'violated', 'seed': 3, 'expectations': [],"
-        code += "'reasons': [' '.join(sys.argv[1:])]})); sys.exit(1)"
-        return [sys.executable, "-c", code, *asked[5:]]
+ECHO = """
+import json, sys
+request = json.loads(input())
+reason = f"{request['scenario']} {request['sets']} {request['options']['seed']}"
+document = {"verdict": "violated", "seed": 3, "expectations": [], "reasons": [reason]}
+print(json.dumps({"over": {"document": document}}))
+sys.exit(1)
+"""
 
-    monkeypatch.setattr(parallel_trials, "_argv", argv)
+
+def test_jobs_run_as_processes_of_their_own(call, engine, child):
+    child(ECHO)
     done = call("run", "good.yaml", "--repeat", 3, "--jobs", 2, "--set", "network.nodes.count=6", "--seed", 3)
     assert done.exit_code == 1
     assert "3 runs: 3 violated" in done.stdout
-    assert "--quiet --out runs --set network.nodes.count=6" in done.stdout
+    assert "good.yaml {'network.nodes.count': '6'} 3" in done.stdout
     assert engine.asked == []
 
 
-def test_a_child_that_is_killed_counts_as_could_not_run(call, engine, monkeypatch):
-    import sys
+def test_a_child_that_crashes_is_not_a_violation(call, engine, child):
+    child("raise ImportError('broken')")
+    assert call("run", "good.yaml", "--repeat", 2, "--jobs", 2).exit_code == 4
 
-    from runner.cli.shared import parallel_trials
 
-    code = "import os, signal; os.kill(os.getpid(), signal.SIGKILL)"
-    monkeypatch.setattr(parallel_trials, "_argv", lambda *_: [sys.executable, "-c", code])
+def test_a_child_that_is_killed_counts_as_could_not_run(call, engine, child):
+    child("import os, signal; os.kill(os.getpid(), signal.SIGKILL)")
     done = call("run", "good.yaml", "--repeat", 2, "--jobs", 2)
     assert done.exit_code == 4
     assert "killed by signal 9" in done.stdout
 
 
-def test_fail_fast_with_jobs_starts_no_more(call, engine, monkeypatch):
-    import sys
-
-    from runner.cli.shared import parallel_trials
-
-    monkeypatch.setattr(parallel_trials, "_argv", lambda *_: [sys.executable, "-c", "raise SystemExit(1)"])
+def test_fail_fast_with_jobs_starts_no_more(call, engine, child):
+    child(ECHO)
     done = call("run", "good.yaml", "--repeat", 12, "--jobs", 2, "--fail-fast")
     assert "of 12 trials were not started" in done.stderr

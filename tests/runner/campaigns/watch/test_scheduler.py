@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from runner.campaigns.model import Series
+from runner.campaigns.scheduler import TrialProcesses
 from runner.campaigns.trial_processes import ProcessExit
 from runner.campaigns.watch import options, retention
 from runner.campaigns.watch.history import History, HistoryError
@@ -24,7 +25,7 @@ PACE = Pace(1800)
 CODES = {"held": 0, "violated": 1, "stays": 5, "gone": 2}
 
 
-class Testnet:
+class Testnet(TrialProcesses):
     """Ends trials as told, in turn, and lets time pass; once there is no more to tell a signal comes."""
 
     __test__ = False
@@ -41,7 +42,7 @@ class Testnet:
     def __exit__(self, *_):
         pass
 
-    def begin(self, trial, series, *, out, words):
+    def begin(self, trial, series, *, out, words, run=""):
         self.began.append(self.now)
         self.words.append(words)
         self._trial = trial, out

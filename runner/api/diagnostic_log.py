@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import runner
-from runner.cli.shared import console
+from runner.api.output import note
 from runner.records.run_directory import RunDirectory
 from runner.redaction import redact
 from runner.reports.expectation_status import ExpectationStatus
@@ -74,9 +74,9 @@ def diagnostic_log(scenario: Scenario, out: Path) -> Iterator[Callable[[Mapping[
         _log.removeHandler(handler)
         _log.setLevel(level)
         if handler.path is not None and handler.path.exists():
-            console.note(clean(f"diagnostic log: {handler.path}"))
+            note(f"diagnostic log: {handler.path}")
         for line in handler.unwritten:
-            console.note(line.rstrip())
+            note(line.rstrip())
 
 
 def _log_event(event: Mapping[str, Any]) -> None:

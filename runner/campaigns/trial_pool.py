@@ -1,0 +1,201 @@
+"""The pool that runs the trials of every campaign. Its users only choose the next trial.
+
+The pool limits parallel trials, lets trials on one existing network take turns, resets that network between
+them, waits for the lease of a killed trial, and records each trial before it starts.
+"""
+
+from __future__ import annotations
+
+import itertools
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from runner.campaigns import network_reset, resume, trial_records
+from runner.campaigns.gate.tally import short_list
+from runner.campaigns.history import Entry, History, read_entry, read_history
+from runner.campaigns.model import GateTrial, Reset, Result
+from runner.campaigns.trial_processes import POLL_INTERVAL_S, Processes, ProcessExit
+from runner.campaigns.trial_records import TRIALS, Attempt, TrialExit
+from runner.campaigns.trial_results import read_result
+from runner.engine.trial_request import TrialRequest
+from runner.networks.existing_base import FoundDriver
+from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
+from runner.records.run_directory import DirectoryError
+
+LOCK_EXPIRY_S = FoundDriver.lease_s + 10
+"""How long a killed trial may keep an existing network locked: its lease plus the time to heal."""
+
+
+@dataclass
+class TrialPool:
+    """Runs trials in ``processes``, which the user enters.
+
+    With ``folder``, each trial has a record there, and a result in ``history``. ``reset`` runs in
+    ``reset_folder``. ``words`` are further flags of ``seatrial run``.
+    """
+
+    processes: Processes[Any]
+    parallel: int = 1
+    folder: Path | None = None
+    never: Sequence[str] = ()
+    sources: resume.Sources | None = None
+    reset: Reset | None = None
+    reset_folder: str | None = None
+    blames: bool = True
+    """Whether records name the network, so that an unhealthy start counts against the trial before it."""
+    words: Sequence[str] = ()
+    note: Callable[[str], None] = lambda text: None
+    on_result: Callable[[Entry], None] = lambda entry: None
+    history: History = field(default_factory=History)
+    failure: str = ""
+    """Why no further trial may start."""
+    left_fault: bool = False
+    running: dict[GateTrial, tuple[Attempt, str]] = field(default_factory=dict)
+    """The running trials, each with its record and its network."""
+    _started: list[Attempt] = field(default_factory=list)
+    _resetting: dict[str, tuple[GateTrial, str]] = field(default_factory=dict)
+    """Networks that are being reset, each with the trial that waits for it and the name of its folder."""
+    _used: set[str] = field(default_factory=set)
+    _fresh: set[str] = field(default_factory=set)
+    """Networks that no trial has used since they were reset."""
+    _locked_until: dict[str, float] = field(default_factory=dict)
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a trial or a reset is running."""
+        return bool(self.running or self._resetting)
+
+    def recover(self, listed: Sequence[Result] = ()) -> None:
+        """Read the trials of earlier sessions. ``listed`` stands in for the records that old folders lack."""
+        assert self.folder is not None
+        self.history = read_history(self.folder, never=self.never, listed=listed)
+        self._started = [entry.attempt for entry in self.history.entries.values()]
+        self._used = {attempt.network for attempt in self._started}
+        trial_records.create(self.folder, self._started)
+        for entry in {e.attempt.network: e for e in self.history.entries.values()}.values():
+            if entry.attempt.ending is None and not entry.result.ended:
+                self._await_lease(entry.attempt.trial, entry.attempt.network)
+
+    def has_room(self, network: str = "") -> bool:
+        """Return whether a trial may start now. ``network`` identifies its existing network, if any."""
+        busy = [*self._resetting, *(used for _, used in self.running.values())]
+        if len(busy) >= self.parallel or self.failure or self.processes.stopped:
+            return False
+        return not network or (network not in busy and time.monotonic() >= self._locked_until.get(network, 0))
+
+    def offer(self, trial: GateTrial, request: TrialRequest, network: str = "") -> bool:
+        """Start a trial if it can start now, and return whether it did. Raises DirectoryError.
+
+        If its network needs a reset, start that instead; the trial must be offered again.
+        """
+        if not self.has_room(network):
+            return False
+        is_used = network and (network in self._used or any(a.imported for a in self._started))
+        if self.sources and (changed := self.sources.changed(resume.first_sources(self._started))):
+            self.failure = f"{short_list(changed)} changed after the first trial; restore it to resume"
+        elif self.reset and is_used and network not in self._fresh:
+            self.note(f"resetting: {' '.join(self.reset.run)}")
+            try:
+                self.processes.start(network, network_reset.command(self.reset), folder=self.reset_folder)
+                self._resetting[network] = trial, request.options.name
+            except OSError as error:
+                self.failure = f"the network could not be reset: {error.strerror}: {error.filename}"
+        else:
+            self._begin(trial, request, network)
+        return trial in self.running
+
+    def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[GateTrial]]:
+        """Return the trials that have exited, waiting up to ``within_s``. Raises DirectoryError."""
+        trials = []
+        for ended in self.processes.wait(within_s):
+            if isinstance(ended.key, str):
+                self._end_reset(ended, cancelled=bool(self.processes.stopped))
+            else:
+                self._end_trial(ended, cancelled=bool(self.processes.stopped))
+                trials.append(ended)
+        return trials
+
+    def cancel(self, why: str) -> None:
+        """Heal and end the running trials, and wait for them. Raises DirectoryError."""
+        if self.is_busy and not self.processes.stopped:
+            self.processes.stop(why)
+        while self.is_busy:
+            self.wait()
+
+    def _begin(self, trial: GateTrial, request: TrialRequest, network: str) -> None:
+        attempt = self._record(trial, request.options.name, network)
+        self.running[trial] = attempt, network
+        try:
+            options = replace(request.options, name=attempt.run)
+            self.processes.submit(trial, replace(request, options=options), self.words)
+        except OSError as error:
+            self._end_trial(ProcessExit(trial, ABORTED, "", str(error)), cancelled=True)
+            raise DirectoryError(f"{trial} cannot be started: {error}") from None
+
+    def _record(self, trial: GateTrial, name: str, network: str) -> Attempt:
+        """Record a trial that is about to start, under a folder name that no other trial has."""
+        attempt = Attempt(len(self._started) + 1, trial, name)
+        if self.folder:
+            taken = {earlier.run for earlier in self._started}
+            names = (name if number == 1 else f"{name}-{number}" for number in itertools.count(1))
+            attempt = replace(attempt, run=next(one for one in names if one not in taken))
+            attempt = replace(attempt, sources=self.sources.hashes() if self.sources else {})
+            if self.blames:
+                attempt = replace(attempt, network=network, after_reset=network in self._fresh)
+            trial_records.write(self.folder / trial_records.FOLDER, attempt)
+            self._started.append(attempt)
+        self._used.add(network)
+        self._fresh.discard(network)
+        return attempt
+
+    def _end_reset(self, ended: ProcessExit[str], *, cancelled: bool) -> None:
+        trial, name = self._resetting.pop(ended.key)
+        if not ended.code:
+            self._fresh.add(ended.key)
+        elif self.reset and not cancelled:
+            # A rollout also fails when the release does not start, so resuming must not be a free retry.
+            reason = network_reset.describe_failure(self.reset, ended.code, ended.last_error_line)
+            self.failure = f"the network could not be reset: {reason}"
+            self._close(
+                self._record(trial, name, ended.key), TrialExit(ABORTED, "inconclusive", self.failure)
+            )
+
+    def _end_trial(self, ended: ProcessExit[GateTrial], *, cancelled: bool) -> None:
+        attempt, network = self.running.pop(ended.key)
+        code = ended.code
+        if self.folder:
+            found = read_result(attempt.trial, self.folder / TRIALS / attempt.run, never=self.never)
+            code = code if code >= 0 else found.exit_code
+            edited = tuple(self.sources.changed(attempt.sources)) if self.sources else ()
+            earlier = (r for r in self.history.results if r.run and r.trial.series == attempt.trial.series)
+            ending = TrialExit(
+                code,
+                "violated" if ended.is_violated else found.outcome,
+                "" if found.counts else ended.error_message,
+                cancelled,
+                found.broken,
+                edited,
+                nodes_missing=code == BAD_INPUT and attempt.after_reset and not edited and any(earlier),
+            )
+            self._close(attempt, ending)
+        if ended.code < 0 and not cancelled:
+            self._await_lease(attempt.trial, network)
+        if code == NOT_HEALED:
+            self.left_fault = True
+            self.failure = f"{attempt.trial} left a fault behind; run 'seatrial heal' to remove it"
+
+    def _close(self, attempt: Attempt, ending: TrialExit) -> None:
+        """Complete a trial's record, and read its result as any later session would."""
+        if self.folder:
+            attempt = replace(attempt, ending=ending)
+            trial_records.write(self.folder / trial_records.FOLDER, attempt)
+            self.history.entries[attempt.sequence] = entry = read_entry(self.folder, attempt, self.never)
+            self.on_result(entry)
+
+    def _await_lease(self, trial: GateTrial, network: str) -> None:
+        if network:
+            self._locked_until[network] = time.monotonic() + LOCK_EXPIRY_S
+            self.note(f"{trial} was lost: its lease on the network expires within {LOCK_EXPIRY_S:g} s")
