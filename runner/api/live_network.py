@@ -12,7 +12,7 @@ from faults.fault import catalogue
 from runner.api.errors import InconclusiveError, InputError, NotHeldError, RunError, ViolatedError, error_of
 from runner.api.running import Options, Source, abort, duration, finished_run, start, to_json
 from runner.api.stored_run import Run
-from runner.engine.control.client import ControlError, request
+from runner.engine.control.client import ControlError
 from runner.engine.control.run_process import RunProcess
 from runner.judge.judge import index_of
 from runner.judge.live_check import check_status, evidence_gaps
@@ -42,7 +42,7 @@ def network(source: Source, **options: Unpack[Options]) -> Network:
     try:
         if not process.await_steady():
             with suppress(ControlError):
-                request(process.run, {"do": "begin"}, within_s=None)
+                process.ask("begin")
                 return Network(process, allow_exec=options.get("allow_exec") is True)
         process.stop("the network did not start")
         process.wait()
@@ -240,7 +240,7 @@ class Network:
     def _request(self, do: str, **fields: Any) -> Mapping[str, Any]:
         __tracebackhide__ = True
         try:
-            return request(self._process.run, {"do": do, **fields}, within_s=None)
+            return self._process.ask(do, **fields)
         except ControlError as error:
             if index_of(self._journal)[0].heals or self._process.wait(0):
                 raise self._ended() from None

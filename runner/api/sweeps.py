@@ -127,21 +127,25 @@ def _describe_size(asked: Sweep, chosen: int) -> str:
     )
 
 
-def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> CampaignResult:
-    """Write the sweep's state and reports, and decide its exit code."""
-    is_spent, invalid = scheduler.ended_by.startswith(TIME_LIMIT_REACHED), scheduler.decision().invalid
-    ended, path, results = invalid or ("" if is_spent else scheduler.ended_by), folder.path, scheduler.results
-    try:
-        folder.write(gate, scheduler.decision(), results, is_over=not ended)
-    except DirectoryError as error:
-        ended = ended or str(error)
+def outcome_of(scheduler: CampaignScheduler, gate: Gate) -> tuple[int, str]:
+    """Return a sweep's exit code, and why the sweep is incomplete. A spent time budget completes it."""
+    is_spent, results = scheduler.ended_by.startswith(TIME_LIMIT_REACHED), scheduler.results
+    ended = scheduler.decision().invalid or ("" if is_spent else scheduler.ended_by)
     conclusive = {r.trial.series for r in results if r.counts}
     required = {r.trial.series for r in results} if is_spent else {s.name for s in gate.series}
     code = exit_codes.HELD if conclusive and required <= conclusive else exit_codes.INCONCLUSIVE
     left = any(r.exit_code == exit_codes.NOT_HEALED for r in results)
-    result = CampaignResult(
-        path, exit_codes.NOT_HEALED if left else exit_codes.ABORTED if ended else code, ended
-    )
+    return exit_codes.NOT_HEALED if left else exit_codes.ABORTED if ended else code, ended
+
+
+def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> CampaignResult:
+    """Write the sweep's state and reports."""
+    (code, ended), path, invalid = outcome_of(scheduler, gate), folder.path, scheduler.decision().invalid
+    try:
+        folder.write(gate, scheduler.decision(), scheduler.results, is_over=not ended)
+    except DirectoryError as error:
+        code, ended = exit_codes.worst([code, exit_codes.ABORTED]), ended or str(error)
+    result = CampaignResult(path, code, ended)
     output.write(path / "table.csv", csv_table.render_csv(result.summary))
     output.write(path / "plot.svg", plot.plot(result.summary))
     html_reports.write_summary(path, result.summary)

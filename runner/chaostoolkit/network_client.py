@@ -17,7 +17,13 @@ from typing import Any, Literal
 from runner.chaostoolkit import experiment_results
 from runner.chaostoolkit.experiment_results import Answer
 from runner.chaostoolkit.network_process import NetworkProcess
-from runner.engine.control.client import ControlError, ControlSession, newest_live_run, request
+from runner.engine.control.client import (
+    TIMEOUT_S,
+    ControlClient,
+    ControlError,
+    ControlSession,
+    newest_live_run,
+)
 from runner.judge.early_result import held_early, is_proved
 from runner.judge.judge import judge
 from runner.records.journal import Reader
@@ -98,7 +104,7 @@ class LiveNetwork:
     def ask(self, do: str, *, within_s: float | None = None, **fields: Any) -> Mapping[str, Any]:
         """Send a control request. Raises ActivityFailed with the network's error message."""
         with self._translate_errors():
-            return request(self.run, {"do": do, **fields}, within_s=within_s)
+            return (self.child or ControlClient(self.found)).ask(do, within_s=within_s, **fields)
 
     @contextlib.contextmanager
     def _translate_errors(self) -> Iterator[None]:
@@ -109,8 +115,7 @@ class LiveNetwork:
         try:
             yield
         except ControlError as error:
-            said = self.child.exit_reason if self.child is not None and not error.refused else ""
-            raise ActivityFailed(said or str(error)) from None
+            raise ActivityFailed(str(error)) from None
 
     def begin(self, steps: Iterable[Mapping[str, Any]] = ()) -> None:
         """Start the method and schedule ``steps`` in advance, so that each starts on time."""
@@ -135,7 +140,7 @@ class LiveNetwork:
             self.finish(why)
         elif self._owner_fields:
             with contextlib.suppress(ControlError):
-                request(self.run, {"do": "withdraw", **self._owner_fields})
+                ControlClient(self.found).ask("withdraw", within_s=TIMEOUT_S, **self._owner_fields)
 
     def finish(self, why: str) -> None:
         """End the run if the experiment owns it; ``why`` is the reason for ending early."""

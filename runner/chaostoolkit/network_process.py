@@ -6,7 +6,7 @@ import runpy
 from collections.abc import Mapping
 from typing import Any
 
-from runner.engine.control.client import ControlError, request
+from runner.engine.control.client import TIMEOUT_S, ControlError
 from runner.engine.control.run_process import RunProcess
 from runner.engine.run import RunOptions
 from runner.engine.trial_request import CHILD, TrialRequest
@@ -31,7 +31,7 @@ class NetworkProcess(RunProcess):
         ``why`` is passed as the stop reason if the network is still starting.
         """
         try:
-            request(self.run, {"do": "down"})
+            self.ask("down", within_s=TIMEOUT_S)
             self.wait(END_WITHIN_S)
         except ControlError:
             pass

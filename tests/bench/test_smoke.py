@@ -33,6 +33,7 @@ SMALL = {
     "shape": "0.3",
     "sockets": "20",
     "steps": "10",
+    "trial_gap": "2",
     "udp": "10",
 }
 """Arguments of the benchmarks that take a size."""

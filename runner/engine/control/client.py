@@ -29,6 +29,7 @@ import socket
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
+    from pathlib import Path
     from typing import Any
 
     Folder = str | os.PathLike[str]
@@ -79,6 +80,27 @@ def _exchange(
     if "error" in reply:
         raise ControlError(str(reply["error"]), refused=bool(reply.get("refused")))
     return reply
+
+
+class ControlClient:
+    """Drives the live network in ``run``, for the Python API and Chaos Toolkit. Raises ControlError."""
+
+    def __init__(self, run: Path) -> None:
+        self.run = run
+
+    @property
+    def exit_reason(self) -> str:
+        """Why the network's process ended, if that is known."""
+        return ""
+
+    def ask(self, do: str, *, within_s: float | None = None, **fields: Any) -> Mapping[str, Any]:
+        """Send a request, and return the reply. If the network is gone, the error says why."""
+        try:
+            return request(self.run, {"do": do, **fields}, within_s=within_s)
+        except ControlError as error:
+            if error.refused or not self.exit_reason:
+                raise
+            raise ControlError(self.exit_reason) from None
 
 
 class ControlSession:

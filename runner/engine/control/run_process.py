@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 import runner
-from runner.engine.control.client import ControlError, is_listening, request
+from runner.engine.control.client import ControlClient, ControlError, is_listening
 from runner.engine.stop_signals import LEADER, Stop
 
 POLL_INTERVAL_S = 0.05
@@ -35,7 +35,7 @@ def child_command(module: str) -> list[str]:
     return [sys.executable, "-P", "-c", start, module, _ROOT]
 
 
-class RunProcess:
+class RunProcess(ControlClient):
     """The parent's handle to a subprocess whose ``module`` calls ``serve``."""
 
     def __init__(self, module: str, task: Mapping[str, Any]) -> None:
@@ -49,7 +49,7 @@ class RunProcess:
             env={**os.environ, "PYTHONPATH": path},
             start_new_session=True,
         )
-        self.run = Path()
+        super().__init__(Path())
         self.over: Mapping[str, Any] = {}
         """The run's outcome: exit code, verdict, reasons and errors."""
         self._last_error_line = "the process that runs the network exited"
@@ -111,7 +111,7 @@ class RunProcess:
             if self.wait(POLL_INTERVAL_S):
                 return self.exit_reason
         try:
-            request(self.run, {"do": "steady"}, within_s=None)
+            self.ask("steady")
         except ControlError as error:
             return self.exit_reason or str(error)
         return ""
@@ -122,7 +122,7 @@ class RunProcess:
         ``why`` is the reason for ending early, if any. ``more`` holds additional inputs to the verdict.
         """
         with contextlib.suppress(ControlError):
-            request(self.run, {"do": "finish", "why": why, **more}, within_s=within_s)
+            self.ask("finish", within_s=within_s, why=why, **more)
 
 
 def serve(work: Callable[[Mapping[str, Any], Stop], Mapping[str, Any]], *, orphaned: str) -> None:

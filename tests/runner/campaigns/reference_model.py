@@ -1,6 +1,6 @@
-"""Stateful property test: a gate never launches where a simple reference model would not.
+"""Stateful property test: no gate, sweep or search succeeds where a simple reference model would not.
 
-Each seed gives a gate and a script of trials, edits and resumes. The script runs once undisturbed, and then
+Each seed gives a campaign and a script of trials, edits and resumes. The script runs undisturbed, and then
 once for each of its writes and each way to fail there.
 
     python -m tests.runner.campaigns.reference_model 10000
@@ -19,16 +19,23 @@ from pathlib import Path
 
 import pytest
 
+from runner.api.searches import SearchResult
+from runner.api.sweeps import outcome_of
 from runner.campaigns import resume, scheduler, trial_pool
+from runner.campaigns.errors import SetupError
+from runner.campaigns.explore.search import Interrupted, Search, SearchError
+from runner.campaigns.explore.search_space import SearchSpace
 from runner.campaigns.gate import state
 from runner.campaigns.gate.folder import GateFolder, GateFolderError
+from runner.campaigns.history import read_history
 from runner.campaigns.model import Baseline, Gate, Reset, Rules, Series
+from runner.campaigns.sweep import Sweep, SweepFolder
+from runner.campaigns.sweep_setup import require_same_inputs
 from runner.campaigns.trial_identity import of_scenario
 from runner.records.run_directory import DirectoryError, RunDirectory
 from tests.runner.campaigns.scripted_project import FILES, KINDS, Project, ScriptedTrials
 
 FAILURES = ("gate killed", "all killed", "disk full")
-SESSIONS = 3
 _WRITE = RunDirectory.write
 
 
@@ -62,6 +69,8 @@ def model_launches(gate, baseline, started, present):
 class GateHistory:
     """One history. The write numbered ``fail_at`` fails in the manner ``failure``."""
 
+    sessions = 3
+
     def __init__(self, path, seed, fail_at=0, failure=""):
         self._rng = rng = random.Random(seed)
         self._fail_at, self._failure, self._is_failing, self.writes = fail_at, failure, False, 0
@@ -91,12 +100,12 @@ class GateHistory:
             # Parsing the same scenario again would take most of the time.
             patch.setattr(resume, "scenario_of", lambda series: self._project.scenario())
             patch.setattr(resume, "network_file_of", lambda file: "")
-            for _ in range(SESSIONS):
+            for _ in range(self.sessions):
                 self._is_failing, self._present = False, {self._project.edited}
-                with suppress(Killed, DirectoryError, GateFolderError):
+                with suppress(Killed, DirectoryError, GateFolderError, SetupError):
                     answer = self._session()
                 self._maybe_edit(self._edits)
-                if self._rng.random() < 0.2:
+                if self._rng.random() < 0.2 and self._folder.path.exists():
                     (self._folder.path / "gate.json").write_text("{")
         return answer
 
@@ -136,27 +145,84 @@ class GateHistory:
         _WRITE(directory, path, text)
 
 
-def histories(path, seed):
+class SweepHistory(GateHistory):
+    """A sweep loses no started trial, and exits 0 only with comparable, conclusive trials at every value."""
+
+    def _session(self):
+        one, path, started = self._gate.series[0], self._folder.path, self._project.started
+        sweep = Sweep("s", one.file, "", {"a": ["1", "2"]}, min(one.times, 2), first_seed=7)
+        gate = sweep.gate()
+        session = scheduler.CampaignScheduler(
+            gate, SweepFolder(path, sweep), parallel=self._rng.randint(1, 2), whole=True, first_seed=7,
+            trials=lambda: ScriptedTrials(self._project), prepare=lambda: require_same_inputs(gate, path, ()),
+        )  # fmt: skip
+        session.run()
+        code, label = outcome_of(session, gate)[0], f"{self._label}: after {started}"
+        conclusive = [t for t in started if t.stored and KINDS[t.kind][0] != "inconclusive"]
+        expected = Counter((t.series, KINDS[t.kind][0]) for t in conclusive)
+        for results in (session.results, read_history(path).results):
+            assert Counter((r.trial.series, r.outcome) for r in results if r.counts) == expected, label
+        assert max(Counter(t.series for t in conclusive).values(), default=0) <= sweep.times, label
+        if code == 0:
+            assert {t.series for t in conclusive} == {s.name for s in gate.series}, label
+            assert len({t.inputs for t in conclusive}) == 1, label
+        assert code == 0 or self._failure or self._edits or self._trouble, label
+        return code
+
+
+class SearchHistory(GateHistory):
+    """A search records every trial, resets between trials, and exits 0 only if most held and none failed."""
+
+    sessions = 1
+
+    def _session(self):
+        path, started, resets = self._folder.path, self._project.started, bool(self._gate.series[0].shares)
+        (path / "trials").mkdir(parents=True)
+        space = SearchSpace([{"for": {"any": ["1s", "2s", "3s"]}, "kill": {"pick": 1}}], 1)
+        search = Search(
+            self._project.scenario(), space, path, 1, self._rng.randint(1, 2),
+            reset=Reset(("reset",)) if resets else None, processes=lambda: ScriptedTrials(self._project),
+        )  # fmt: skip
+        try:
+            search.run(most=3, within_s=None)
+            code = SearchResult(search).exit_code
+        except (Interrupted, SearchError):
+            code = 4
+        label, attempts = f"{self._label}: after {started}", read_history(path).entries.values()
+        assert [entry.attempt.ending is not None for entry in attempts] == [True] * len(started), label
+        assert [t.after_reset for t in started[1:]] == [resets] * len(started[1:]), label
+        outcomes = Counter(KINDS[t.kind][0] if t.stored else "inconclusive" for t in started)
+        assert code == 4 or (code == 1) == bool(outcomes["violated"]), label
+        if code == 0:
+            assert outcomes["held"] >= max(outcomes["inconclusive"], 1), label
+            assert len({t.inputs - {"s.yaml"} for t in started if t.kind in ("held", "slow")}) == 1, label
+        assert code == 0 or self._failure or self._edits or self._trouble, label
+        return code
+
+
+def histories(path, seed, kind=GateHistory):
     """Yield the decision of each history of a seed."""
-    plain = GateHistory(path, seed)
+    plain = kind(path, seed)
     yield plain.play()
     for write, failure in itertools.product(range(1, plain.writes + 1), FAILURES):
-        yield GateHistory(path, seed, write, failure).play()
+        yield kind(path, seed, write, failure).play()
 
 
-def sampled(path, seed):
+def sampled(path, seed, kind=GateHistory):
     """Return the decision of one history of a seed, which fails at a random write or not at all."""
     rng = random.Random(-seed)
-    return GateHistory(path, seed, *((rng.randint(1, 20), rng.choice(FAILURES)) if seed % 3 else ())).play()
+    return kind(path, seed, *((rng.randint(1, 20), rng.choice(FAILURES)) if seed % 3 else ())).play()
 
 
 def main(count):
     """Check half of the histories exhaustively by write, and half over as many different seeds."""
-    with tempfile.TemporaryDirectory() as folder:
-        every = (answer for seed in itertools.count(count) for answer in histories(Path(folder), seed))
-        found = Counter(sampled(Path(folder), seed) for seed in range(count // 2))
-        found.update(itertools.islice(every, count - count // 2))
-    print(f"{found.total()} histories, no false launch: {dict(found)}")
+    for kind in (GateHistory, SweepHistory, SearchHistory):
+        with tempfile.TemporaryDirectory() as folder:
+            seeds = itertools.count(count)
+            every = (answer for seed in seeds for answer in histories(Path(folder), seed, kind))
+            found = Counter(sampled(Path(folder), seed, kind) for seed in range(count // 2))
+            found.update(itertools.islice(every, count - count // 2))
+        print(f"{kind.__name__}: {found.total()} histories, no false success: {dict(found)}")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """A seeded subset of the histories of crashes, full disks, edits and resumes."""
 
-from tests.runner.campaigns.reference_model import histories, sampled
+from tests.runner.campaigns.reference_model import SearchHistory, SweepHistory, histories, sampled
 
 
 def test_no_history_launches_where_the_model_would_not(tmp_path):
@@ -9,3 +9,11 @@ def test_no_history_launches_where_the_model_would_not(tmp_path):
 
 def test_a_failure_at_any_write_gives_no_false_launch(tmp_path):
     assert len(list(histories(tmp_path, 1))) > 20
+
+
+def test_no_sweep_loses_a_trial_or_succeeds_without_evidence(tmp_path):
+    assert {sampled(tmp_path, seed, SweepHistory) for seed in range(40)} >= {0, 4}
+
+
+def test_no_search_loses_a_trial_or_succeeds_without_evidence(tmp_path):
+    assert {sampled(tmp_path, seed, SearchHistory) for seed in range(40)} >= {0, 1, 4}
