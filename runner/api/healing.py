@@ -18,7 +18,8 @@ from runner.api.errors import InputError
 from runner.campaigns.gate.never_rule import stored_scenario
 from runner.input_files import read_bytes, read_json
 from runner.networks import drivers, host_records, orphans, ssh
-from runner.networks.agents.state_directories import HealResult, heal_all, heal_within
+from runner.networks.agents import state_directories
+from runner.networks.agents.state_directories import HealResult
 from runner.networks.base import NetworkError
 from runner.networks.deploy import records as deployments
 from runner.networks.kubernetes import healing
@@ -68,7 +69,7 @@ def heal(
     ended = [a for a in found if a.runner is None and a not in left]
     if path is None:
         groups, file = orphans.remove_leftover_groups(), arguments.path(network) if network else None
-        folders = {str(state): healed for state, healed in heal_all()}
+        folders = {str(state): healed for state, healed in state_directories.heal_all()}
         folders |= _heal_remote(arguments.path(out), file, arguments.assignments("params", params))
         folders |= dict(deployments.heal_all())
         dead = unfinished_runs(arguments.path(out))
@@ -114,7 +115,7 @@ def heal_runs(within: Path, runs: Sequence[Path]) -> dict[str, HealResult]:
 
 
 def _heal_each(within: Path, runs: Sequence[Path]) -> Iterator[tuple[str, HealResult]]:
-    yield from ((str(state), result) for state, result in heal_within(within, runs))
+    yield from ((str(state), result) for state, result in state_directories.heal_within(within, runs))
     for path, record in host_records.abandoned_records(within, None):
         yield from ssh.heal_recorded(path, record, only_own=True).items()
     for run in runs:
