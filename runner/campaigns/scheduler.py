@@ -13,7 +13,6 @@ from runner.campaigns.gate.state import decision_of
 from runner.campaigns.history import Entry, History
 from runner.campaigns.model import Baseline, Gate, GateTrial, Result, Series
 from runner.campaigns.trial_order import remaining_trials
-from runner.campaigns.trial_pool import LOCK_EXPIRY_S as LOCK_EXPIRY_S
 from runner.campaigns.trial_pool import TrialPool
 from runner.campaigns.trial_processes import Processes, ProcessExit
 from runner.campaigns.trial_results import read_result

@@ -6,20 +6,23 @@ import math
 import shutil
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
+from typing import Any
 
-from runner.campaigns import network_reset, trial_records
+from runner.campaigns import trial_records
 from runner.campaigns.explore.documents import trial_text
 from runner.campaigns.explore.findings import symptom_of
 from runner.campaigns.explore.search_space import Schedule, SearchSpace, rounds_of
 from runner.campaigns.gate.folder import TRIALS
+from runner.campaigns.gate.gate_file import shared_network
 from runner.campaigns.gate.tally import short_list
-from runner.campaigns.history import read_entry
 from runner.campaigns.model import GateTrial, Reset, Result
 from runner.campaigns.trial_identity import Identity, conflicts
-from runner.campaigns.trial_processes import POLL_INTERVAL_S, Processes, ProcessExit, seatrial
-from runner.campaigns.trial_records import Attempt, TrialExit
-from runner.campaigns.trial_results import read_result
+from runner.campaigns.trial_pool import TrialPool
+from runner.campaigns.trial_processes import POLL_INTERVAL_S, Processes, ProcessExit
+from runner.engine.run import RunOptions
+from runner.engine.trial_request import TrialRequest
 from runner.input_files import read_json
 from runner.judge.outcome import UNVERIFIED
 from runner.networks.drivers import nodes_of
@@ -108,7 +111,7 @@ class Trial:
 
 @dataclass
 class TrialRunner:
-    """Starts, records and awaits trials.
+    """Runs schedules on the trial pool.
 
     ``reset`` restores an existing network before each trial but the first. ``note`` receives progress lines.
     """
@@ -121,90 +124,78 @@ class TrialRunner:
     words: Sequence[str] = ()
     reset: Reset | None = None
     note: Callable[[str], None] = lambda text: None
-    processes: Callable[[], Processes[int]] = Processes
+    processes: Callable[[], Processes[Any]] = Processes
     trials: int = 0
     _is_stopped: Callable[[], bool] = lambda: False
-    _running: dict[int, Attempt] = field(default_factory=dict)
+    _running: dict[GateTrial, Schedule] = field(default_factory=dict)
     _symptoms_with_data: set[str] = field(default_factory=set)
     _inputs: Identity | None = None
     """The inputs of the conclusive trials; None until there is one."""
+    allow_exec: bool = field(default=False, kw_only=True)
+
+    @cached_property
+    def _pool(self) -> TrialPool:
+        trial_records.create(self.folder, ())
+        return TrialPool(
+            Processes(),
+            self.parallel,
+            self.folder,
+            reset=self.reset,
+            blames=False,
+            words=self.words,
+            note=self.note,
+        )
 
     def _run_schedules(self, schedules: Iterator[Schedule | None]) -> Generator[Trial, None, None]:
-        """Run schedules and yield results as they finish. A None input means that none is ready yet."""
-        busy: dict[int, Schedule] = {}
-        left = True
-        with self.processes() as processes:
-            self._is_stopped = lambda: bool(processes.stopped)
-            while left or busy:
-                waits_s = POLL_INTERVAL_S
-                while left and len(busy) < self.parallel and not processes.stopped:
-                    try:
-                        schedule = next(schedules)
-                    except StopIteration:
-                        left = False
-                        break
-                    if schedule is None:
-                        waits_s = 0.0
-                        break
-                    if self.reset is not None and self.trials:
-                        self._reset_network(self.reset, processes)
-                        if processes.stopped:
-                            break
-                    busy[self._start(schedule, processes)] = schedule
-                for ended in processes.wait(waits_s):
-                    schedule = busy.pop(ended.key)
-                    result = self._result(ended, cancelled=bool(processes.stopped))
-                    if ended.code == NOT_HEALED:
-                        text = f"trial {ended.key} left a fault behind: run 'seatrial heal'"
-                        raise SearchError(text, NOT_HEALED)
-                    if not processes.stopped:
-                        yield self._accept(schedule, result, ended)
-                if processes.stopped and not busy:
-                    raise Interrupted(processes.stopped)
+        """Run schedules and yield results as they finish. Closing the generator cancels running trials."""
+        pool = self._pool
+        with self.processes() as pool.processes:
+            self._is_stopped = lambda: bool(pool.processes.stopped)
+            try:
+                yield from self._feed(schedules, pool)
+            except (GeneratorExit, SearchError):
+                if pool.processes.stopped:  # a signal came while the last result was examined
+                    self._end(pool)
+                pool.cancel("cancelled")
+                if not (pool.left_fault or pool.processes.is_signalled):
+                    raise
+            self._end(pool)
 
-    def _reset_network(self, reset: Reset, processes: Processes[int]) -> None:
-        """Run the reset command and wait for it. No trial is running, since they share the network."""
-        self.note(f"resetting: {' '.join(reset.run)}")
-        try:
-            processes.start(0, network_reset.command(reset))
-        except OSError as error:
-            raise SearchError(f"the network could not be reset: {error.strerror}: {error.filename}") from None
-        ended: list[ProcessExit[int]] = []
-        while not ended:
-            ended = processes.wait()
-        if ended[0].code and not processes.stopped:
-            why = network_reset.describe_failure(reset, ended[0].code, ended[0].last_error_line)
-            raise SearchError(f"the network could not be reset: {why}", ABORTED)
+    def _feed(self, schedules: Iterator[Schedule | None], pool: TrialPool) -> Iterator[Trial]:
+        """Offer schedules to the pool until it stops. A None input means that none is ready yet."""
+        network = "existing" if self.reset or shared_network(self.scenario.network) else ""
+        schedule: Schedule | None = None
+        has_more = True
+        while (has_more or pool.is_busy) and not (pool.failure or pool.processes.stopped):
+            if has_more and pool.has_room(network):
+                schedule = schedule or next(schedules, ())
+                has_more, trial = schedule != (), GateTrial("explore", self.trials + 1)
+                if schedule and pool.offer(trial, self._request(trial.number, schedule), network):
+                    self.trials, self._running[trial], schedule = trial.number, schedule, None
+            is_idle = not (has_more and pool.has_room(network)) and (has_more or pool.is_busy)
+            for ended in pool.wait(POLL_INTERVAL_S if is_idle else 0):
+                if not (pool.failure or pool.processes.stopped):
+                    result = pool.history.entries[ended.key.number].result
+                    yield self._accept(self._running.pop(ended.key), result, ended)
 
-    def _command(self, number: int, schedule: Schedule) -> list[str]:
+    def _end(self, pool: TrialPool) -> None:
+        """Wait for the running trials. Raises SearchError or Interrupted if the pool was stopped."""
+        stopped = pool.processes.stopped
+        pool.cancel(pool.failure)
+        if pool.failure:
+            raise SearchError(pool.failure, NOT_HEALED if pool.left_fault else ABORTED)
+        if stopped:
+            raise Interrupted(stopped)
+
+    def _request(self, number: int, schedule: Schedule) -> TrialRequest:
         file = self.folder / "schedules" / f"{number}.yaml"
         file.parent.mkdir(exist_ok=True)
         file.write_text(trial_text(self.scenario, self.space.timeline(schedule), self.seed), encoding="utf-8")
-        out = ["--out", str(self.folder / TRIALS), "--seed", str(self.seed)]
-        return seatrial("run", str(file), "--json", "--quiet", "--brief", *out, *self.words)
+        name = f"{folder_name(f'{self.scenario.name}-explored')}-{number}"
+        options = RunOptions(seed=self.seed, early="decided", name=name, allow_exec=self.allow_exec)
+        return TrialRequest(str(file), str(self.folder / TRIALS), options)
 
-    def _start(self, schedule: Schedule, processes: Processes[int]) -> int:
-        """Record a trial, start it, and return its number."""
-        number = self.trials = self.trials + 1
-        run = f"{folder_name(f'{self.scenario.name}-explored')}-{number}"
-        self._running[number] = Attempt(number, GateTrial("explore", number), run)
-        trial_records.create(self.folder, ())
-        trial_records.write(self.folder / trial_records.FOLDER, self._running[number])
-        processes.start_trial(number, [*self._command(number, schedule), "--run-name", run])
-        return number
-
-    def _result(self, ended: ProcessExit[int], *, cancelled: bool) -> Result:
-        """Complete a trial's record, and read its result from its folder."""
-        attempt = self._running.pop(ended.key)
-        found = read_result(attempt.trial, self.folder / TRIALS / attempt.run)
-        code = ended.code if ended.code >= 0 else found.exit_code
-        outcome = "violated" if ended.is_violated else found.outcome
-        ending = TrialExit(code, outcome, "" if found.counts else ended.error_message, cancelled)
-        attempt = replace(attempt, ending=ending)
-        trial_records.write(self.folder / trial_records.FOLDER, attempt)
-        return read_entry(self.folder, attempt, ()).result
-
-    def _accept(self, schedule: Schedule, result: Result, ended: ProcessExit[int]) -> Trial:
+    def _accept(self, schedule: Schedule, result: Result, ended: ProcessExit[Any]) -> Trial:
         """Take a result into the search. Raises SearchError if the search cannot continue after it."""
         verdict = stored_verdict(self.folder / TRIALS / result.run)
         faults = _started_faults(verdict)

@@ -58,12 +58,13 @@ def test_a_result_is_true_only_for_exit_code_0(project, capsys, name, kind, code
 
 @pytest.mark.parametrize("name", CALLS)
 def test_ctrl_c_is_raised_after_the_trials_have_ended(project, name):
+    before = signal.getsignal(signal.SIGINT)
     during_second_trial(project, lambda: signal.raise_signal(signal.SIGINT))
     with pytest.raises(KeyboardInterrupt) as raised:
         CALLS[name]()
     assert raised.value.result.exit_code == 4
     assert [(t.kind, t.stored) for t in project.started] == [("held", True), ("interrupted", True)]
-    assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+    assert signal.getsignal(signal.SIGINT) is before
 
 
 @pytest.mark.parametrize("name", CALLS)

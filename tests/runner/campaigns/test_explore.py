@@ -13,7 +13,7 @@ import yaml
 
 from faults.agent.storage import power
 from runner.api.trial import complete_trial
-from runner.campaigns import explore
+from runner.campaigns import explore, trial_processes
 from runner.campaigns.errors import SetupError
 from runner.campaigns.explore.documents import finding_text, plan_timeline
 from runner.campaigns.explore.findings import symptom_of
@@ -187,7 +187,9 @@ def test_unreproducible_failure_does_not_end_the_search(tmp_path):
 
 def quick(one, monkeypatch, log):
     """Trials that do nothing but to say so."""
-    monkeypatch.setattr(one, "_command", lambda number, schedule: ["sh", "-c", f"echo trial >> {log}"])
+    monkeypatch.setattr(
+        trial_processes, "child_command", lambda module: ["sh", "-c", f"echo trial >> {log}; exit 3"]
+    )
 
 
 def test_results_are_collected_while_the_next_schedule_is_being_generated(tmp_path, monkeypatch):

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from runner.campaigns import scheduler, trial_processes
+from runner.campaigns import scheduler
 from runner.campaigns.explore import search
 from runner.campaigns.model import Series
 from runner.campaigns.watch.error_budget import ErrorBudget
@@ -18,11 +18,7 @@ from tests.runner.campaigns.scripted_project import SCENARIO, Project, ScriptedT
 
 
 class Trials(ScriptedTrials):
-    """Also serves a search, which passes a command line, and a watch, which names no folder."""
-
-    def start_trial(self, key, argv):
-        out, run = (argv[argv.index(option) + 1] for option in ("--out", "--run-name"))
-        self.begin(key, Series("explore", ""), out=Path(out), words=(), run=run)
+    """Also serves a watch, which names no folder."""
 
     def begin(self, trial, series, *, out, words, run=""):
         super().begin(trial, series, out=out, words=words, run=run or str(trial.number))
@@ -70,8 +66,7 @@ def call(project, monkeypatch, capsys):
         (["fork"], 1, "3 of 3"),
     ],
 )
-def test_a_search_exits_0_only_on_evidence(call, project, monkeypatch, kinds, code, message):
-    monkeypatch.setattr(trial_processes, "Processes", lambda *_, **__: Trials(project))
+def test_a_search_exits_0_only_on_evidence(call, project, kinds, code, message):
     ended, output = call("explore s.yaml --budget 3 --per-network 1 --seed 1", *kinds)
     assert (ended, message in output) == (code, True), output
     assert len(list(Path().glob("runs/*/attempts/*"))) == len(project.started)
