@@ -6,7 +6,7 @@ import json
 import os
 import re
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -39,16 +39,24 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     except (OSError, ValueError) as error:
         reasons = (message or f"the trial produced no verdict ({error})",)
         lost = Result(trial, folder.name, "inconclusive", ABORTED, reasons, containers=_containers(directory))
-        crashed = "no_crash" in never and directory.has_journal and _may_have_crashed(directory, cause)
-        lost = replace(lost, is_unreadable=_has_events(directory) and _is_damaged(directory))
-        return replace(lost, unchecked=tuple(never), began=began, may_have_crashed=crashed)
+        if not _has_events(directory):
+            return replace(lost, unchecked=tuple(never), began=began)
+        found = _Inspection(directory)
+        crashed = "no_crash" in never and (cause == "node_exited" or found.may_have_crashed)
+        return replace(
+            lost,
+            unchecked=tuple(never),
+            began=began,
+            may_have_crashed=crashed,
+            is_unreadable=found.is_damaged,
+        )
     broken, unchecked = examine(directory, verdict, never, complete=ended in ("plan", "end"))
     if ended:
         is_down = ended == "abort" or cause in ("node_exited", "node_not_ready")
     else:
         is_down = _is_unhealthy(verdict) and verdict.exit_code != ABORTED
     is_truncated = not ended and verdict.exit_code != ABORTED  # a killed runner writes no end
-    return Result(
+    result = Result(
         trial,
         folder.name,
         verdict.verdict,
@@ -71,19 +79,44 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         covered=covered(verdict.would_have_caught),
         incidents=verdict.incidents,
         containers=unexcused(verdict.containers),
-        is_unreadable=verdict.verdict == "inconclusive" and (is_truncated or _is_damaged(directory)),
-        crashed_at_start=verdict.verdict == "inconclusive" and _crashed_at_start(directory, cause),
-        failed_start=is_down and not began and verdict.verdict == "inconclusive",
-        may_have_crashed=verdict.verdict == "inconclusive"
-        and "no_crash" in unchecked
-        and (is_truncated or _may_have_crashed(directory, cause)),
+    )
+    if verdict.verdict != "inconclusive":
+        return result
+    found, exited = _Inspection(directory), cause == "node_exited"
+    return replace(
+        result,
+        is_unreadable=is_truncated or found.is_damaged,
+        crashed_at_start=exited or found.exited_in_deployment,
+        failed_start=is_down and not began,
+        may_have_crashed="no_crash" in unchecked and (is_truncated or exited or found.may_have_crashed),
     )
 
 
-def _crashed_at_start(directory: RunDirectory, cause: str) -> bool:
-    with suppress(JournalError):
-        return cause == "node_exited" or any(e.get("in_deployment") for e in Reader(directory.journal))
-    return False
+class _Inspection(Reader):
+    """What one reading shows of the journal of an inconclusive trial.
+
+    It ``is_damaged`` if the judge cannot read it; a last line that a killed runner left incomplete is no
+    damage. It ``may_have_crashed`` if it has an exit that no fault caused, or is too damaged to rule one out.
+    """
+
+    def __init__(self, directory: RunDirectory) -> None:
+        super().__init__(directory.journal)
+        self.may_have_crashed = self.exited_in_deployment = self.is_damaged = False
+        try:
+            index_of(self)
+            if self.torn:  # the reader skips any unreadable last line
+                with open_content(self.path) as journal:
+                    self.is_damaged = deque(filter(bytes.strip, journal), 1)[0].endswith(b"\n")
+        except (OSError, ValueError, TypeError, RecursionError, JournalError):
+            self.is_damaged = True
+        self.may_have_crashed |= self.is_damaged
+
+    def events(self, brief: Callable[[], bool] | None = None) -> Iterator[dict[str, Any]]:
+        """Yield the events, and note the exits among them."""
+        for event in super().events(brief):
+            self.may_have_crashed |= event["event"] in ("exited", "crashed") and not event.get("expected")
+            self.exited_in_deployment |= bool(event.get("in_deployment"))
+            yield event
 
 
 def _has_events(directory: RunDirectory) -> bool:
@@ -93,32 +126,6 @@ def _has_events(directory: RunDirectory) -> bool:
             return journal.readline().endswith(b"\n")
     except OSError:
         return directory.has_journal
-
-
-def _is_damaged(directory: RunDirectory) -> bool:
-    """Return whether the judge cannot read the journal. An incomplete last line is no damage."""
-    try:
-        index_of(Reader(directory.journal))
-        with open_content(directory.journal) as journal:  # the reader skips any unreadable last line
-            (last,) = deque(filter(bytes.strip, journal), 1)
-        return last.endswith(b"\n") and "event" not in json.loads(last)
-    except (OSError, ValueError, TypeError, RecursionError, JournalError):
-        return True
-
-
-def _may_have_crashed(directory: RunDirectory, cause: str) -> bool:
-    """Return whether the journal has an exit that no fault caused, or is too damaged to rule one out.
-
-    Uncertain and early exits count. A last line that a killed runner left incomplete is no damage.
-    """
-    if cause == "node_exited":
-        return True
-    try:
-        with open_content(directory.journal) as journal:
-            events = (json.loads(line) for line in journal if line.strip() and line.endswith(b"\n"))
-            return any(e["event"] in ("exited", "crashed") and not e.get("expected") for e in events)
-    except (OSError, ValueError, KeyError, TypeError, RecursionError):
-        return True
 
 
 def _containers(directory: RunDirectory) -> tuple[ContainerFailure, ...]:
