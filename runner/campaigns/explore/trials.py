@@ -168,14 +168,19 @@ class TrialRunner:
         has_more = True
         while (has_more or pool.is_busy) and not (pool.failure or pool.processes.stopped):
             if has_more and pool.has_room(network):
-                schedule = schedule or next(schedules, ())
-                has_more, trial = schedule != (), GateTrial("explore", self.trials + 1)
+                try:
+                    schedule = schedule or next(schedules)
+                except StopIteration:
+                    has_more = False
+                trial = GateTrial("explore", self.trials + 1)
                 if schedule and pool.offer(trial, self._request(trial.number, schedule), network):
                     self.trials, self._running[trial], schedule = trial.number, schedule, None
             is_idle = not (has_more and pool.has_room(network)) and (has_more or pool.is_busy)
             for ended in pool.wait(POLL_INTERVAL_S if is_idle else 0):
                 if not (pool.failure or pool.processes.stopped):
-                    result = pool.history.entries[ended.key.number].result
+                    result = next(
+                        e.result for e in pool.history.entries.values() if e.attempt.trial == ended.key
+                    )
                     yield self._accept(self._running.pop(ended.key), result, ended)
 
     def _end(self, pool: TrialPool) -> None:
