@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypedDict, TypeVar
 
@@ -16,8 +15,6 @@ from runner.api.loading import campaign_errors, wall_seconds
 from runner.api.stored_campaign import Campaign
 from runner.campaigns import scheduler
 from runner.campaigns.gate.folder import GateFolderError, create_folder
-from runner.campaigns.run_discovery import find
-from runner.campaigns.summary import summarize
 from runner.engine.run import RunOptions
 from runner.limits import MAX_JOBS
 from runner.records.exit_codes import HELD
@@ -56,19 +53,6 @@ class CampaignResult(Campaign):
 
     def __bool__(self) -> bool:
         return self.exit_code == HELD
-
-    @cached_property
-    def summary(self) -> Mapping[str, Any]:
-        """The output of ``seatrial summary --json``."""
-        return summarize(find([self.folder]))
-
-    if not TYPE_CHECKING:
-
-        def __getattr__(self, name: str) -> Any:
-            """Read the trials on first use, because a command does not need them."""
-            if not name.startswith(("__", "_repr", "_ipython")) and "runs" not in vars(self):
-                Campaign.__init__(self, self.folder)
-            return object.__getattribute__(self, name)
 
 
 class Session:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from runner.api.errors import InputError
 from runner.api.figure import Figure
@@ -15,7 +16,7 @@ from runner.api.stored_run import Run
 from runner.campaigns.gate import state
 from runner.campaigns.gate.decision import Decision, GateOutcome
 from runner.campaigns.gate.folder import GateFolderError
-from runner.campaigns.run_discovery import find
+from runner.campaigns.run_discovery import FoundRuns, find
 from runner.campaigns.summary import summarize
 from runner.reports.csv_table import EXPECTATION, tidy_table
 from runner.reports.formatting import clean
@@ -47,15 +48,34 @@ class Campaign:
     """The trials in a folder. Each one that cannot be read causes a warning."""
 
     def __init__(self, folder: Path) -> None:
-        found = find([folder])
-        unread = [f"{path}: {why}" for path, why in found.unread.items()]
-        if not found.records and not state.is_gate(folder):
-            raise InputError(*unread or [f"{folder}: the folder contains no runs"])
         self.folder = folder
-        self.runs = tuple(Run(record.folder) for record in found.records)
-        self._summary = summarize(found)
-        for text in (*unread, *self._summary["warnings"]):
-            warnings.warn(clean(text), stacklevel=3)
+        if not self.runs and not state.is_gate(folder):
+            raise InputError(*self._unread or [f"{folder}: the folder contains no runs"])
+        _ = self._summary  # issues the warnings
+
+    @cached_property
+    def _found(self) -> FoundRuns:
+        return find([self.folder])
+
+    @property
+    def _unread(self) -> list[str]:
+        return [f"{path}: {why}" for path, why in self._found.unread.items()]
+
+    @cached_property
+    def runs(self) -> tuple[Run, ...]:
+        """The trials that can be read."""
+        return tuple(Run(record.folder.absolute()) for record in self._found.records)
+
+    @cached_property
+    def summary(self) -> Mapping[str, Any]:
+        """The output of ``seatrial summary --json``."""
+        return summarize(self._found)
+
+    @cached_property
+    def _summary(self) -> Mapping[str, Any]:
+        for text in (*self._unread, *self.summary["warnings"]):
+            warnings.warn(clean(text), stacklevel=4)
+        return self.summary
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.folder.name}: {len(self.runs)} trials>"
