@@ -136,19 +136,12 @@ class TrialRunner:
     @cached_property
     def _pool(self) -> TrialPool:
         trial_records.create(self.folder, ())
-        return TrialPool(
-            Processes(),
-            self.parallel,
-            self.folder,
-            reset=self.reset,
-            blames=False,
-            words=self.words,
-            note=self.note,
-        )
+        return TrialPool(Processes(), folder=self.folder, blames=False)
 
     def _run_schedules(self, schedules: Iterator[Schedule | None]) -> Generator[Trial, None, None]:
         """Run schedules and yield results as they finish. Closing the generator cancels running trials."""
         pool = self._pool
+        pool.parallel, pool.reset, pool.words, pool.note = self.parallel, self.reset, self.words, self.note
         with self.processes() as pool.processes:
             self._is_stopped = lambda: bool(pool.processes.stopped)
             try:

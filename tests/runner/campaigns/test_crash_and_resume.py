@@ -16,4 +16,4 @@ def test_no_sweep_loses_a_trial_or_succeeds_without_evidence(tmp_path):
 
 
 def test_no_search_loses_a_trial_or_succeeds_without_evidence(tmp_path):
-    assert {sampled(tmp_path, seed, SearchHistory) for seed in range(40)} >= {0, 1, 4}
+    assert {sampled(tmp_path, seed, SearchHistory) for seed in range(120)} >= {0, 1, 4}
