@@ -24,8 +24,10 @@ from runner.engine.workload_warm_up import WarmUp
 from runner.networks.agents.clock_offsets import DRIFT
 from runner.networks.agents.link import LinkError
 from runner.networks.base import NetworkError
-from runner.records.events.workloads import HostClock
-from runner.records.events.writing import relay
+from runner.records.events.nodes import ProblemEvent
+from runner.records.events.run import ProgressEvent
+from runner.records.events.workloads import HostClock, LoadControlEvent, SoughtEvent, WorkloadEvent
+from runner.records.events.writing import emit, relay
 from runner.scenario.model import Scenario
 from runner.scenario.windows import within_and_hold
 from runner.workload.bitset import parse_ranges
@@ -134,7 +136,7 @@ class WorkloadController:
                     reasons.append(f"workload '{name}' needs {what}")
                     continue
                 warm_up.ready = now
-                self._live.write("load_control", t=now, load=name, request="send")
+                emit(self._live.write, LoadControlEvent, t=now, load=name, request="send")
             if what := warm_up.awaited_control(now):
                 reasons.append(f"workload '{name}' needs {what}")
             elif now < warm_up.ready + hold_s:
@@ -155,7 +157,7 @@ class WorkloadController:
                 several_hosts=self._live.driver.link.several,
             )
             self._warm_ups[load.name] = self._warm_up(sending)
-            self._live.write("workload", **sending.journal_fields())
+            emit(self._live.write, WorkloadEvent, **sending.journal_fields())
             self._start_streams(sending, sending.nodes, {})
 
     def _warm_up(self, sending: RunningWorkload) -> WarmUp:
@@ -284,8 +286,10 @@ class WorkloadController:
                 if sending is not None:
                     self._finish(load, sending)
             except (LinkError, NetworkError) as error:
-                self._live.write(
-                    "problem", text=f"the results of workload '{load.name}' could not be collected: {error}"
+                emit(
+                    self._live.write,
+                    ProblemEvent,
+                    text=f"the results of workload '{load.name}' could not be collected: {error}",
                 )
             except _Interrupted:
                 return
@@ -298,7 +302,7 @@ class WorkloadController:
         within = load.within.seconds(self._live.driver.network.units)
         of = {str(sending.senders.index(node)): ",".join(r) for node, r in sending.acked.items()}
         how: dict[str, Any] = {"of": of, "within": within}
-        self._live.write("progress", text=f"reading back the acknowledged writes of '{load.name}'")
+        emit(self._live.write, ProgressEvent, text=f"reading back the acknowledged writes of '{load.name}'")
         if load.find.by_height:
             nodes: dict[str, Any] = {}
             until = self._live.clock.now() + within
@@ -309,7 +313,7 @@ class WorkloadController:
             orders = WorkloadRequests(self._live.driver, self._folder)
             streams = [orders.read_back_request(load, name) for name in sending.readers]
             nodes = self._request("seek", 2 * within, load=load.name, streams=streams, **how)["nodes"]
-        self._live.write("sought", load=load.name, nodes=nodes, within=within)
+        emit(self._live.write, SoughtEvent, load=load.name, nodes=nodes, within=within)
 
     def _request(self, do: str, within_s: float, **fields: Any) -> Any:
         """Send a request, and process events until all that precede its reply are handled."""

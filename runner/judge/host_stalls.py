@@ -390,7 +390,7 @@ def _predicate(that: That) -> Predicate | None:
 def _is_safety(that: That) -> bool:
     """Return whether a condition forbids an event that no delay can cause on a correct network."""
     predicate = _predicate(that)
-    if predicate and (predicate.delay_can_violate or predicate.name == "included"):
+    if predicate and predicate.delay_can_violate:
         return False
     if is_cumulative(that):
         return not awaits_witness(that)

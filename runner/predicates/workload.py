@@ -156,6 +156,7 @@ class Included(ReadBackPredicate, name="included", short="load"):
     that reads blocks.
     """
 
+    delay_can_violate = True
     share: PercentField = 0.99
     """Minimum percentage of acknowledged writes that must be included in time."""
     latency: DurationField = Duration(10)
