@@ -134,10 +134,12 @@ def _describe(search: Search, tally: SearchTally) -> str:
         lines.append(f"no violation found in {trials} ({tally}){scope}; {page}")
     for one in search.findings:
         lines += [f"VIOLATED by this schedule ({trials}):", *(f"  - {flow(step)}" for step in one.timeline)]
-        lines += [one.reason, f"the violation was reproduced in {one.broke} of {one.tried} reruns"]
+        lines += [one.reason, *([f"log of {one.error_line}"] if one.error_line else [])]
+        reruns = f"reproduced in {one.broke} of {one.tried} reruns" if one.tried else "not shrunk or rerun"
+        lines.append(f"the violation was {reruns}")
         if one.duplicates:
             lines.append(f"{count(one.duplicates, 'other schedule')} had the same symptom")
         if one.hazards:
             lines.append(f"beyond the usual fault model ({', '.join(one.hazards)}): this need not be a bug")
-        lines.append(str(one.file))
+        lines += [f"report for the upstream tracker: {one.report}", str(one.file)]
     return "\n".join(map(clean, lines))

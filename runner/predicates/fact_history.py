@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf
 from typing import Any, TypeVar
@@ -20,6 +20,7 @@ from runner.predicates.evidence import Observed
 from runner.predicates.layers import Layers
 from runner.predicates.log_index import LogIndex
 from runner.predicates.process_index import ProcessIndex
+from runner.predicates.quorum_period import QuorumPeriod
 from runner.predicates.reorgs import Reorgs
 from runner.predicates.sample_changes import Change, PointGroup, SampleChanges
 from runner.predicates.snapshot import GraphBaseline, Point
@@ -144,6 +145,8 @@ class FactHistory:
         """Probe results by key. With a stored journal, this includes future results."""
         self.loads = WorkloadHistories()
         """The outcomes of workload requests. With a stored journal, this includes future requests."""
+        self.quorum_at: Callable[[float], QuorumPeriod] = QuorumPeriod
+        """Returns the fault model's healthy quorum at a time."""
         self.unfollowed: Mapping[str, str] = {}
         """Nodes whose processes are unobserved because their host has no agent yet, with the reason."""
         self.restarts: dict[str, list[float]] = {}

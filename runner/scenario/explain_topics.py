@@ -158,6 +158,7 @@ FAULTS: Mapping[str, str] = {
 }
 PREDICATES: Mapping[str, str] = {
     "agree": "{after: split, within: 15s, that: {agree: head}}",
+    "available": "{always: {available: {within: 20s, fact: height}}}",
     "connected": "{after: split, within: 15s, that: connected}",
     "degree_recovers": "{after: split, within: 30s, that: {degree_recovers: {to: 80%}}}",
     "eclipsed": "{always: {not: {eclipsed: {of: n3, peers: [n1, n2]}}}}",

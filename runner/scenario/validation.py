@@ -40,7 +40,7 @@ from runner.scenario.timing_checks import check_phases, check_times
 from runner.scenario.top_level import TOP_KEYS, TopFields
 from runner.scenario.twin_steps import check_twins, with_twin_keys
 from runner.scenario.versions import check_upgrades
-from runner.scenario.workload_checks import check_waiting, check_workload_predicates
+from runner.scenario.workload_checks import check_availability, check_waiting, check_workload_predicates
 from runner.workload.config import Workload
 
 RESOLVED = "resolved"
@@ -103,6 +103,7 @@ class Checker:
         check_times(drafts, names, limits, self.context)
         check_phases(expected, names, self.context)
         check_workload_predicates(workload, self.context)
+        check_availability(expected, workload, self.context)
         check_waiting(drafts, expected, aborts, self.context)
         check_choices(drafts, read, names, self.context)
         if read.network is not None:

@@ -125,9 +125,8 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> W
             text = f"preset '{preset.name}' writes unique keys: use a register preset, or a request in 'send'"
             context.report.add((*loc, "register"), text, key=True)
             return None
-        register = send and parse_register(
-            fields.register_ or RegisterFields(), own, send, register, loc, context
-        )
+        if send is not None:
+            register = parse_register(fields.register_ or RegisterFields(), own, send, register, loc, context)
     else:
         find = _lookup("find", fields.find, preset.find if preset else None, raw, loc, context)
         read = _lookup("read", fields.read, preset.read if preset else None, raw, loc, context)
@@ -330,4 +329,4 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
 def _preset_register(file: PresetFile, data: Any, send: RequestTemplate) -> Register | None:
     parts = _parts(data["register"], ("register",), file.context, _REGISTER_REQUESTS)
     fields = None if parts is None else validate_model(RegisterFields, parts, ("register",), file.report)
-    return fields and parse_register(fields, data, send, None, (), file.context)
+    return None if fields is None else parse_register(fields, data, send, None, (), file.context)

@@ -17,6 +17,7 @@ from runner.scenario.steps import ParsedStep
 from runner.workload.config import Workload
 
 if TYPE_CHECKING:
+    from runner.predicates.predicate import Predicate
     from runner.predicates.workload import WorkloadPredicate
 
 
@@ -43,6 +44,18 @@ def check_workload_predicates(loads: Sequence[Workload], context: Context) -> No
             context.report.add(loc, why)
 
 
+def check_availability(
+    expected: Sequence[ParsedExpectation], loads: Sequence[Workload], context: Context
+) -> None:
+    """Require something for ``available`` to examine."""
+    for one in expected if not loads else ():
+        predicates = _predicates(one.made.that) if one.made else ()
+        if any(p.name == "available" and not p.needs().facts for p in predicates):
+            context.report.add(
+                one.loc, "'available' needs a workload, or a 'fact' that must rise, such as height"
+            )
+
+
 def _unsupported_reason(predicate: WorkloadPredicate, loads: Sequence[Workload]) -> str:
     """Return why the workloads' read-back cannot support the predicate, or an empty string."""
     for load in loads:
@@ -67,7 +80,7 @@ def check_waiting(
 ) -> None:
     """Reject conditions that wait for a predicate which is only evaluated after the run."""
     for loc, that in _awaited_conditions(drafts, expected, aborts):
-        if name := next(_post_run_predicates(that), None):
+        if name := next((one.name for one in _predicates(that) if one.afterwards), None):
             text = (
                 f"'{name}' is evaluated only after the run, so it cannot be used in a trigger, an abort "
                 "condition or 'before'"
@@ -96,11 +109,11 @@ def _awaited_conditions(
         yield ("abort", index, "when"), abort.when
 
 
-def _post_run_predicates(that: That) -> Iterator[str]:
+def _predicates(that: That) -> Iterator[Predicate]:
     if isinstance(that, All):
         for part in that.parts:
-            yield from _post_run_predicates(part)
+            yield from _predicates(part)
     elif isinstance(that, Not):
-        yield from _post_run_predicates(that.inner)
-    elif not isinstance(that, Is) and that.predicate.afterwards:
-        yield that.predicate.name
+        yield from _predicates(that.inner)
+    elif not isinstance(that, Is):
+        yield that.predicate

@@ -25,9 +25,9 @@ from tests.truth.world import Script, World
 NODES = ("n1", "n2", "n3")
 ON_SLOTS = {"missed_slots", "proposed", "layers_agree"}
 """This world has no slots or layers. ``tests/runner/judge/test_proposals.py`` generates runs for these."""
-OWN_REFERENCE = {"linearizable"}
-"""Porcupine is the reference, in ``tests/runner/workload/test_linearizability.py``."""
-CHECKS = sorted({*catalogue(), *COMPUTED_FACTS, *GRAPH_FACTS} - ON_SLOTS - OWN_REFERENCE)
+ELSEWHERE = {"linearizable", "available"}
+"""The first is compared with Porcupine. The second has only the cases of ``test_available.py``."""
+CHECKS = sorted({*catalogue(), *COMPUTED_FACTS, *GRAPH_FACTS} - ON_SLOTS - ELSEWHERE)
 
 
 def unchanged(evidence, *args, **options):

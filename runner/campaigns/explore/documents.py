@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from runner.campaigns.explore.availability import availability_of
 from runner.chaostoolkit.translation.yaml_writer import comment, items, lines
 from runner.networks.drivers import nodes_of
 from runner.plan.model import Plan, PlanError
@@ -22,7 +23,9 @@ Timeline = Sequence[Mapping[str, Any]]
 def with_timeline(scenario: Scenario, timeline: Timeline) -> dict[str, Any]:
     """Build a scenario with this timeline, and with expectations that apply to any faults."""
     document = scenario.resolved
-    general = (_generalize(e) for e in document.get("expect") or () if "during" not in e)
+    general = [_generalize(e) for e in document.get("expect") or () if "during" not in e]
+    if availability := availability_of(scenario):
+        general += availability.expectations()
     return {
         **{k: v for k, v in document.items() if k not in ("timeline", "expect", "abort", "about", RESOLVED)},
         "limits": {**(document.get("limits") or {}), "lose_quorum": True},

@@ -31,6 +31,23 @@ class Counterexample:
     duplicates: int = 0
     """The number of other schedules that failed with the same symptom."""
     symptom: str = ""
+    run: Path | None = None
+    """The folder of a trial that failed in this way."""
+    error_line: str = ""
+    """A node's name and the most severe line of its log, if any."""
+
+    @property
+    def report(self) -> Path:
+        """The Markdown report for the upstream tracker."""
+        return self.file.with_suffix(".md")
+
+    @property
+    def status(self) -> str:
+        """The reproduction rate, and any faults beyond the fault model."""
+        text = (
+            f"reproduced in {self.broke} of {self.tried} reruns" if self.tried else "not shrunk or confirmed"
+        )
+        return text + (f"; beyond the usual fault model: {', '.join(self.hazards)}" if self.hazards else "")
 
     def to_json(self) -> dict[str, Any]:
         """Serialize the finding."""
@@ -42,6 +59,8 @@ class Counterexample:
             "beyond_fault_model": list(self.hazards),
             "found_after_s": round(self.after_s, 1),
             "duplicates": self.duplicates,
+            "error_line": self.error_line,
+            "report": str(self.report),
         }
 
 

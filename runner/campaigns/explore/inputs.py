@@ -12,8 +12,10 @@ from faults.agent.storage import power
 from runner import input_files
 from runner.campaigns import network_reset
 from runner.campaigns.errors import SetupError
+from runner.campaigns.explore.availability import availability_of
 from runner.campaigns.explore.documents import plan_timeline
 from runner.campaigns.explore.search_space import (
+    ANY,
     GeneratedStep,
     SearchSpace,
     choices_in,
@@ -34,16 +36,32 @@ MAX_VARIANTS = 50
 def load_space(faults: Path | None, steps: int, scenario: Scenario) -> SearchSpace:
     """Load the search space of steps. Raises SetupError if the file is invalid or empty."""
     network = scenario.network
+    outages = [] if faults else _outages(scenario)
     if faults:
         templates = _read_steps(faults, scenario)
     else:
         files = ["faults.yaml", *(["disk_faults.yaml"] if not why_no_disk_faults(network) else [])]
         templates = [step for file in files for step in _read_steps(Path(__file__).parent / file)]
-        templates += upgrades(network)
+        templates += [*upgrades(network), *outages]
     defaults = frozenset(() if faults else range(len(templates)))
     return SearchSpace(
-        templates, steps, election_s=_election_s(scenario), units=network.units, defaults=defaults
+        templates,
+        steps,
+        election_s=_election_s(scenario),
+        units=network.units,
+        defaults=defaults,
+        outages=frozenset(range(len(templates) - len(outages), len(templates))),
     )
+
+
+def _outages(scenario: Scenario) -> list[dict[str, Any]]:
+    """Return the long outages, which outlast the availability limit; none if there is no such limit."""
+    availability = availability_of(scenario)
+    if availability is None:
+        return []
+    steps = _read_steps(Path(__file__).parent / "outages.yaml")
+    usable = (step for step in steps if not ("fsync" in step and why_no_disk_faults(scenario.network)))
+    return [{"for": {ANY: availability.outage_durations()}, **step} for step in usable]
 
 
 def why_no_disk_faults(network: Network) -> str:

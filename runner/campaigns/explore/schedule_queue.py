@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from runner.campaigns.explore.documents import plan_timeline
-from runner.campaigns.explore.hazards import hazardous_defaults, hazards, power_loss_defaults
-from runner.campaigns.explore.search_space import Schedule, SearchSpace, in_rounds
+from runner.campaigns.explore.hazards import cuts_power, hazardous_defaults, hazards, power_loss_defaults
+from runner.campaigns.explore.search_space import Schedule, SearchSpace, in_rounds, kind_of
 from runner.campaigns.explore.trials import SearchError
 from runner.scenario.model import Scenario
 
@@ -23,6 +23,12 @@ TYPICAL_SCHEDULE_S = 15.0
 """Sizes the last trials of a time budget."""
 POWER_LOSS_FROM = 1 / 3
 """The part of the budget spent before default power losses, which hide other bugs if nodes sync lazily."""
+KIND_PROBABILITY = 0.6
+"""How often a trial uses a kind of fault. Leaving some out lets the others repeat and combine."""
+REPEAT_PROBABILITY = 0.2
+"""How often a trial uses a template that would probably repeat a finding."""
+AGED_PROBABILITY = 0.75
+"""How often a power loss waits until the start-up files are written, to test log recovery."""
 HAZARDS_FROM = {"full disk": 1 / 2, "disk wipe": 3 / 4}
 """The part of the budget spent before each default fault that a system need not survive."""
 
@@ -59,6 +65,10 @@ class ScheduleQueue:
         self._untried = set(range(len(space.templates)))
         self.excluded: set[int] = set()
         """Templates that are no longer used."""
+        self.rare: set[int] = set()
+        """Templates that few trials use."""
+        self._left_out: set[int] = set()
+        """Templates that the current trial does not use."""
 
     def trials(self, per_network: int, jobs: int) -> Iterator[Schedule]:
         """Yield the schedules of each trial as rounds, until the budget or the space is exhausted."""
@@ -67,6 +77,7 @@ class ScheduleQueue:
             size = 1  # a fixed start time counts from the start of the trial
         while True:
             rounds: list[Schedule] = []
+            self._left_out = self._random_subset() if self._space.defaults else set()
             most = min(size, FIRST_TRIAL + self._used, self._budget.left(self._used))
             while len(rounds) < most and (schedule := self._next()):
                 self._used += 1
@@ -78,7 +89,14 @@ class ScheduleQueue:
                     break
             if not rounds:
                 return
-            yield in_rounds(rounds)
+            yield in_rounds(sorted(rounds, key=lambda steps: (steps in self._final, steps[0].aged)))
+
+    def _random_subset(self) -> set[int]:
+        """Choose the default templates that a trial leaves out."""
+        kinds = list(map(kind_of, self._space.templates))
+        unused = {kind for kind in dict.fromkeys(kinds) if self._rng.random() > KIND_PROBABILITY}
+        rare = self.rare if self._rng.random() > REPEAT_PROBABILITY else set()
+        return rare | {template for template, kind in enumerate(kinds) if kind in unused}
 
     def put_back(self, schedules: Sequence[Schedule]) -> None:
         """Queue schedules again that their trial did not reach."""
@@ -91,12 +109,16 @@ class ScheduleQueue:
             if not any(step.template in self.excluded for step in schedule):
                 return schedule
         without, why = self.excluded | self._postponed(), "no fault is available"
-        for _ in range(MAX_GENERATION_ATTEMPTS if len(without) < len(self._space.templates) else 0):
+        count = len(self._space.templates)
+        for attempt in range(MAX_GENERATION_ATTEMPTS if len(without) < count else 0):
             untried = sorted(self._untried - without)
             first = (
                 self._rng.choice(untried) if untried and self._rng.random() < UNTRIED_PROBABILITY else None
             )
-            schedule = self._space.generate(self._rng, without, first)
+            # The trial's subset may be empty or exhausted although the space is not.
+            is_narrow = attempt < MAX_GENERATION_ATTEMPTS // 4 and len(without | self._left_out) < count
+            left_out = self._left_out - {first} if is_narrow else set()
+            schedule = self._aged(self._space.generate(self._rng, without | left_out, first))
             if not (why := self._admit(schedule)):
                 self._untried -= {first}
                 return schedule
@@ -105,6 +127,13 @@ class ScheduleQueue:
                 f"none of {MAX_GENERATION_ATTEMPTS} random fault schedules can be planned: {why}"
             )
         return None
+
+    def _aged(self, schedule: Schedule) -> Schedule:
+        """Let most schedules with a default power loss wait until the network is no longer young."""
+        defaults = (step for step in schedule if step.template in self._space.defaults)
+        if any(map(cuts_power, map(self._space.written, defaults))) and self._rng.random() < AGED_PROBABILITY:
+            return tuple(replace(step, aged=True) for step in schedule)
+        return schedule
 
     def _postponed(self) -> set[int]:
         spent = self._budget.spent(self._used)

@@ -7,7 +7,7 @@ import random
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import asdict, dataclass, field, replace
-from itertools import chain
+from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +20,7 @@ from runner.campaigns.explore.hazards import (
     power_loss_defaults,
     twin_hazards,
 )
+from runner.campaigns.explore.progress_timer import repeating
 from runner.campaigns.explore.schedule_queue import (
     HAZARDS_FROM,
     MAX_GENERATION_ATTEMPTS,
@@ -30,6 +31,8 @@ from runner.campaigns.explore.search_space import Schedule, in_rounds, kind_of, 
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
 from runner.campaigns.explore.trials import Interrupted, SearchError, Trial, TrialRunner
+from runner.campaigns.explore.upstream_report import error_lines, upstream_report
+from runner.campaigns.gate.folder import TRIALS
 from runner.engine.clock import RunClock
 from runner.judge.early_result import is_proved
 from runner.plan.model import Plan
@@ -40,6 +43,8 @@ __all__ = ["FOUND", "MAX_GENERATION_ATTEMPTS", "Counterexample", "Interrupted", 
 FOUND = "found.yaml"
 CONFIRMATION_RUNS = 3
 MAX_MISSES = 2
+PROGRESS_EVERY_S = 25.0
+MAX_SHRINKING_TRIALS = 20
 NEED_DISK_USE = ("crash_point", "fsync", "power_loss")
 SIMULATION_BUDGET_S = 180.0
 """Time limit for simulations, which matters on a busy machine."""
@@ -57,8 +62,8 @@ class Search(TrialRunner):
     unresolved: list[str] = field(default_factory=list)
     """Failed recoveries in trials with unverified faults, which no rerun turned into a violation."""
     _clock: RunClock = field(default_factory=RunClock)
-    _failures: dict[Schedule, tuple[str, str]] = field(default_factory=dict)
-    """The reason and the symptom of each schedule that failed."""
+    _failures: dict[Schedule, Trial] = field(default_factory=dict)
+    """The latest violated trial of each schedule that failed."""
     _must_not_recover: bool = False
     """Whether the current failure is a failed recovery, which shrinking must not trade for another bug."""
     _outcomes: dict[str, Schedule | None] = field(default_factory=dict)
@@ -75,15 +80,16 @@ class Search(TrialRunner):
             )
         queue = ScheduleQueue(self.scenario, self.space, self.seed, Budget(most, within_s, self._clock.now))
         hints = self._simulated_failures(rehearsals if can_simulate(self.scenario.network) else 0)
-        while self.keep_going or not any(map(self._ends_search, self.findings)):
-            started = self.trials
-            failure = self._next_failure(hints, queue)
-            if failure and not failure.failed:
-                failure = self._retry_with_verified_faults(failure)
-            if failure:
-                self._investigate(failure, queue)
-            elif self.trials == started:
-                break
+        with repeating(self._note_progress, PROGRESS_EVERY_S):
+            while self.keep_going or not any(map(self._ends_search, self.findings)):
+                started = self.trials
+                failure = self._next_failure(hints, queue)
+                if failure and not failure.failed:
+                    failure = self._retry_with_verified_faults(failure)
+                if failure:
+                    self._investigate(failure, queue)
+                elif self.trials == started:
+                    break
         self._save()
         return next(iter(self.findings), None)
 
@@ -108,6 +114,10 @@ class Search(TrialRunner):
     def speculative_kinds(self) -> tuple[str, ...]:
         """Return the default faults that take effect only if the nodes use their disks."""
         return NEED_DISK_USE if self.space.defaults else ()
+
+    def _note_progress(self) -> None:
+        done = f"schedules finished: {self.coverage.schedules}, findings: {len(self.findings)}"
+        self.note(f"after {self._clock.now():.0f} s, at trial {self.trials}; {done}")
 
     def _ends_search(self, finding: Counterexample) -> bool:
         """Return whether a finding is confirmed and needs no default fault beyond the fault model."""
@@ -168,30 +178,41 @@ class Search(TrialRunner):
 
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
         """Record a failure as a duplicate, or shrink and confirm it."""
-        self._failures[failure.ran] = failure.reason, self._symptom(failure)
+        self._failures[failure.ran] = failure
         found = self._finding(failure.ran, 0, 0, self._clock.now())
         earlier = self.findings
         self._record(earlier, found)  # an interrupted search must not lose its finding
-        if any(known.broke and self._is_duplicate(known, found) for known in earlier):
+        if any((known.broke or not known.tried) and self._is_duplicate(known, found) for known in earlier):
             self.note("the failure has the symptom of an earlier finding; continuing the search")
             return
+        if found.hazards and self.space.defaults:
+            within_model = self._without_hazards(failure)
+            if within_model is None:
+                self._set_aside(found, queue)
+                return
+            failure = within_model
         self.note(f"found a failure in trial {failure.result.trial.number}; shrinking the fault schedule")
         least, broke = self._shrink_and_confirm(failure)
         found = self._finding(least, broke, CONFIRMATION_RUNS, found.after_s)
         self._record(earlier, found)
         if not broke:
             self.note("the failure did not reproduce; continuing the search")
-        elif not self._ends_search(found):
-            queue.excluded |= hazardous_defaults(
-                self.space, found.hazards if self.keep_going else HAZARDS_FROM
-            )
-            self.note(
-                f"saved a finding beyond the usual fault model ({', '.join(found.hazards)}); continuing"
-            )
-        elif self.keep_going and self.space.defaults and any(map(cuts_power, found.timeline)):
+        elif self.space.defaults and any(map(cuts_power, found.timeline)):
             # Nodes that sync lazily fail after most power losses, which would use up the budget.
-            queue.excluded |= power_loss_defaults(self.space)
-            self.coverage.skipped.append("further power losses: they would repeat a finding")
+            queue.rare |= power_loss_defaults(self.space)
+
+    def _without_hazards(self, failure: Trial) -> Trial | None:
+        """Rerun a failure without its steps beyond the fault model, and return that trial if it fails too."""
+        steps = tuple(step for step in failure.ran if not hazards([self.space.written(step)]))
+        self._outcomes.clear()
+        self._must_not_recover = False
+        found = self._first_failure([in_rounds(rounds_of(steps))] if steps else [])
+        return self._failures[found] if found else None
+
+    def _set_aside(self, found: Counterexample, queue: ScheduleQueue) -> None:
+        """Leave a finding that needs a default fault beyond the fault model unshrunk."""
+        queue.rare |= hazardous_defaults(self.space, found.hazards)
+        self.note(f"saved a finding beyond the usual fault model ({', '.join(found.hazards)}); continuing")
 
     def _shrink_and_confirm(self, failure: Trial) -> tuple[Schedule, int]:
         """Return the shrunk schedule, or an earlier form if that fails more often, and its failed reruns."""
@@ -227,12 +248,13 @@ class Search(TrialRunner):
         if known := next(filter(None, map(self._outcomes.get, distinct)), None):
             return known
         untried = (s for key, s in distinct.items() if key not in self._outcomes and self._plan(s)[0])
-        with closing(self._run_schedules(untried)) as trials:
+        affordable = islice(untried, max(0, MAX_SHRINKING_TRIALS - len(self._outcomes)))
+        with closing(self._run_schedules(affordable)) as trials:
             for trial in trials:
                 failed = trial.failed and not (self._must_not_recover and trial.recovered)
                 self._outcomes[repr(self.space.timeline(trial.schedule))] = trial.ran if failed else None
                 if failed:
-                    self._failures[trial.ran] = trial.reason, self._symptom(trial)
+                    self._failures[trial.ran] = trial
                     return trial.ran
         return None
 
@@ -244,8 +266,11 @@ class Search(TrialRunner):
     def _finding(self, schedule: Schedule, broke: int, tried: int, after_s: float) -> Counterexample:
         timeline = self.space.timeline(schedule)
         labels = hazards(timeline) + twin_hazards(self._plan(schedule)[0])
-        reason, symptom = self._failures[schedule]
-        return Counterexample(Path(), timeline, reason, broke, tried, labels, after_s, symptom=symptom)
+        trial = self._failures[schedule]
+        found = Counterexample(Path(), timeline, trial.reason, broke, tried, labels, after_s)
+        run = self.folder / TRIALS / trial.result.run if trial.result.run else None
+        errors = [f"{node}: {lines[0]}" for node, lines in error_lines(run).items()] if run else []
+        return replace(found, symptom=self._symptom(trial), run=run, error_line="".join(errors[:1]))
 
     def _is_duplicate(self, known: Counterexample, found: Counterexample) -> bool:
         """Compare symptoms. A failure without the known one's power loss or hazards is a new finding."""
@@ -264,21 +289,16 @@ class Search(TrialRunner):
         )
         for stale in self.findings[len(ranked) :]:
             stale.file.unlink(missing_ok=True)
+            stale.report.unlink(missing_ok=True)
         self.findings = [
             replace(one, file=self.folder / (FOUND if number == 1 else f"found-{number}.yaml"))
             for number, one in enumerate(ranked, 1)
         ]
         for one in self.findings:
-            state = (
-                f"reproduced in {one.broke} of {one.tried} reruns"
-                if one.tried
-                else "not yet shrunk or confirmed"
-            )
-            state += f"; beyond the usual fault model: {', '.join(one.hazards)}" if one.hazards else ""
-            text = finding_text(
-                self.scenario, one.timeline, self.seed, f"{one.reason} ({state})", self.folder
-            )
+            about = f"{one.reason} ({one.status})"
+            text = finding_text(self.scenario, one.timeline, self.seed, about, self.folder)
             RunDirectory(self.folder).write(one.file, text)
+            RunDirectory(self.folder).write(one.report, upstream_report(one, text, one.run))
         self._save()
 
     def _save(self) -> None:

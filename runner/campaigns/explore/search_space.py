@@ -19,6 +19,12 @@ AFTER_HEAL_PROBABILITY = 0.45
 SAME_VICTIM_PROBABILITY = 0.4
 RECOVERY_CRASH_PROBABILITY = 0.6
 """The fraction of the steps just after a heal that crash a recovering node."""
+OUTAGE_PROBABILITY = 0.2
+"""The fraction of the schedules that begin with a long outage."""
+CATCH_UP_PROBABILITY = 0.3
+"""The fraction of those whose last step is timed by the end of that outage."""
+AGE_S = 40
+"""By this time, Linux has written the files that a node created at its start."""
 CRASHES = ("kill", "restart", "power_loss")
 _SMALLEST_SIDE = {"halves": "b", "thirds": "c", "minority": "small"}
 
@@ -44,6 +50,8 @@ class GeneratedStep:
     """The targets in a failed trial, which replace a random ``pick``."""
     round: int = 0
     """Rounds are schedules that run on one network, each after recovery from the previous one."""
+    aged: bool = False
+    """Whether the step's round waits until the network has run for ``AGE_S``."""
 
 
 Schedule = tuple[GeneratedStep, ...]
@@ -62,31 +70,45 @@ class SearchSpace:
     units: Mapping[str, float] = field(default_factory=dict)
     defaults: frozenset[int] = frozenset()
     """Templates that the user did not request, which the search may postpone or skip."""
+    outages: frozenset[int] = frozenset()
+    """Templates of long outages. One only begins a schedule, whose other steps then hit the other nodes."""
 
     def generate(
         self, rng: random.Random, without: Collection[int] = (), first: int | None = None
     ) -> Schedule:
         """Generate a random schedule, sorted by start time, from the templates not in ``without``.
 
-        ``first`` fixes the template of the first step.
+        ``first`` fixes the template of the first step. An outage then runs alone, because any other step
+        would restart the time in which the quorum must become available.
         """
-        usable = [n for n in range(len(self.templates)) if n not in without]
+        outages = sorted(self.outages.difference(without))
+        usable = [n for n in range(len(self.templates)) if n not in without and n not in outages]
         crashes = [n for n in usable if kind_of(self.templates[n]) in CRASHES]
         sizes = range(1, self.most_steps + 1)
         # Every schedule costs one recovery, so long schedules test more in the same time.
         (size,) = rng.choices(sizes, [n * n for n in sizes])
         steps: list[GeneratedStep] = []
-        for tag in rng.sample(range(1, 10_000), size):
+        for tag in rng.sample(range(1, 10_000), 1 if first in outages or not usable else size):
             if not steps and first is not None:
                 steps.append(self._opening(first, tag, rng))
                 continue
-            at_s = self._start_after(steps[-1], rng) if steps else 0
+            if not steps and outages and (not usable or rng.random() < OUTAGE_PROBABILITY):
+                template = rng.choice(outages)
+                step = GeneratedStep(template, self._picks(self.templates[template], rng), 0, tag)
+                steps.append(self._aim(step, steps, rng, is_last=False, same=False))
+                continue
+            is_last = len(steps) == size - 1
+            if is_last and steps and steps[0].template in outages and rng.random() < CATCH_UP_PROBABILITY:
+                steps = [*steps[1:], steps[0]]
+                at_s = round(self._end_s(steps[-1]) + rng.choice(AFTER_HEAL_S), 3)
+            else:
+                at_s = self._start_after(steps[-1], rng) if steps else 0
             follows_heal = bool(steps) and at_s > self._end_s(steps[-1])
             hits_recovery = follows_heal and bool(crashes) and rng.random() < RECOVERY_CRASH_PROBABILITY
             template = rng.choice(crashes if hits_recovery else usable)
             step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag)
-            steps.append(self._aim(step, steps, rng, is_last=len(steps) == size - 1, same=hits_recovery))
-        return tuple(steps)
+            steps.append(self._aim(step, steps, rng, is_last=is_last, same=hits_recovery))
+        return from_start(steps)
 
     def _opening(self, template: int, tag: int, rng: random.Random) -> GeneratedStep:
         """Aim a template's first options at the leader if possible; random durations are mostly short."""
@@ -106,6 +128,8 @@ class SearchSpace:
     def _start_after(self, previous: GeneratedStep, rng: random.Random) -> float:
         """Return a time during the previous fault, or just after its heal or restart."""
         lasts_s = self._end_s(previous) - previous.at_s
+        if previous.template in self.outages:
+            return round(previous.at_s + rng.uniform(0.05, 0.7) * lasts_s, 1)
         if not lasts_s or rng.random() < AFTER_HEAL_PROBABILITY:
             return round(previous.at_s + lasts_s + rng.choice(AFTER_HEAL_S), 3)
         return round(previous.at_s + rng.uniform(0.1, 0.7) * min(lasts_s, self.spread_s), 1)
@@ -123,7 +147,9 @@ class SearchSpace:
         overlaps = any(self.kind(s) == self.kind(step) and self._end_s(s) >= step.at_s for s in earlier)
         if overlaps or not self._picks_any_node(step):
             return step
-        if earlier and self._victim_of(earlier[-1]) and (same or rng.random() < SAME_VICTIM_PROBABILITY):
+        is_away = any(s.template in self.outages and self._end_s(s) > step.at_s for s in earlier[-1:])
+        victim = self._victim_of(earlier[-1]) if earlier and not is_away else {}
+        if victim and (same or rng.random() < SAME_VICTIM_PROBABILITY):
             return replace(step, same_as=earlier[-1].tag, role=earlier[-1].role)
         # Waiting for an election takes an unknown time, which would reorder a step in the middle.
         if self.election_s is None or (earlier and not is_last):
@@ -189,7 +215,7 @@ class SearchSpace:
         for number, steps in enumerate(rounds_of(schedule)):
             first = steps[0]
             for step in steps:
-                start: dict[str, Any] = {"at": f"{step.at_s:g}s"}
+                start: dict[str, Any] = {"at": f"{step.at_s + AGE_S * step.aged:g}s"}
                 if after_heal := self._after_heal(step, steps):
                     start = {"at": after_heal}
                 elif step is not first and (number or first.role):

@@ -15,6 +15,7 @@ from math import inf
 from runner.judge.state import failed_commands
 from runner.judge.state.desired_state import model_of
 from runner.judge.state.graph_baselines import GraphBaselines
+from runner.judge.state.healthy_quorum import HealthyQuorums
 from runner.judge.state.host_outages import UnlocatedNodes
 from runner.judge.state.index import JournalIndex, node_of
 from runner.judge.state.layer_graphs import LayerGraphs
@@ -123,6 +124,7 @@ class History(Timeline):
         ]
         self.units = event.get("units") or {}
         self.memory.audits = bool(event.get("audits"))
+        self.memory.quorum_at = HealthyQuorums(event, self, self.line).at
         self._nodes.record_header(event)
 
     def _steady(self, event: SteadyEvent) -> None:

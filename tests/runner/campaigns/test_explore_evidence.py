@@ -15,7 +15,7 @@ from runner.campaigns.trial_processes import ProcessExit
 from runner.judge.outcome import UNVERIFIED
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, Verdict
 from runner.scenario import load
-from tests.runner.campaigns.test_explore import KILL, MISSING, Scripted, kinds
+from tests.runner.campaigns.test_explore import KILL, MISSING, Scripted, kinds, queued
 
 PAUSE = {"for": "1s", "pause": {"pick": 1}}
 FSYNC = {"for": "1s", "fsync": {"pick": 1, "stall": True}}
@@ -83,12 +83,14 @@ def test_shrinking_does_not_trade_a_failed_recovery_for_another_bug(tmp_path, st
     assert kinds(search.run(most=4, within_s=None).timeline) == {stalls}
 
 
-def test_a_loss_without_a_power_loss_is_a_separate_finding(tmp_path, monkeypatch):
-    monkeypatch.setattr("runner.campaigns.explore.schedule_queue.POWER_LOSS_FROM", 0)
+def test_a_loss_without_a_power_loss_is_a_separate_finding(tmp_path):
     space = SearchSpace([{"for": "1s", "power_loss": {"pick": 1}}, PAUSE], 1, defaults=frozenset({0, 1}))
     search = Scripted(load(MISSING).scenario, space, tmp_path, 1, keep_going=True)
     search.breaks, search.tried = lambda steps, before: "lost", Counter()
-    search.run(most=6, within_s=None)
+    queue = queued(search.scenario, space, 6)
+    for trial in search._run_schedules([(GeneratedStep(template, (), 0),) for template in (0, 1, 1, 1)]):
+        search._investigate(trial, queue)
+    assert (queue.excluded, queue.rare) == (set(), {0})
     assert [(kinds(f.timeline), f.duplicates) for f in search.findings] == [
         ({"power_loss"}, 0),
         ({"pause"}, 2),
@@ -117,7 +119,7 @@ def test_node_data_is_kept_only_for_the_first_failure_of_a_symptom(tmp_path):
 def test_a_finding_with_a_default_wipe_does_not_end_the_search(tmp_path):
     search = modelled(tmp_path, SearchSpace([PAUSE, WIPE], defaults=frozenset({0, 1})), stalls="restart")
     found = search.run(most=12, within_s=None)
-    assert (found.hazards, found.duplicates, search.coverage.schedules) == (("disk wipe",), 0, 12)
+    assert (found.hazards, found.tried, search.coverage.schedules) == (("disk wipe",), 0, 12)
 
 
 @pytest.mark.parametrize(

@@ -277,7 +277,7 @@ def test_every_predicate_has_held_violated_and_unknown_test_cases():
         name = expression if isinstance(expression, str) else next(iter(expression))
         answers.setdefault(name, set()).add(answer)
     # These have the three results in test files of their own.
-    elsewhere = {"propagates", "missed_slots", "proposed", "layers_agree", "linearizable"}
+    elsewhere = {"propagates", "missed_slots", "proposed", "layers_agree", "linearizable", "available"}
     for name in catalogue().keys() - elsewhere:
         # Processes and logs come as events, not as samples: there is nothing that our eye could miss one by one.
         wanted = {HELD, VIOLATED} if name in ("no_crash", "log") else {HELD, VIOLATED, UNKNOWN}

@@ -1,0 +1,62 @@
+"""The availability that a search requires of a healthy quorum during faults. Pure."""
+
+from __future__ import annotations
+
+from math import ceil
+from typing import Any, NamedTuple
+
+from faults.fields import has_selector
+from runner.judge.expressions import conjuncts
+from runner.predicates.available import Available
+from runner.predicates.progress import Progress
+from runner.scenario.model import Named, Scenario
+from runner.scenario.windows import within_and_hold
+
+LONGEST_ELECTION_S = 30.0
+"""The default limit for service, unless the scenario's recovery deadline is shorter."""
+MARGIN_S = 10
+"""How long an outage lasts beyond the limit."""
+
+
+class Availability(NamedTuple):
+    """The fields of ``available``. ``is_stated`` means that the scenario expects it at all times."""
+
+    within_s: float
+    fact: str | None = None
+    is_stated: bool = False
+
+    def expectations(self) -> list[dict[str, Any]]:
+        """Return the expectation that the search adds to the scenario's own, if any."""
+        fields = {"within": f"{self.within_s:g}s", **({"fact": self.fact} if self.fact else {})}
+        return [] if self.is_stated else [{"always": {"available": fields}, "name": "availability"}]
+
+    def outage_durations(self) -> list[str]:
+        """Return durations that show a missed limit, and that leave time for other faults."""
+        return [f"{times * ceil(self.within_s + MARGIN_S)}s" for times in (1, 2)]
+
+
+def availability_of(scenario: Scenario) -> Availability | None:
+    """Return the scenario's ``available``, or derive it from the recovery deadline.
+
+    Only a network that declares its ``quorum`` promises to work without the other nodes.
+    """
+    units = scenario.network.units
+    named = [
+        (e, part.predicate) for e in scenario.expect for part in conjuncts(e.that) if isinstance(part, Named)
+    ]
+    for expectation, one in sorted(named, key=lambda pair: pair[0].phase != "always"):
+        if isinstance(one, Available):
+            return Availability(one.within.seconds(units), one.fact, expectation.phase == "always")
+    deadlines = [within_and_hold(e, units)[0] for e in scenario.expect if e.phase == "after"]
+    if not deadlines or "quorum" not in scenario.resolved["network"]:
+        return None
+    if any(has_selector(load.to) for load in scenario.workload):
+        return None
+    rising = [
+        (within_and_hold(e, units)[0], p.fact)
+        for e, p in named
+        if e.phase == "after" and isinstance(p, Progress)
+    ]
+    if rising:  # a fact such as 'finalized' may rise rarely
+        return Availability(*min(rising))
+    return Availability(min(LONGEST_ELECTION_S, max(deadlines))) if scenario.workload else None

@@ -1,0 +1,82 @@
+"""A finding as a Markdown report for the issue tracker of the system under test."""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from runner.campaigns.explore.findings import Counterexample
+from runner.records.journal import JournalError, Reader
+
+MAX_NODES = 5
+MAX_LINES = 8
+MAX_LINE_CHARS = 400
+_FATAL = re.compile(r"\b(?:panic|fatal|FATAL|FTL|CRIT|Caused by)\b")
+_ERROR = re.compile(r'\b(?:ERROR|ERR|\w*Exception)\b|level"?[=:] ?"?error|^E\[|\bE \|')
+_UNPRINTABLE = re.compile(r"\x1b\[[0-9;]*m|[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+
+
+def error_lines(run: Path) -> dict[str, list[str]]:
+    """Return each node's first fatal log lines or, without any, its last errors. Fatal nodes come first."""
+    fatal, errors = dict[str, list[str]](), dict[str, list[str]]()
+    for node in _header(run)[0]:
+        first: list[str] = []
+        last: deque[str] = deque(maxlen=MAX_LINES)
+        for line in _lines(run / "logs" / f"{node}.log"):
+            if len(first) < MAX_LINES and (first or _FATAL.search(line)):
+                first.append(line)
+            elif _ERROR.search(line):
+                last.append(line)
+        if first or last:
+            (fatal if first else errors)[node] = first or list(last)
+    return fatal | errors
+
+
+def _lines(log: Path) -> Iterator[str]:
+    with suppress(OSError), log.open(errors="replace") as stream:
+        yield from (_UNPRINTABLE.sub("", line.rstrip()[:MAX_LINE_CHARS]) for line in stream)
+
+
+def _header(run: Path) -> tuple[list[str], list[str]]:
+    """Return a run's nodes, and a description of each of their programs."""
+    nodes: list[str] = []
+    with suppress(JournalError, OSError):
+        for event in Reader(run / "journal.jsonl"):
+            if event["event"] == "run":
+                nodes = [node["name"] for node in event.get("nodes", ())]
+            elif event["event"] == "programs":
+                return nodes, [
+                    ", ".join(f"{k}: {v}" for k, v in one.items() if v) for one in event["programs"]
+                ]
+            elif event["event"] == "steady":
+                break
+    return nodes, []
+
+
+def upstream_report(finding: Counterexample, scenario_text: str, run: Path | None) -> str:
+    """Format a finding. ``run`` is the folder of a trial that showed it."""
+    parts = [
+        "# Violation under injected faults",
+        _fenced(finding.reason),
+        f"The failure was {finding.status}.",
+    ]
+    if run and (programs := _header(run)[1]):
+        parts += ["## Versions", _fenced("\n".join(programs))]
+    parts += [
+        "## Reproduction",
+        f"Save this scenario as `{finding.file.name}` beside the files that it names, "
+        f"and run `seatrial run {finding.file.name}`.",
+        _fenced(scenario_text, "yaml"),
+    ]
+    for node, lines in list(error_lines(run).items() if run else ())[:MAX_NODES]:
+        parts += [f"## Errors in the log of `{node}`", _fenced("\n".join(lines))]
+    return "\n\n".join(parts) + "\n"
+
+
+def _fenced(text: str, language: str = "text") -> str:
+    """Quote text with a fence that it cannot close."""
+    fence = "`" * max(3, 1 + max(map(len, re.findall("`+", text)), default=0))
+    return f"{fence}{language}\n{text.rstrip()}\n{fence}"

@@ -1,0 +1,137 @@
+"""The predicate that requires service and progress whenever the fault model leaves a healthy quorum."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from math import ceil, inf
+
+from faults.fields import DurationField
+from runner.predicates.evidence import Coverage, Evidence, Gap, Needs
+from runner.predicates.fact_history import FactHistory
+from runner.predicates.node_predicate import FactField
+from runner.predicates.predicate import Predicate
+from runner.predicates.progress import rise
+from runner.predicates.quorum_period import QuorumPeriod
+from runner.predicates.serves import BUSY, SILENT_S
+from runner.predicates.share import names
+from runner.predicates.view import View
+from runner.predicates.workload import in_percent
+from runner.predicates.workload_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
+from runner.records.cause import Cause
+from runner.workload.history import SLOT_S, WorkloadHistory, tally
+
+IN_FLIGHT_S = 0.5
+"""A response this soon after a change may have been decided before it."""
+MIN_FAILURES = 3
+"""The fewest failed requests that show an outage."""
+_TOO_SHORT = "lengthen the fault, or shorten 'within'"
+
+
+class Available(Predicate, name="available", short="within"):
+    """Checks availability during faults: while the fault model says that a quorum is running, connected and
+    unimpaired, a request of each workload is acknowledged and ``fact`` rises
+    at least once in every ``within``.
+
+    The time starts again whenever a fault begins, changes or ends. Any fault on a node impairs it, and a node
+    whose disk was wiped or damaged stays impaired. Only the nodes that the quorum reaches count as serving.
+    """
+
+    requires_activity = True
+    within: DurationField
+    """Longest time without an acknowledgement or a rise. Allow for failure detection and an election."""
+    fact: FactField | None = None
+    """Fact that must rise, such as ``height`` or ``finalized``. Required if there is no workload."""
+
+    def needs(self) -> Needs:
+        """Return the fact, if any. An idle network fails."""
+        return Needs((self.fact,) if self.fact else ())
+
+    def lookback_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
+        """Return ``within``: a host stall anywhere in it may explain an outage."""
+        return self.within.seconds(units)
+
+    def examine(self, view: View) -> Evidence | Sequence[Evidence]:
+        """Collect the evidence of each workload and of the fact, unless there is no healthy quorum."""
+        period = view.memory.quorum_at(view.now.t)
+        if not period.healthy:
+            return Evidence(nodes={})
+        period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
+        found = [self._served(load, period, view) for load in view.memory.loads.values()]
+        found += [self._rose(self.fact, period, view)] if self.fact else []
+        return found or _gap("there is no workload and no 'fact'", "add a workload, or set 'fact'")
+
+    def _served(self, load: WorkloadHistory, period: QuorumPeriod, view: View) -> Evidence:
+        streams = [load.streams[node] for node in period.connected if node in load.streams]
+        if not load.streams.keys() & {*period.healthy}:
+            text = f"{load.name}: no requests are sent to the quorum {names(period.healthy)}"
+            return _gap(text, "add the nodes to the workload's 'to'")
+        now = min(view.now.t, load.known_until(stream.node for stream in streams))
+        if load.whole and now > load.stopped:
+            now = max(load.stopped, now - SILENT_S)
+        if view.now.t - now > load.timeout + SILENT_S:
+            return _gap(f"{load.name}: no responses were recorded since {view.at(now)}", CHECK_AGENT)
+        within_s, start = self.within.seconds(view.units), max(period.start, load.at)
+        first, last = (max(0, ceil((t - load.at) / SLOT_S)) for t in (start + IN_FLIGHT_S, now))
+        slot = max(stream.served.rfind(1, first, last) for stream in streams)
+        since = start if slot < 0 else load.at + (slot + 1) * SLOT_S
+        if now - since > within_s:
+            return self._outage(load, period, (since, now), view)
+        if slot < 0:
+            return Evidence(
+                pending=Gap(f"{load.name}: nothing was acknowledged since {view.at(start)}", _TOO_SHORT)
+            )
+        caveats = (f"{load.name}: a read counts as service",) if load.register else ()
+        return self._met(f"{load.name} was served", caveats)
+
+    def _outage(
+        self, load: WorkloadHistory, period: QuorumPeriod, span: tuple[float, float], view: View
+    ) -> Evidence:
+        """Blame an outage on the network, unless the load generator or its host can explain it."""
+        seen = tally((load.streams[node], *span) for node in period.healthy if node in load.streams)
+        text = f"{_describe(period, view)}, but {load.name} had no acknowledgement from {view.at(span[0])} on"
+        if not load.acknowledged:
+            return _gap(f"{load.name}: nothing was ever acknowledged", CHECK_SEND)
+        if seen.due - seen.missed < max(MIN_FAILURES, seen.missed):
+            return _gap(f"{text}; only {seen.due - seen.missed} were sent and recorded", sending_remedy(load))
+        if (busy := load.busy_share(*span)) > BUSY and 2 * seen.rejected < seen.due:
+            text += f"; but the load generator's host was short of CPU (CPU pressure {in_percent(busy)})"
+            return _gap(text, "use a host with more free CPU")
+        late_s = span[1] - span[0] - self.within.seconds(view.units)
+        return Evidence(counterexample=text, distance=late_s, unit="s", causes=(Cause(workload=load.name),))
+
+    def _rose(self, fact: str, period: QuorumPeriod, view: View) -> Evidence:
+        now, within_s = view.now.t, self.within.seconds(view.units)
+        lag_s = max(view.sample_s, view.memory.visibility.poll_interval_s(fact))
+        base = max(period.start + lag_s, now - within_s - lag_s)
+        series = view.memory.series(fact)
+        rises = {node: rise(series.get(node), now, base) for node in period.connected}
+        if any(one and one.by > 0 for one in rises.values()):
+            return self._met(f"{fact} rose", ())
+        if now - base < within_s:
+            return Evidence(pending=Gap(f"{fact} has not risen since {view.at(period.start)}", _TOO_SHORT))
+        watched = [node for node in period.healthy if (one := rises[node]) and one.seen_s >= within_s]
+        if not watched or any(rises[node] is None for node in period.healthy if node in series):
+            unseen = [node for node in period.healthy if node not in watched]
+            return _gap(f"{fact} was not observed at {names(unseen)}", "check that 'observe' gets the fact")
+        text = f"{_describe(period, view)}, but {fact} did not rise from {view.at(base)} on"
+        return Evidence(counterexample=text, distance=now - base - within_s, unit="s")
+
+    def _met(self, what: str, caveats: tuple[str, ...]) -> Evidence:
+        return Evidence(
+            summary=f"{what} at least every {self.within} while a quorum was healthy",
+            coverage=(Coverage("healthy quorum per sample", 1),),
+            caveats=(
+                *caveats,
+                f"an outage can be missed if a fault changes or the run ends within {self.within}",
+            ),
+            distance=0.0,
+            unit="s",
+        )
+
+
+def _describe(period: QuorumPeriod, view: View) -> str:
+    return f"the quorum {names(period.healthy)} was connected and unimpaired since {view.at(period.start)}"
+
+
+def _gap(text: str, remedy: str) -> Evidence:
+    return Evidence(gaps=(Gap(text, remedy),))

@@ -1,0 +1,15 @@
+"""What the fault model says about the quorum between two of its changes."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class QuorumPeriod(NamedTuple):
+    """A period without a change of the model. Times are seconds on the run clock."""
+
+    start: float
+    healthy: tuple[str, ...] = ()
+    """Running, unimpaired nodes that all reach each other and hold a quorum. Empty if there are none."""
+    connected: tuple[str, ...] = ()
+    """These nodes, and the impaired ones that they still reach in both directions."""

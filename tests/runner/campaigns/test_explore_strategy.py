@@ -1,0 +1,144 @@
+"""The default search: the availability oracle, long outages, subsets, aged networks and reports."""
+
+import json
+import random
+import threading
+from collections import Counter
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from faults.agent.storage import power
+from runner.campaigns.explore import search
+from runner.campaigns.explore.availability import availability_of
+from runner.campaigns.explore.documents import plan_timeline, with_timeline
+from runner.campaigns.explore.findings import Counterexample
+from runner.campaigns.explore.hazards import cuts_power
+from runner.campaigns.explore.inputs import load_space
+from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
+from runner.campaigns.explore.search_space import AGE_S, GeneratedStep, SearchSpace, rounds_of
+from runner.campaigns.explore.upstream_report import error_lines, upstream_report
+from runner.scenario import load
+from tests.runner.campaigns.test_explore import KILL, MISSING, Scripted, kinds
+
+AFTER = "{after: faults, within: 90s, that: {is: leader, share: exactly 1}}"
+
+
+def store(expect=AFTER, quorum="quorum: 1/2, ", workload="etcd"):
+    return load(f"""seatrial: 1
+network: {{driver: local, {quorum}observe: etcd, nodes: {{count: 5, run: [etcd]}}}}
+workload: {workload}
+timeline: [{{at: 0s, for: 1s, kill: n1, name: crash}}]
+expect: [{expect}]
+""").scenario
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        ({}, (30.0, None, False)),
+        ({"expect": "{after: faults, within: 8s, that: up}"}, (8.0, None, False)),
+        ({"expect": "{after: faults, within: 90s, that: {progress: height}}"}, (90.0, "height", False)),
+        ({"expect": AFTER + ", {always: {available: 7s}}"}, (7.0, None, True)),
+        ({"expect": AFTER + ", {during: crash, that: {available: 7s}}"}, (7.0, None, False)),
+        ({"quorum": ""}, None),
+        ({"workload": "{send: etcd, to: n1}"}, None),
+    ],
+)
+def test_the_availability_that_a_search_requires(change, expected):
+    scenario = store(**change)
+    assert availability_of(scenario) == expected
+    assert str(with_timeline(scenario, [])["expect"]).count("'available'") == bool(expected)
+
+
+@pytest.fixture
+def space(monkeypatch):
+    monkeypatch.setattr(power, "unsupported_reason", lambda: "")
+    return load_space(None, 3, store())
+
+
+def test_each_long_outage_first_runs_alone_on_the_leader(space):
+    timelines = [space.timeline(space.generate(random.Random(1), first=n)) for n in sorted(space.outages)]
+    assert [kinds(timeline) for timeline in timelines] == [{"kill"}, {"isolate"}, {"pause"}, {"fsync"}]
+    assert {(step["for"], "'where': 'leader'" in str(step)) for [step] in timelines} == {("40s", True)}
+
+
+def test_other_faults_overlap_a_long_outage_or_follow_its_end(space):
+    schedules = [space.generate(random.Random(seed)) for seed in range(300)]
+    assert not any(step.template in space.outages for steps in schedules for step in steps[1:])
+    long = [steps for steps in schedules if steps[0].template in space.outages and len(steps) > 1]
+    follows = Counter(f"end of {space.name(steps[0])}" in str(space.timeline(steps)) for steps in long)
+    assert follows[False] > follows[True] > 3
+
+
+def test_trials_use_subsets_and_mostly_age_the_network_before_a_power_loss(space):
+    queue = ScheduleQueue(store(), space, 7, Budget(None, 1e9, lambda: 4e8))
+    queue._untried.clear()
+    trials = [trial for trial, _ in zip(queue.trials(6, 1), range(12), strict=False)]
+    for trial in trials:
+        plan, why = plan_timeline(store(), space.timeline(trial), 7)
+        assert plan is not None, why
+    cuts = [step.aged for trial in trials for step in trial if cuts_power(space.written(step))]
+    assert 0 < cuts.count(False) < cuts.count(True)
+    assert all(
+        r[0].aged <= s[0].aged for t in trials for r, s in zip(rounds_of(t), rounds_of(t)[1:], strict=False)
+    )
+    assert len({frozenset(queue._random_subset()) for _ in range(10)}) > 5
+
+
+def test_an_aged_schedule_starts_late():
+    steps = (GeneratedStep(0, (), 0, 1, aged=True), GeneratedStep(0, (), 0.5, 2, aged=True))
+    assert [step["at"] for step in SearchSpace([KILL]).timeline(steps)] == [f"{AGE_S}s", f"{AGE_S}.5s"]
+
+
+def test_a_default_wipe_is_reported_unshrunk_and_stays_in_the_search(tmp_path):
+    steps = [{"restart": {"pick": 1, "wipe": True}}, KILL]
+    space = SearchSpace(steps, 2, defaults=frozenset({0, 1}))
+    one = Scripted(load(MISSING).scenario, space, tmp_path, 7)
+    one.breaks, one.tried = lambda steps, before: "restart" in steps, Counter()
+    found = one.run(most=60, within_s=None)
+    assert (found.hazards, found.tried) == (("disk wipe",), 0)
+    assert found.duplicates > 0
+
+
+def test_shrinking_has_a_budget(tmp_path, monkeypatch):
+    monkeypatch.setattr(search, "MAX_SHRINKING_TRIALS", 2)
+    one = Scripted(load(MISSING).scenario, SearchSpace([KILL]), tmp_path, 7)
+    one.breaks, one.tried = lambda steps, before: False, Counter()
+    assert one._first_failure([(GeneratedStep(0, (), 0, tag),) for tag in range(1, 9)]) is None
+    assert one.trials == 2
+
+
+def test_the_report_quotes_errors_as_text(tmp_path):
+    events = [
+        {"t": 0, "event": "run", "schema": 0, "nodes": [{"name": name} for name in ("n1", "n2", "n3", "n4")]},
+        {"t": 1, "event": "programs", "programs": [{"program": "/bin/node", "sha256": "abc"}]},
+    ]
+    (tmp_path / "journal.jsonl").write_text("".join(json.dumps(event) + "\n" for event in events))
+    (tmp_path / "logs").mkdir()
+    logs = {"n1": "ok\n[ERROR] no leader\n", "n2": "ok\n\x1b[31mpanic: ```x\n\tat main\n", "n3": "ok\n"}
+    for node, text in logs.items():
+        (tmp_path / "logs" / f"{node}.log").write_text(text)
+    assert list(error_lines(tmp_path).items()) == [
+        ("n2", ["panic: ```x", "\tat main"]),
+        ("n1", ["[ERROR] no leader"]),
+    ]
+    finding = Counterexample(Path("found.yaml"), [], "n2 crashed", 2, 3)
+    text = upstream_report(finding, "seatrial: 1", tmp_path)
+    for part in (
+        "2 of 3",
+        "sha256: abc",
+        "```yaml\nseatrial: 1\n```",
+        "````text\npanic: ```x\n\tat main\n````",
+    ):
+        assert part in text
+    assert "n1" not in upstream_report(replace(finding, tried=0), "", None)
+
+
+def test_progress_is_reported_while_a_trial_runs(tmp_path, monkeypatch):
+    monkeypatch.setattr(search, "PROGRESS_EVERY_S", 0.01)
+    noted = threading.Event()
+    one = Scripted(load(MISSING).scenario, SearchSpace([KILL]), tmp_path, 7, note=lambda text: noted.set())
+    one.breaks, one.tried = lambda steps, before: not noted.wait(30), Counter()
+    assert one.run(most=1, within_s=None) is None

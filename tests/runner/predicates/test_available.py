@@ -1,0 +1,149 @@
+"""``available``: the model's healthy quorum, and the service and progress that are required of it."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.judge.state.desired_state import AppliedState, ModelTimeline
+from runner.judge.state.healthy_quorum import HealthyQuorums
+from runner.scenario import load
+from tests.builders.journals import Journal, World, expect, names, scenario
+from tests.builders.workload_events import Load
+from tests.runner.scenario import scenario_texts
+
+N = names(5)
+DOWN = {"is": "down"}
+
+
+def cuts(blocks, *pairs):
+    return {"cuts": {"blocks": [[f"n{i}" for i in block] for block in blocks], "cut": list(pairs)}}
+
+
+def slow(ms, blocks=("12345",), pairs=((0, 0),)):
+    named = [[f"n{i}" for i in block] for block in blocks]
+    return {"links": {"blocks": named, "shaped": [[*pair, {"delay_ms": ms}] for pair in pairs]}}
+
+
+def quorum(*states, quorum=0.5, baseline=None):
+    """Return the healthy and the connected nodes after the states, which are applied a second apart."""
+    changes = [AppliedState(t, t, t, state) for t, state in enumerate([baseline or {}, *states])]
+    timeline = SimpleNamespace(trials={"f": SimpleNamespace(start=1.0, claims=())})
+    header = {"nodes": [{"name": name} for name in N], "quorum": quorum}
+    period = HealthyQuorums(header, timeline, ModelTimeline(changes)).at(99.0)
+    return tuple("".join(name[1:] for name in nodes) for nodes in (period.healthy, period.connected))
+
+
+@pytest.mark.parametrize(
+    ("state", "healthy", "connected"),
+    [
+        ({}, "12345", "12345"),
+        ({"status": {"n1": DOWN, "n2": {"is": "paused"}}}, "345", "345"),
+        ({"status": dict.fromkeys(N[:3], DOWN)}, "", ""),
+        ({"syscalls": {"n1": [{"do": "delay"}]}, "clocks": {"n2": {"offset_s": 9}}}, "345", "12345"),
+        ({"versions": {"n1": "v2"}}, "12345", "12345"),
+        (cuts(["12", "345"], [0, 1], [1, 0]), "345", "345"),
+        (cuts(["12", "345"], [0, 1]), "345", "345"),
+        ({**cuts(["12", "345"], [0, 1], [1, 0]), "status": {"n5": DOWN}}, "", ""),
+        (cuts(["12", "3", "45"], [0, 2], [2, 0]), "123", "12345"),
+        (slow(200), "", ""),
+        (slow(200, ["1", "2345"], [(0, 1)]), "2345", "12345"),
+    ],
+)
+def test_the_models_quorum(state, healthy, connected):
+    assert quorum(state) == (healthy, connected)
+
+
+def test_the_networks_own_links_are_no_impairment():
+    assert quorum({**slow(50), "status": {"n1": DOWN}}, baseline=slow(50))[0] == "2345"
+    assert quorum(slow(250), baseline=slow(50))[0] == ""
+
+
+def test_a_quorum_needs_more_than_its_fraction():
+    assert quorum({"status": {"n1": DOWN}}, quorum=0.8)[0] == ""
+
+
+@pytest.mark.parametrize(
+    ("more", "healthy"),
+    [
+        ({"wipe": True}, "2345"),
+        ({"disk": [{"do": "flip"}]}, "2345"),
+        ({"disk": [{"do": "power_loss"}]}, "12345"),
+    ],
+)
+def test_a_node_that_lost_data_stays_impaired(more, healthy):
+    assert quorum({"status": {"n1": DOWN | more}}, {})[0] == healthy
+
+
+def split(sides=(N[:4], N[4:])):
+    return Journal(World(list(N)), until=50.0).split(15, 40, list(sides))
+
+
+def served(fails, journal=None, why=("unknown", "timeout"), **more):
+    sent = Load(
+        list(N), until=49.5, answer=lambda node, due: why if fails(node, due) else ("ok", 4.0), **more
+    )
+    return sent.write(journal or split())
+
+
+def result(journal, that="10s", phase="always", **rest):
+    [found] = judge(scenario(expect(phase, {"available": that}, **rest)), journal.events()).expectations
+    return found
+
+
+@pytest.mark.parametrize(
+    ("fails", "verdict"),
+    [
+        (lambda node, t: node == "n5" and 15 < t < 40, "held"),
+        (lambda node, t: 15 < t < 23, "held"),
+        (lambda node, t: node != "n2", "held"),
+        (lambda node, t: 32 < t < 48, "held"),
+        (lambda node, t: 15 < t < 27, "violated"),
+        (lambda node, t: 25 < t < 38, "violated"),
+        (lambda node, t: node != "n5" and 15 < t < 40, "violated"),
+        (lambda node, t: True, "unknown"),
+    ],
+    ids=["minority", "election", "one leader", "heal", "slow", "relapse", "only the minority", "never"],
+)
+def test_the_quorum_must_serve(fails, verdict):
+    assert result(served(fails)).verdict == verdict
+
+
+def test_nothing_is_required_without_a_quorum():
+    journal = served(lambda node, t: 15 < t < 40, split([N[:3], N[3:]]))
+    assert result(journal).verdict == "held"
+    assert result(journal, phase="during", of="split").verdict == "unknown"
+
+
+def test_a_fault_shorter_than_the_limit_proves_nothing():
+    journal = served(lambda node, t: 15 < t < 40)
+    assert result(journal, "30s", "during", of="split").verdict == "unknown"
+
+
+@pytest.mark.parametrize(
+    ("why", "verdict"), [(("unknown", "timeout"), "unknown"), (("refused", "no"), "violated")]
+)
+def test_a_busy_host_explains_only_time_outs(why, verdict):
+    assert result(served(lambda node, t: 15 < t < 40, why=why, busy=lambda t: 0.95)).verdict == verdict
+
+
+def test_a_host_stall_explains_an_outage():
+    journal = served(lambda node, t: 15 < t < 27)
+    journal.add("host_stall", 22.0, lost_s=4.0, cause="suspended", **{"from": 18.0, "to": 22.0})
+    assert result(journal).verdict == "unknown"
+
+
+@pytest.mark.parametrize(("halt_s", "verdict"), [(8, "held"), (14, "violated")])
+def test_the_fact_must_rise(halt_s, verdict):
+    def facts(t, node):
+        return {"height": int(t - min(max(t - 15, 0), halt_s))}
+
+    journal = Journal(World(list(N), facts=facts), until=50.0).split(15, 40, [N[:4], N[4:]])
+    assert result(journal, {"within": "10s", "fact": "height"}).verdict == verdict
+
+
+@pytest.mark.parametrize(("fields", "problems"), [("9s", 1), ("{within: 9s, fact: height}", 0)])
+def test_it_needs_a_workload_or_a_fact(fields, problems):
+    assert (
+        len(load(scenario_texts.scenario(expect=f"{{always: {{available: {fields}}}}}")).problems) == problems
+    )
