@@ -116,6 +116,8 @@ def _failed_controls(load: WorkloadHistory, history: RegisterHistory) -> Iterato
     if not history.reads_written:
         remedy = "check that the request, 'value' and 'coded' of 'register.read' match what 'send' writes"
         yield Gap("no read returned a written value", remedy)
+    if history.has_repeats:
+        yield Gap("two hosts sent the same request after a node had moved", "repeat the run")
     if history.cas_problem:
         yield Gap(history.cas_problem, _CHECK_CAS)
     if 2 * history.clock_error_s > RESOLUTION_S:

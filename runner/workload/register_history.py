@@ -46,6 +46,8 @@ class RegisterHistory:
     has_cas: bool
     rejects_unwritten: bool | None = None
     """Whether every compare-and-set that expected a value that was never written was rejected."""
+    has_repeats: bool = False
+    """Whether two hosts sent the same request, after a node had moved. A value then has two writes."""
     _batches: list[_Batch] = field(default_factory=list)
     _recorded: dict[int, set[int]] = field(default_factory=dict)
     _keys: dict[int, str] = field(default_factory=dict)
@@ -54,8 +56,9 @@ class RegisterHistory:
         """Add a node's operations from a ``load`` event. Raises KeyError or ValueError if one is invalid."""
         recorded, operations = self._recorded.setdefault(stream, set()), []
         for number, kind, index, start_us, end_us, outcome, text in rows:
-            if number in recorded or end_us < start_us:
-                raise ValueError(f"operation {number} of {node} is recorded twice, or ends before it starts")
+            if end_us < start_us:
+                raise ValueError(f"operation {number} of {node} ends before it starts")
+            self.has_repeats |= number in recorded
             recorded.add(number)
             key = self._keys.get(index) or self._keys.setdefault(index, register_key(self.prefix, index))
             value, expected = (text, None) if kind == READ else (written_value(stream, number), text)
@@ -111,7 +114,7 @@ class RegisterHistory:
     @cached_property
     def anomalies(self) -> list[Anomaly]:
         """An anomaly of each register that is not linearizable. Requests that failed a control prove none."""
-        if not self.reads_written:
+        if self.has_repeats or not self.reads_written:
             return []
         operations = self.operations
         if self.cas_problem:

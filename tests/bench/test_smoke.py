@@ -24,6 +24,7 @@ SMALL = {
     "journal": "--nodes 20",
     "judged_load": "--minutes 1",
     "lab": "4",
+    "linearizable": "1000",
     "matrix": "10",
     "observation": "scenarios/etcd/network.yaml --warm-up 10 --seconds 5",
     "page": "--nodes 20",
@@ -42,6 +43,7 @@ MARKS = {
     "cluster": [pytest.mark.root, pytest.mark.cluster],
     "deploy": [pytest.mark.root, needs("etcd"), needs("docker-compose")],
     "fault_rate": [pytest.mark.root, needs("etcd")],
+    "linearizable": needs("porcupine"),
     "observation": [pytest.mark.root, needs("etcd")],
     "pods": [pytest.mark.root, pytest.mark.cluster, needs("kwok")],
 }

@@ -155,6 +155,13 @@ def test_one_host_needs_no_offset():
     assert (found.verdict, found.caveats) == ("held", ())
 
 
-def test_an_operation_that_is_recorded_twice_is_damage():
+def test_a_request_that_two_hosts_sent_is_a_gap():
+    journal, clock = recorded(), {"host": "a", "offset_s": 0.0, "error_s": 0.0}
+    again = {"sent": 0, "operations": [[4, "write", 0, 30_000_000, 30_001_000, "ok", None]]}
+    journal.add("load", 31.0, load="payments", late_s=0.0, nodes={"n1": again}, clock=clock)
+    assert always(journal).verdict == "unknown"
+
+
+def test_an_operation_that_ends_before_it_starts_is_damage():
     with pytest.raises(JournalError):
-        always(recorded(lambda node, t, row: [0, *row[1:]]))
+        always(recorded(lambda node, t, row: [*row[:4], 0, *row[5:]]))
