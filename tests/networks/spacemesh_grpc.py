@@ -1,12 +1,14 @@
-"""Usage: spacemesh_grpc.py ARCHIVE NAME FIRST LAST PEERS. Replay a node's samples over gRPC, with reflection.
+"""Usage: spacemesh_grpc.py ARCHIVE NAME FIRST LAST PEERS [DELAY]. Replay a node's samples over gRPC.
 
 The schema has the names and types of the recorded fields. Peer lists were not sampled, so a node reports the
 comma-separated multiaddrs PEERS. Playback advances from sample FIRST to LAST, one per layer query.
+Each query takes DELAY seconds, except for reflection.
 """
 
 import json
 import sys
 import tarfile
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import grpc
@@ -81,7 +83,15 @@ def serve(package, responders):
     return server
 
 
-def main(path, name, first, last, peers):
+def delayed(respond, delay_s):
+    def respond_late(request):
+        time.sleep(delay_s)
+        return respond(request)
+
+    return respond_late
+
+
+def main(path, name, first, last, peers, delay_s="0"):
     with tarfile.open(path) as archive:
         lines = archive.extractfile(f"run1-{name}.jsonl").readlines()
     samples = [json.loads(line) for line in lines[int(first) : int(last) + 1]]
@@ -98,7 +108,8 @@ def main(path, name, first, last, peers):
         "List": layers,
         "PeerInfoStream": lambda _: ({"connections": [{"address": peer}]} for peer in peers.split(",")),
     }
-    servers = [serve(package, responders) for package in PORTS]
+    slowed = {method: delayed(respond, float(delay_s)) for method, respond in responders.items()}
+    servers = [serve(package, slowed) for package in PORTS]
     servers[0].wait_for_termination()
 
 

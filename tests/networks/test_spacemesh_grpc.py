@@ -21,17 +21,28 @@ expect:
 """
 
 
-def test_the_grpc_preset_reads_the_recording(trial, scenario):
+def network(first, last, delay_s=0):
+    playback = [str(RECORDING), "$name", str(first), str(last), "$peers", str(delay_s)]
     nodes = {
         "count": 2,
-        "run": [sys.executable, str(SERVER), str(RECORDING), "$name", "51", "60", "$peers"],
+        "run": [sys.executable, str(SERVER), *playback],
         "lists": {"peers": {"of": "nodes", "each": "/ip4/$address/tcp/7513"}},
         "ready": {"port": 9093, "within": "90s"},
     }
-    running = trial(scenario(REST, network=json.dumps(nodes)), "--json")
+    return json.dumps(nodes)
+
+
+def test_the_grpc_preset_reads_the_recording(trial, scenario):
+    running = trial(scenario(REST, network=network(51, 60)), "--json")
     ended = running.end(220)
     assert ended.verdict["expectations"][0]["verdict"] == "held", str(ended)
     facts = reported_facts(running)
     assert facts.keys() == promised("spacemesh-grpc") == promised("spacemesh")
     assert any(head.startswith("[12, '59b0585760") for head in facts["head"])
     assert not any(head.startswith("[9,") for head in facts["head"])
+
+
+def test_the_grpc_preset_waits_for_a_node_that_is_slower_than_the_default_timeout(trial, scenario):
+    rest = REST.replace(", timeout: 10s", "")
+    ended = trial(scenario(rest, network=network(60, 60, delay_s=1.6)), "--json").end(220)
+    assert ended.verdict["expectations"][0]["verdict"] == "held", str(ended)

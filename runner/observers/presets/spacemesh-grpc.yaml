@@ -5,7 +5,9 @@ source: https://docs.spacemesh.io and the definitions in https://github.com/spac
 tried: live
 ran_against: go-spacemesh 1.7.6
 observe:
+  # A node that is short of CPU takes about 1.5 times as long over gRPC as over JSON, whichever client calls it.
   - grpc: spacemesh.v2alpha1.NodeService/Status
+    timeout: 3s
     ports: {public: 9092}
     facts:
       applied: applied_layer
@@ -13,6 +15,7 @@ observe:
       layer: current_layer
       peers: connected_peers
   - grpc: spacemesh.v2alpha1.LayerService/List
+    timeout: 3s
     params: {limit: 50, sort_order: DESC}
     every: 1s
     ports: {public: 9092}
@@ -27,6 +30,7 @@ observe:
         point: [number, base64_to_hex(cumulative_state_hash)]
       state: {each: "layers[?state_hash]", point: [number, base64_to_hex(state_hash)]}
   - grpc: spacemesh.v1.AdminService/PeerInfoStream
+    timeout: 3s
     every: 1s
     ports: {private: 9093}
     graphs: {peers: "[].connections[].address"}
