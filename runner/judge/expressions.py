@@ -88,7 +88,7 @@ def _examine(view: View, written: NodePredicate) -> tuple[Evidence, Needs]:
     check = _in_head_units(view, written)
     evidence = cast(Evidence, check.examine(view))
     if check is not written and written.also_in_own_unit:
-        evidence = found if (found := written.examine(view)).counterexample else evidence
+        evidence = found if (found := cast(Evidence, written.examine(view))).counterexample else evidence
     return evidence, check.needs()
 
 
