@@ -77,7 +77,8 @@ class NamespaceBackend(Backend):
         resources = self._api_resources(meanwhile)
         rendered = list(self.render(resources, meanwhile))
         own = self._checked(rendered, resources)
-        metadata = next((o["metadata"] for o in self._confined(rendered) if o["kind"] == "Namespace"), {})
+        declared = (one["metadata"] for one in self._confined(rendered) if one["kind"] == "Namespace")
+        metadata: Json = next(declared, {})
         self._namespace.create(metadata, meanwhile, agents=agent_namespace(self.network.place))
         self._watch = self._driver.watch_containers(self._namespace, self.ledger)
         for secret in self.deploy.copy_secrets or ():
