@@ -268,14 +268,14 @@ class _ScheduleBuilder:
         rng, count = self.pool.rng, leaves + joins
         for i in range(count):
             at = round((i + EDGE + (1 - 2 * EDGE) * rng.random()) / count * (self.pool.lasting_s or 0.0), 3)
-            whom = self._leaver()
+            leaver = self._leaver()
             can_join = joins > 0 and bool(self.gone or self.waiting)
             can_leave = leaves > 0 and bool(self.present)
             if can_leave and can_join:
-                can_leave = whom is not None and rng.randrange(leaves + joins) < leaves
+                can_leave = leaver is not None and rng.randrange(leaves + joins) < leaves
             if can_leave:
                 leaves -= 1
-                self._leave(at, whom or rng.choice(self.present))
+                self._leave(at, leaver or rng.choice(self.present))
             elif can_join:
                 joins -= 1
                 self._join(at)

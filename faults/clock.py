@@ -81,5 +81,5 @@ class Clock(Fault, Targets, kind="clock"):
         return frozenset({"clock"})
 
 
-def _value_or_zero(hit: Hit, name: str, asked: Range | None, node: str) -> float:
-    return 0.0 if asked is None else sampled_value(hit, name, asked, node)
+def _value_or_zero(hit: Hit, name: str, value_range: Range | None, node: str) -> float:
+    return 0.0 if value_range is None else sampled_value(hit, name, value_range, node)

@@ -90,9 +90,9 @@ class NetworkModel:
 
     def on_link(self, source: str, target: str, kind: type[AtLink]) -> AtLink | None:
         """Return a link's combined condition of this kind, or None."""
-        found = [r.condition for r in self.rules if source in r.sources and target in r.targets]
-        mine = [c for c in found if isinstance(c, kind)]
-        return _combine(mine) if mine and source != target else None
+        conditions = [r.condition for r in self.rules if source in r.sources and target in r.targets]
+        of_kind = [c for c in conditions if isinstance(c, kind)]
+        return _combine(of_kind) if of_kind and source != target else None
 
     def on_links(self, kind: type[AtLink]) -> tuple[Blocks, dict[Pair, AtLink]]:
         """Return the blocks for this kind of condition, and the condition of each pair of blocks.
@@ -171,29 +171,33 @@ class NetworkModel:
         return self._link_blocks(_effective_conditions)
 
     def _link_blocks(
-        self, joined: Callable[[list[OnLinks]], LinkValue]
+        self, combine: Callable[[list[OnLinks]], LinkValue]
     ) -> tuple[Blocks, dict[Pair, LinkValue]]:
         fine = self.blocks()
-        at = {node: i for i, block in enumerate(fine) for node in block}
-        asked: dict[Pair, list[OnLinks]] = {}
+        block_of = {node: i for i, block in enumerate(fine) for node in block}
+        conditions: dict[Pair, list[OnLinks]] = {}
         for rule in self.rules:
-            sources, targets = ({at[n] for n in side if n in at} for side in (rule.sources, rule.targets))
+            sources, targets = (
+                {block_of[n] for n in side if n in block_of} for side in (rule.sources, rule.targets)
+            )
             for i in sources:
                 for j in targets:
                     if i != j or len(fine[i]) > 1:
-                        asked.setdefault((i, j), []).append(rule.condition)
-        felt = {pair: joined(on) for pair, on in asked.items()}
-        table = [[felt.get((i, j)) for j in range(len(fine))] for i in range(len(fine))]
+                        conditions.setdefault((i, j), []).append(rule.condition)
+        combined = {pair: combine(on_link) for pair, on_link in conditions.items()}
+        table = [[combined.get((i, j)) for j in range(len(fine))] for i in range(len(fine))]
         groups = group_by_links([len(b) for b in fine], table)
         blocks = tuple(frozenset().union(*(fine[i] for i in group)) for group in groups)
-        found = {}
-        for i, one in enumerate(groups):
-            for j, two in enumerate(groups):
+        values = {}
+        for i, from_group in enumerate(groups):
+            for j, to_group in enumerate(groups):
                 if len(blocks[i]) > 1 or i != j:
-                    value = table[one[0]][two[-1]]  # if i == j: another block of the group, or itself
+                    value = table[from_group[0]][
+                        to_group[-1]
+                    ]  # if i == j: another block of the group, or itself
                     if value is not None:
-                        found[i, j] = value
-        return blocks, found
+                        values[i, j] = value
+        return blocks, values
 
     def blocks(self) -> tuple[frozenset[str], ...]:
         """Return the node sets that all link rules treat identically, ordered by their first node."""
@@ -293,15 +297,15 @@ class NetworkModel:
         ``{"blocks": [[names]], PAIRS: [[i, j, condition]]}``. Healthy nodes and links are omitted, so a
         network without conditions is ``{}``.
         """
-        out: dict[str, Any] = {}
+        state: dict[str, Any] = {}
         for key in kinds():
             if key in node_condition_kinds():
-                told = {n: d for n, c in self.conditions.get(key, {}).items() if (d := c.describe())}
+                section = {n: d for n, c in self.conditions.get(key, {}).items() if (d := c.describe())}
             else:
-                told = self._links_told(link_condition_kinds()[key])
-            if told:
-                out[key] = told
-        return out
+                section = self._links_told(link_condition_kinds()[key])
+            if section:
+                state[key] = section
+        return state
 
     def _links_told(self, kind: type[OnLinks]) -> dict[str, Any]:
         if not any(isinstance(r.condition, kind) for r in self.rules):
@@ -320,17 +324,17 @@ class NetworkModel:
     def from_description(cls, nodes: Iterable[str], described: Mapping[str, Any]) -> NetworkModel:
         """Rebuild a model from ``describe()``, with one rule per source block and condition."""
         model = cls(tuple(nodes))
-        for key, of_node in node_condition_kinds().items():
-            for node, told in (described.get(key) or {}).items():
-                model = model.with_nodes([node], of_node.read(told))
-        for key, of_link in link_condition_kinds().items():
-            links = described.get(key) or {"blocks": [], of_link.pairs: []}
+        for key, node_kind in node_condition_kinds().items():
+            for node, fields in (described.get(key) or {}).items():
+                model = model.with_nodes([node], node_kind.read(fields))
+        for key, link_kind in link_condition_kinds().items():
+            links = described.get(key) or {"blocks": [], link_kind.pairs: []}
             blocks: list[list[str]] = links["blocks"]
-            same: dict[tuple[int, str], tuple[list[Any], list[str]]] = {}
-            for i, j, *told in links[of_link.pairs]:
-                same.setdefault((i, repr(told)), (told, []))[1].extend(blocks[j])
-            for (i, _), (told, targets) in same.items():
-                model = model.with_links(blocks[i], targets, of_link.read(*told))
+            grouped: dict[tuple[int, str], tuple[list[Any], list[str]]] = {}
+            for i, j, *fields in links[link_kind.pairs]:
+                grouped.setdefault((i, repr(fields)), (fields, []))[1].extend(blocks[j])
+            for (i, _), (fields, targets) in grouped.items():
+                model = model.with_links(blocks[i], targets, link_kind.read(*fields))
         return model
 
 

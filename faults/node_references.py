@@ -19,30 +19,40 @@ def resolve_node_reference(fact: str, facts: Facts, addresses: Mapping[str, str]
     ``facts`` holds the latest facts of responding nodes, ``addresses`` the addresses of all nodes. The result
     is empty if no value refers to a node, which means that the fact is not a node reference.
     """
-    said = {n: own[fact] for n, own in facts.items() if _is_identifier(own.get(fact))}
-    known = _nodes_by_identifier(fact, facts, addresses)
-    meant = {
-        n: known.get(_normalize(value)) or _node_by_address(str(value), addresses)
-        for n, value in said.items()
+    values = {n: node_facts[fact] for n, node_facts in facts.items() if _is_identifier(node_facts.get(fact))}
+    by_identifier = _nodes_by_identifier(fact, facts, addresses)
+    referents = {
+        n: by_identifier.get(_normalize(value)) or _node_by_address(str(value), addresses)
+        for n, value in values.items()
     }
-    named = set(meant.values()) - {None}
-    if not named:
+    referenced = set(referents.values()) - {None}
+    if not referenced:
         return {}
-    found = {n: meant.get(n) == n for n, own in facts.items() if own.get(fact) is not None or n not in named}
-    return found | {n: True for n in facts.keys() - found if all(meant.get(o) == n for o in facts if o != n)}
+    result = {
+        n: referents.get(n) == n
+        for n, node_facts in facts.items()
+        if node_facts.get(fact) is not None or n not in referenced
+    }
+    return result | {
+        n: True for n in facts.keys() - result if all(referents.get(o) == n for o in facts if o != n)
+    }
 
 
 def _nodes_by_identifier(fact: str, facts: Facts, addresses: Mapping[str, str]) -> dict[str, str]:
     """Map identifiers to nodes, omitting identifiers that several nodes report."""
-    known: dict[str, str] = {}
+    nodes: dict[str, str] = {}
     for key in IDENTITY_FACTS:
-        own = {
-            n: _normalize(said[key])
-            for n, said in facts.items()
-            if key != fact and _is_identifier(said.get(key))
+        identifiers = {
+            n: _normalize(node_facts[key])
+            for n, node_facts in facts.items()
+            if key != fact and _is_identifier(node_facts.get(key))
         }
-        known |= {text: n for n, text in own.items() if list(own.values()).count(text) == 1}
-    return known | {n.lower(): n for n in addresses}
+        nodes |= {
+            identifier: n
+            for n, identifier in identifiers.items()
+            if list(identifiers.values()).count(identifier) == 1
+        }
+    return nodes | {n.lower(): n for n in addresses}
 
 
 def _node_by_address(text: str, addresses: Mapping[str, str]) -> str | None:

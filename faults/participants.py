@@ -112,14 +112,14 @@ class Participants:
 
     def external_links(self, sources: Iterable[str], targets: Iterable[str]) -> list[Links]:
         """Return the links from ``sources`` to ``targets``, except those inside a participant."""
-        near, far = frozenset(sources), frozenset(targets)
-        found: list[Links] = []
+        senders, receivers = frozenset(sources), frozenset(targets)
+        links: list[Links] = []
         for clients in self.members.values():
-            mine, partners = near.intersection(clients), far.intersection(clients)
-            if mine and partners and len(mine | partners) > 1:
-                found.append((mine, far - partners))
-                near -= mine
-        return [(a, b) for a, b in (*found, (near, far)) if a and b]
+            own_senders, own_receivers = senders.intersection(clients), receivers.intersection(clients)
+            if own_senders and own_receivers and len(own_senders | own_receivers) > 1:
+                links.append((own_senders, receivers - own_receivers))
+                senders -= own_senders
+        return [(a, b) for a, b in (*links, (senders, receivers)) if a and b]
 
     def spares_internal_links(self, one: Iterable[str], two: Iterable[str]) -> bool:
         """Return whether a condition between two sets leaves the links inside participants alone.

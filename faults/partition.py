@@ -216,37 +216,42 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     def _explicit_sides(self, base: Sequence[str], pool: Pool) -> dict[str, list[str]]:
         """Fill the sides: selectors first, then amounts (relative to all of ``base``), then ``rest``."""
         assert self.sides is not None
-        sets = {
+        selected = {
             name: list(select(s, pool, avoid_busy=False))
             for name, s in self.sides.items()
             if isinstance(s, Targets)
         }
-        taken: dict[str, str] = {}
-        for name, members in sets.items():
+        side_of: dict[str, str] = {}
+        for name, members in selected.items():
             for node in members:
-                if node in taken:
-                    raise ChoiceError(f"{node} would be on two sides, '{taken[node]}' and '{name}'")
-                taken[node] = name
+                if node in side_of:
+                    raise ChoiceError(f"{node} would be on two sides, '{side_of[node]}' and '{name}'")
+                side_of[node] = name
         amounts = {name: a for name, a in self.sides.items() if isinstance(a, Amount) and a.kind != "rest"}
-        shares = [Fraction(str(a.value)) / 100 for a in amounts.values() if a.kind == "percent"]
-        named = set(pool.participants.whole(taken))
-        left = [n for n in base if n not in named]
-        if not sets and len(shares) == len(self.sides) and sum(shares) == 1:
+        fractions = [Fraction(str(a.value)) / 100 for a in amounts.values() if a.kind == "percent"]
+        assigned = set(pool.participants.whole(side_of))
+        remaining = [n for n in base if n not in assigned]
+        if not selected and len(fractions) == len(self.sides) and sum(fractions) == 1:
             return dict(
                 zip(
-                    self.sides, split_proportionally(base, shares, pool.rng, self._weights(pool)), strict=True
+                    self.sides,
+                    split_proportionally(base, fractions, pool.rng, self._weights(pool)),
+                    strict=True,
                 )
             )
-        drawn: dict[str, list[str]] = {}
+        sampled: dict[str, list[str]] = {}
         for name, amount in amounts.items():
-            drawn[name] = self._amount(amount, base, left, pool)
-            left = [n for n in left if n not in drawn[name]]
-        rest = next((name for name in self.sides if name not in sets and name not in amounts), None)
-        if rest is None and left and amounts:
+            sampled[name] = self._amount(amount, base, remaining, pool)
+            remaining = [n for n in remaining if n not in sampled[name]]
+        rest = next((name for name in self.sides if name not in selected and name not in amounts), None)
+        if rest is None and remaining and amounts:
             noun = pool.participants.noun
-            raise ChoiceError(f"{len(left)} of {len(base)} {noun} would be on no side: make one side 'rest'")
+            raise ChoiceError(
+                f"{len(remaining)} of {len(base)} {noun} would be on no side: make one side 'rest'"
+            )
         return {
-            name: sets.get(name) or drawn.get(name) or (left if name == rest else []) for name in self.sides
+            name: selected.get(name) or sampled.get(name) or (remaining if name == rest else [])
+            for name in self.sides
         }
 
     def _amount(self, amount: Amount, base: Sequence[str], left: Sequence[str], pool: Pool) -> list[str]:
@@ -295,13 +300,15 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         sides = hit.chosen.sides
         if RING in sides:
             return _cut_ring(model, hit.chosen.participants.split(sides[RING]), hit)
-        placed = {name: members for name, members in sides.items() if name != BRIDGE}
-        for name, members in placed.items():
-            mine = [n for n in members if hit.includes(n)]
-            theirs = [n for other, far in placed.items() if other != name for n in far]
-            model = model.with_cut(mine, theirs)
+        cut_sides = {name: members for name, members in sides.items() if name != BRIDGE}
+        for name, members in cut_sides.items():
+            active = [n for n in members if hit.includes(n)]
+            opposite = [
+                n for other, other_members in cut_sides.items() if other != name for n in other_members
+            ]
+            model = model.with_cut(active, opposite)
             if hit.units is not None:
-                model = model.with_cut(theirs, mine)
+                model = model.with_cut(opposite, active)
         return model
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:

@@ -222,17 +222,17 @@ def split_proportionally(
 
 def describe(wanted: Targets) -> str:
     """Format target fields in scenario syntax."""
-    said = wanted.model_dump(exclude_none=True, exclude_defaults=True, include=set(Targets.model_fields))
-    if not said:
+    fields = wanted.model_dump(exclude_none=True, exclude_defaults=True, include=set(Targets.model_fields))
+    if not fields:
         return "nodes"
-    shown = {
-        k: _format_names(v) if isinstance(v, tuple) else str(getattr(wanted, k)) for k, v in said.items()
+    formatted = {
+        k: _format_names(v) if isinstance(v, tuple) else str(getattr(wanted, k)) for k, v in fields.items()
     }
     if wanted.label:
-        shown["label"] = "{" + ", ".join(f"{k}: {v}" for k, v in wanted.label.items()) + "}"
-    if list(shown) == ["of"]:
-        return shown["of"]
-    return "{" + ", ".join(f"{k}: {v}" for k, v in shown.items()) + "}"
+        formatted["label"] = "{" + ", ".join(f"{k}: {v}" for k, v in wanted.label.items()) + "}"
+    if list(formatted) == ["of"]:
+        return formatted["of"]
+    return "{" + ", ".join(f"{k}: {v}" for k, v in formatted.items()) + "}"
 
 
 def _format_names(names: Iterable[str]) -> str:
@@ -245,33 +245,33 @@ def selected_layers(wanted: Targets, pool: Pool) -> frozenset[str]:
     return frozenset(map(pool.participants.layer, _resolve_names(wanted.of or ("nodes",), pool)[1])) - {""}
 
 
-def _resolve_names(words: Sequence[str], pool: Pool) -> tuple[frozenset[str], frozenset[str]]:
+def _resolve_names(selectors: Sequence[str], pool: Pool) -> tuple[frozenset[str], frozenset[str]]:
     """Resolve selectors to (nodes given by node name or step name, all matching nodes)."""
     groups: dict[str, list[str]] = {}
     for n in pool.nodes:
         groups.setdefault(n.group, []).append(n.name)
-    everybody = set(pool.names)
+    all_names = set(pool.names)
     named: set[str] = set()
-    meant: set[str] = set()
-    for word in words:
-        if word in everybody:
-            named.add(word)
-        elif word in ("nodes", "*"):  # all but helpers, even if a group has the default name "nodes"
-            meant.update(pool.members)
-        elif word in groups:
-            meant.update(groups[word])
-        elif word in pool.hits:
-            named.update(pool.hits[word])
-        elif word.endswith("*"):
-            found = {n for n in everybody if n.startswith(word[:-1])}
-            if not found:
-                raise ChoiceError(f"no node's name begins with '{word[:-1]}'")
-            meant.update(found)
+    expanded: set[str] = set()
+    for selector in selectors:
+        if selector in all_names:
+            named.add(selector)
+        elif selector in ("nodes", "*"):  # all but helpers, even if a group has the default name "nodes"
+            expanded.update(pool.members)
+        elif selector in groups:
+            expanded.update(groups[selector])
+        elif selector in pool.hits:
+            named.update(pool.hits[selector])
+        elif selector.endswith("*"):
+            matches = {n for n in all_names if n.startswith(selector[:-1])}
+            if not matches:
+                raise ChoiceError(f"no node's name begins with '{selector[:-1]}'")
+            expanded.update(matches)
         else:
-            near = difflib.get_close_matches(word, [*everybody, *groups, *pool.hits, "nodes"], 1)
-            hint = f" (nearest: {near[0]})" if near else ""
-            raise ChoiceError(f"'{word}' is not a node, group or earlier step{hint}")
-    return frozenset(named), frozenset(named | meant)
+            nearest = difflib.get_close_matches(selector, [*all_names, *groups, *pool.hits, "nodes"], 1)
+            hint = f" (nearest: {nearest[0]})" if nearest else ""
+            raise ChoiceError(f"'{selector}' is not a node, group or earlier step{hint}")
+    return frozenset(named), frozenset(named | expanded)
 
 
 def _matches(node: NodeInfo, wanted: Targets) -> bool:
@@ -287,8 +287,8 @@ def _resolved_facts(bound: Bound, pool: Pool) -> Mapping[str, Mapping[str, Any]]
     """Return all facts. For a bare fact that refers to a node, substitute a boolean per node."""
     if bound.op is not None:
         return pool.facts
-    named = resolve_node_reference(bound.fact, pool.facts, {n.name: n.address for n in pool.nodes})
-    return {n: {**said, bound.fact: named[n]} if n in named else said for n, said in pool.facts.items()}
+    flags = resolve_node_reference(bound.fact, pool.facts, {n.name: n.address for n in pool.nodes})
+    return {n: {**facts, bound.fact: flags[n]} if n in flags else facts for n, facts in pool.facts.items()}
 
 
 def _filter_by_bound(bound: Bound, nodes: Sequence[NodeInfo], pool: Pool) -> list[NodeInfo]:
@@ -297,21 +297,21 @@ def _filter_by_bound(bound: Bound, nodes: Sequence[NodeInfo], pool: Pool) -> lis
     A node without a comparable value satisfies neither the bound nor its negation. Raises ChoiceError, with
     the reason, if no node matches and some value was incomparable.
     """
-    told, fits, why = _resolved_facts(bound, pool), [], ""
+    facts, matches, reason = _resolved_facts(bound, pool), [], ""
     for node in nodes:
-        value = told.get(node.name, {}).get(bound.fact)
+        value = facts.get(node.name, {}).get(bound.fact)
         if value is None:
             continue
         if bound.op is None:
             value = _count_as_bool(value)
         try:
             if compare(bound, value, pool.units).holds:
-                fits.append(node)
+                matches.append(node)
         except Incomparable as error:
-            why = why or f"{node.name} {error}"
-    if why and not fits:
-        raise ChoiceError(f"where '{bound}': no node matches: {why}")
-    return fits
+            reason = reason or f"{node.name} {error}"
+    if reason and not matches:
+        raise ChoiceError(f"where '{bound}': no node matches: {reason}")
+    return matches
 
 
 def _count_as_bool(value: Any) -> Any:

@@ -68,12 +68,12 @@ class Starve(Fault, Targets, kind="starve"):
         """Apply each target's resource limits."""
         ranges = self._ranges()
         for node in hit.targets():
-            parts = {name: sampled_value(hit, name, asked, node) for name, asked in ranges.items()}
+            values = {name: sampled_value(hit, name, span, node) for name, span in ranges.items()}
             limits = ResourceLimits(
-                cpu=parts.get("cpu"),
-                memory=int(parts["memory"]) if "memory" in parts else None,
+                cpu=values.get("cpu"),
+                memory=int(values["memory"]) if "memory" in values else None,
                 disk_full=self.disk == FULL,
-                disk_bytes_s=int(parts["disk"]) if "disk" in parts else None,
+                disk_bytes_s=int(values["disk"]) if "disk" in values else None,
             )
             model = model.with_limits([node], limits)
         return model

@@ -258,16 +258,16 @@ class Clocks:
         if self._keeper is None or self._worker is None:
             done(None, RuntimeError(self._why_not))
             return
-        keeper = self._keeper
-        places = [(n.name, n.place.inode, self.pids_of(n)) for n in nodes]
+        tracer = self._keeper
+        targets = [(n.name, n.place.inode, self.pids_of(n)) for n in nodes]
 
         def measured(rows: Any, error: Exception | None) -> None:
-            for node, found in (rows or {}).items():
-                if found and all(map(offset_matches, found)):
+            for node, node_rows in (rows or {}).items():
+                if node_rows and all(map(offset_matches, node_rows)):
                     self._seen[node] = now()
             done(rows, error)
 
-        self._worker.ask(lambda: {place[0]: keeper.measure(*place) for place in places}, measured)
+        self._worker.ask(lambda: {target[0]: tracer.measure(*target) for target in targets}, measured)
 
     def close(self) -> None:
         """Stop the clock tracer, which restores all remaining clocks."""

@@ -127,18 +127,18 @@ class Lab:
         _sysctl("ipv6/conf/default/disable_ipv6", "1")
         return LabLocation(number, net_namespace()), Netlink(buffer=1 << 16)
 
-    def _join(self, places: Sequence[LabLocation]) -> None:
-        pairs = [
+    def _join(self, locations: Sequence[LabLocation]) -> None:
+        veth_pairs = [
             netlink.veth(f"v{p.index}", _GATEWAY_HARDWARE, "eth0", _mac_address(p.index), p.namespace, _GROUP)
-            for p in places
+            for p in locations
         ]
-        self._netlink.transact(pairs)
+        self._netlink.transact(veth_pairs)
         links = {name: index for index, name in socket.if_nameindex()}
-        ways: list[bytes] = []
-        for p in places:
+        route_messages: list[bytes] = []
+        for p in locations:
             link, ip = links[f"v{p.index}"], socket.inet_aton(p.address)
-            ways += [netlink.route(ip, link), netlink.neighbour(link, ip, _mac_address(p.index))]
-        self._netlink.transact(ways)
+            route_messages += [netlink.route(ip, link), netlink.neighbour(link, ip, _mac_address(p.index))]
+        self._netlink.transact(route_messages)
 
     def close(self) -> None:
         """Delete all links and close the namespaces, which persist while they contain a process."""

@@ -50,7 +50,7 @@ def boot(agent: Callable[[bool], int], folder: StateFolder | None = None) -> NoR
     """
     with contextlib.suppress(OSError):
         os.setsid()
-    owner, groups = Owner.claim(), own_ancestors()
+    owner, cgroups = Owner.claim(), own_ancestors()
     try:
         lock = _lock_folder(folder) if folder else None
         rootless = _enter()
@@ -58,19 +58,19 @@ def boot(agent: Callable[[bool], int], folder: StateFolder | None = None) -> NoR
         _refuse(str(why))
     except FolderLocked:
         _refuse(f"{folder.name if folder else ''} is in use by another agent; use another --state")
-    alive, ours = os.pipe2(os.O_CLOEXEC)
-    first = os.fork()
-    if first == 0:
-        os.close(ours)
-        _run_init(partial(agent, rootless), alive)
-    os.close(alive)
+    alive_read_fd, alive_write_fd = os.pipe2(os.O_CLOEXEC)
+    init_pid = os.fork()
+    if init_pid == 0:
+        os.close(alive_write_fd)
+        _run_init(partial(agent, rootless), alive_read_fd)
+    os.close(alive_read_fd)
     # Only PID 1 and the agent may hold the runner's pipes: the runner detects the agent's exit by EOF.
     null = os.open(os.devnull, os.O_RDWR)
     os.dup2(null, 0)
     os.dup2(null, 1)
-    code = _exit_code(os.waitpid(first, 0)[1])
-    for left in remove_owned(owner, groups):
-        sys.stderr.write(f"seatrial: {left}\n")
+    code = _exit_code(os.waitpid(init_pid, 0)[1])
+    for leftover in remove_owned(owner, cgroups):
+        sys.stderr.write(f"seatrial: {leftover}\n")
     if folder and lock:
         _undo(folder, lock)
     os._exit(code)

@@ -29,8 +29,8 @@ def serve(rootless: bool, folder: str | None = None) -> int:
     ``folder`` holds the undo records of changes that outlive the namespaces. None disables recording.
     """
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    keeper, no_keeper = start_clock_tracer()
-    eye, no_eye = start_monitor()
+    tracer, tracer_error = start_clock_tracer()
+    monitor_fd, monitor_error = start_monitor()
     raise_limits()
     scheduling_priority.set_realtime()
     from faults.agent.event_loop import Loop
@@ -45,10 +45,10 @@ def serve(rootless: bool, folder: str | None = None) -> int:
             StdioChannel(loop),
             rootless=rootless,
             undo=UndoLog(folder, LASTING),
-            keeper=keeper,
-            no_keeper=no_keeper,
-            eye=eye,
-            no_eye=no_eye,
+            keeper=tracer,
+            no_keeper=tracer_error,
+            eye=monitor_fd,
+            no_eye=monitor_error,
         )
         gc.collect()
         gc.freeze()
@@ -66,15 +66,15 @@ def start_monitor() -> tuple[int | None, str]:
         from faults.agent import monitor
     except ImportError as problem:
         return None, str(problem)
-    ours, theirs = socket.socketpair()
+    parent_sock, child_sock = socket.socketpair()
     try:
-        monitor.start(theirs)
+        monitor.start(child_sock)
     except Exception as problem:
-        ours.close()
+        parent_sock.close()
         return None, str(problem)
     finally:
-        theirs.close()
-    return ours.detach(), ""
+        child_sock.close()
+    return parent_sock.detach(), ""
 
 
 def raise_limits() -> None:

@@ -67,5 +67,5 @@ def _is_text(value: Any) -> bool:
 
 
 def _format_value(value: Any) -> str:
-    said = repr(value)
-    return said if len(said) <= 60 else said[:57] + "…"
+    text = repr(value)
+    return text if len(text) <= 60 else text[:57] + "…"

@@ -177,13 +177,13 @@ class Server:
 
     def _do_hello(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         self._facts = self._facts or machine_facts(self._holders)
-        ours = {"nft": self._timeline.can_cut, "vdso": self._has_keeper, "eye": self._eye is not None}
+        features = {"nft": self._timeline.can_cut, "vdso": self._has_keeper, "eye": self._eye is not None}
         return {
             "version": VERSION,
             "pid": os.getpid(),
             "now": now(),
             "wall_ns": time.clock_gettime_ns(time.CLOCK_REALTIME),
-            "capabilities": {**ours, **self._facts},
+            "capabilities": {**features, **self._facts},
             "addresses": host_addresses(),
             "rootless": self._rootless,
             "generation": self._timeline.generation,
@@ -339,15 +339,15 @@ class Server:
         self._nodes.stop(names, request.get("signal", "term"), within, partial(reply.ok, {}))
 
     def _do_members(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
-        found = self._nodes.members(self._nodes[n] for n in self._requested_nodes(request))
+        by_node = self._nodes.members(self._nodes[n] for n in self._requested_nodes(request))
         return {
-            name: [{"pid": m.pid, "state": m.state, "comm": m.comm} for m in who]
-            for name, who in found.items()
+            name: [{"pid": m.pid, "state": m.state, "comm": m.comm} for m in members]
+            for name, members in by_node.items()
         }
 
     def _do_programs(self, request: Mapping[str, Any], reply: Reply) -> None:
-        found = self._nodes.members(self._nodes[n] for n in self._requested_nodes(request))
-        identify(self._loop, {name: [m.pid for m in who] for name, who in found.items()}, reply.ok)
+        by_node = self._nodes.members(self._nodes[n] for n in self._requested_nodes(request))
+        identify(self._loop, {name: [m.pid for m in members] for name, members in by_node.items()}, reply.ok)
 
     def _do_watched(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         return self._crashes.coverage()
@@ -373,19 +373,19 @@ class Server:
     def end(self, key: str, told: Callable[[list[str]], None]) -> None:
         """Heal, stop the agent's own processes and stop serving. Pass undo failures to ``told``."""
 
-        def healed(left: list[str]) -> None:
-            ours = [name for name, node in self._nodes.all.items() if not node.place.found]
-            self._nodes.when_quiet(lambda: self._nodes.stop(ours, "kill", 0.0, partial(ended, left)))
+        def healed(errors: list[str]) -> None:
+            own_nodes = [name for name, node in self._nodes.all.items() if not node.place.found]
+            self._nodes.when_quiet(lambda: self._nodes.stop(own_nodes, "kill", 0.0, partial(ended, errors)))
 
-        def ended(left: list[str]) -> None:
+        def ended(errors: list[str]) -> None:
             for spawner in list(self._spawners.values()):
                 spawner.close()
             self._clocks.close()
             self._timeline.close()
             self._ended = True
             # A lab's records are undone outside its PID namespace, where the recorded PIDs are valid.
-            still = undo_all(self._undo.open(), self._undo.done)[1] if self._lab is None else []
-            told([*left, *(f"{r['what']} (record {r['n']}): {r['why']}" for r in still)])
+            remaining = undo_all(self._undo.open(), self._undo.done)[1] if self._lab is None else []
+            told([*errors, *(f"{r['what']} (record {r['n']}): {r['why']}" for r in remaining)])
             self._loop.stop()
 
         self._timeline.heal(key, healed)
@@ -417,9 +417,9 @@ class Server:
     def _send_nodes_to_monitor(self) -> None:
         if self._eye is None:
             return
-        us = os.getpid()
+        pid = os.getpid()
         nodes = [
-            {"name": n.name, "address": n.place.address, "ns": f"/proc/{us}/fd/{n.place.namespace}"}
+            {"name": n.name, "address": n.place.address, "ns": f"/proc/{pid}/fd/{n.place.namespace}"}
             | {"others": n.place.others}
             | ({"pids": sorted(n.known)} if n.place.shared else {})
             | ({"away": True} if n.place.away else {})
@@ -427,10 +427,12 @@ class Server:
             for n in self._nodes.all.values()
         ]
         nodes += [{"name": name, "ns": None} for name in self._nodes.peers]  # they may have moved away
-        far = {name: place.addresses for name, place in self._nodes.peers.items() if place.address}
-        ports = {name: dict(place.ports) for name, place in self._nodes.places.items()}
-        told = {"do": "nodes", "nodes": nodes, "far": far, "ports": ports}
-        self._eye.write(encode({"id": 0, "eye": True, **told}))
+        remote = {
+            name: location.addresses for name, location in self._nodes.peers.items() if location.address
+        }
+        ports = {name: dict(location.ports) for name, location in self._nodes.places.items()}
+        request = {"do": "nodes", "nodes": nodes, "far": remote, "ports": ports}
+        self._eye.write(encode({"id": 0, "eye": True, **request}))
 
     def _monitor_exited(self) -> None:
         if self._eye is not None:

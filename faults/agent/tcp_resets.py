@@ -52,8 +52,8 @@ def supported() -> bool:
     """Return whether SOCK_DESTROY is available and permitted, by trying a nonexistent socket."""
     link = Netlink(_SOCK_DIAG, 1 << 16)
     try:
-        nobody = b"\0\1\0\1" + bytes(36) + b"\xff" * 8
-        link.ask(_DESTROY, ACK, _REQUEST.pack(socket.AF_INET, socket.IPPROTO_TCP, 0, 0xFFF) + nobody)
+        unused_id = b"\0\1\0\1" + bytes(36) + b"\xff" * 8
+        link.ask(_DESTROY, ACK, _REQUEST.pack(socket.AF_INET, socket.IPPROTO_TCP, 0, 0xFFF) + unused_id)
     except FileNotFoundError:
         return True
     except OSError:

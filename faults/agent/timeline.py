@@ -296,18 +296,18 @@ class Timeline:
     def _wanted(self, state: Mapping[str, Any]) -> dict[str, DesiredState]:
         """Extract the desired process states. A node's initial version is normalised to None."""
         status, versions = state.get("status") or {}, state.get("versions") or {}
-        wanted = {}
+        desired = {}
         for name in {**status, **versions}:
-            said, version = status.get(name, {}), versions.get(name)
-            other = None if version == self._nodes[name].spec.version else version
-            wanted[name] = DesiredState(
-                said.get("is", RUNNING),
-                said.get("signal", "kill"),
-                bool(said.get("wipe")),
-                other,
-                said.get("disk", ()),
+            fields, version = status.get(name, {}), versions.get(name)
+            new_version = None if version == self._nodes[name].spec.version else version
+            desired[name] = DesiredState(
+                fields.get("is", RUNNING),
+                fields.get("signal", "kill"),
+                bool(fields.get("wipe")),
+                new_version,
+                fields.get("disk", ()),
             )
-        return wanted
+        return desired
 
     def _reset(self, event: Mapping[str, Any]) -> list[str]:
         """Reset connections and return error messages."""
@@ -395,23 +395,25 @@ class Timeline:
         self._lapsed[_CUTS].record_check({None: missing} if missing else {}, instant)
 
     def _check_processes(self) -> None:
-        instant = now()
+        checked_at = now()
         watched = [
             n
             for n in self._nodes.all.values()
             if n.want.status in (DOWN, PAUSED) and n.task is None and not n.starting
         ]
-        found = self._nodes.members(watched) if watched else {}
-        gone: dict[str, dict[str | None, str]] = {DOWN: {}, PAUSED: {}}
+        by_node = self._nodes.members(watched) if watched else {}
+        lapses: dict[str, dict[str | None, str]] = {DOWN: {}, PAUSED: {}}
         for node in watched:
-            members = found[node.name]
-            bad = [m for m in members if self._escaped(node, m)]
-            if bad:
-                who = ", ".join(f"{m.comm} ({m.pid})" for m in bad)
-                gone[node.want.status][node.name] = f"running: {who}"
-        for what, named in gone.items():
-            floor: dict[str | None, float] = {name: self._nodes[name].settled_at for name in named if name}
-            self._lapsed[what].record_check(named, instant, floor)
+            members = by_node[node.name]
+            escaped = [m for m in members if self._escaped(node, m)]
+            if escaped:
+                listing = ", ".join(f"{m.comm} ({m.pid})" for m in escaped)
+                lapses[node.want.status][node.name] = f"running: {listing}"
+        for status, reasons in lapses.items():
+            settled_at: dict[str | None, float] = {
+                name: self._nodes[name].settled_at for name in reasons if name
+            }
+            self._lapsed[status].record_check(reasons, checked_at, settled_at)
 
     def _escaped(self, node: Node, member: Member) -> bool:
         """Return whether a process runs despite a fault. New processes are handled separately."""

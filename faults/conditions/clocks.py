@@ -52,10 +52,10 @@ class ClockCondition(OnNodes, key="clocks"):
     def differs(self, other: ClockCondition, start: float, end: float) -> bool:
         """Return whether this clock differs from ``other`` in the interval [``start``, ``end``)."""
         strobes = (*self.strobes, *other.strobes)
-        jumps = [since + half for since, amplitude, half in strobes if amplitude]
+        jumps = [since + half_period for since, amplitude, half_period in strobes if amplitude]
         last = min(end, max([start, *jumps]) + 3600) - EPSILON_S
-        moments = [t for t in (start, last, *jumps) if start <= t <= last]
-        return any(abs(self.error_at(t) - other.error_at(t)) >= EPSILON_S for t in moments)
+        times = [t for t in (start, last, *jumps) if start <= t <= last]
+        return any(abs(self.error_at(t) - other.error_at(t)) >= EPSILON_S for t in times)
 
     def describe(self) -> dict[str, Any]:
         """Serialise the components. The result is empty if there is no skew."""

@@ -85,9 +85,9 @@ class OnLinks(Condition):
     def between(cls, state: Mapping[str, Any], source: str, target: str) -> Self | None:
         """Return a link's condition of this kind from the output of ``NetworkModel.describe``."""
         links = state.get(cls.key) or {"blocks": [], cls.pairs: []}
-        for i, j, *told in links[cls.pairs]:
+        for i, j, *fields in links[cls.pairs]:
             if source != target and source in links["blocks"][i] and target in links["blocks"][j]:
-                return cls.read(*told)
+                return cls.read(*fields)
         return None
 
 

@@ -112,16 +112,16 @@ def _drop_copies(found: FoundRuns) -> None:
 
 
 def _search_folder(
-    folder: Path, found: FoundRuns, seen: set[Path], told: Mapping[str, Result] | None, deep: int
+    folder: Path, found: FoundRuns, seen: set[Path], told: Mapping[str, Result] | None, depth: int
 ) -> None:
     """Search a folder recursively. ``told`` holds the enclosing campaign's runs; no others count."""
     try:
-        inner, told = _read_run_or_list(folder, found, seen, told)
+        subfolders, told = _read_run_or_list(folder, found, seen, told)
     except OSError as error:
         found.unread[str(folder)] = f"the folder cannot be read: {error.strerror}"
         return
-    for path in inner if deep else ():
-        _search_folder(path, found, seen, told, deep - 1)
+    for path in subfolders if depth else ():
+        _search_folder(path, found, seen, told, depth - 1)
 
 
 def _read_run_or_list(
@@ -130,8 +130,8 @@ def _read_run_or_list(
     """Read a run folder, or return a folder's subfolders and campaign results. Raises OSError."""
     run = RunDirectory(folder)
     if run.has_journal or run.verdict.exists():
-        if (real := folder.resolve()) not in seen:
-            seen.add(real)
+        if (resolved := folder.resolve()) not in seen:
+            seen.add(resolved)
             if told is None or folder.name in told:
                 _add_run(run, found, told[folder.name] if told else None)
             else:
@@ -180,11 +180,11 @@ def _record(run: RunDirectory, told: Result | None) -> RunRecord:
     _check(verdict)
     document = _scenario(run.scenario)
     resolved = document.get(RESOLVED)
-    given = resolved.get("parameters") if isinstance(resolved, dict) else None
+    parameters = resolved.get("parameters") if isinstance(resolved, dict) else None
     return RunRecord(
         run.path,
         verdict,
-        {str(k): format_scalar(v) for k, v in given.items()} if isinstance(given, dict) else {},
+        {str(k): format_scalar(v) for k, v in parameters.items()} if isinstance(parameters, dict) else {},
         dict(_leaves({k: v for k, v in document.items() if k not in _NO_CONDITION})),
         _header(run),
         trial_results.run_duration_s(run),
@@ -223,10 +223,10 @@ def _header(run: RunDirectory) -> dict[str, Any]:
     return header
 
 
-def _programs(said: Any) -> list[dict[str, Any]]:
+def _programs(value: Any) -> list[dict[str, Any]]:
     """Return the entries that name a program."""
-    listed = said if isinstance(said, list) else []
-    return [p for p in listed if isinstance(p, dict) and isinstance(p.get("program"), str)]
+    entries = value if isinstance(value, list) else []
+    return [p for p in entries if isinstance(p, dict) and isinstance(p.get("program"), str)]
 
 
 def _scenario(file: Path) -> dict[str, Any]:

@@ -65,16 +65,16 @@ def compare(now: Sequence[float], before: Sequence[float], *, slower: float, exa
     The median must rise by more than the fraction ``slower`` and by more than the resolution ``exact_s``,
     with p < ``SIGNIFICANCE_LEVEL`` and ``MIN_TRIALS`` trials on each side.
     """
-    middle_now, middle_before = median_of(now), median_of(before)
-    chance = mann_whitney(now, before)
-    longer = middle_now > middle_before * (1 + slower) and middle_now - middle_before > exact_s
-    enough = min(len(now), len(before)) >= MIN_TRIALS
+    median_now, median_before = median_of(now), median_of(before)
+    p_value = mann_whitney(now, before)
+    is_slower = median_now > median_before * (1 + slower) and median_now - median_before > exact_s
+    has_enough = min(len(now), len(before)) >= MIN_TRIALS
     return Comparison(
-        middle_now,
-        middle_before,
-        chance,
+        median_now,
+        median_before,
+        p_value,
         (len(now), len(before)),
-        enough and longer and chance < SIGNIFICANCE_LEVEL,
+        has_enough and is_slower and p_value < SIGNIFICANCE_LEVEL,
     )
 
 
@@ -108,12 +108,12 @@ def mann_whitney(now: Sequence[float], before: Sequence[float]) -> float:
     if not n or not m:
         return 1.0
     ordered = sorted([(v, True) for v in now] + [(v, False) for v in before])
-    ranks, ties, seen = 0.0, 0, 0
+    rank_sum, ties, ranked = 0.0, 0, 0
     for _, group in groupby(ordered, key=lambda pair: pair[0]):
-        equal = [mine for _, mine in group]
-        ranks += sum(equal) * (seen + (len(equal) + 1) / 2)
-        ties += len(equal) ** 3 - len(equal)
-        seen += len(equal)
-    above = ranks - n * (n + 1) / 2 - n * m / 2
-    spread = math.sqrt(n * m / 12 * ((n + m + 1) - ties / ((n + m) * (n + m - 1))))
-    return 1 - NormalDist().cdf((above - 0.5) / spread) if spread else 1.0
+        tied = [is_new for _, is_new in group]
+        rank_sum += sum(tied) * (ranked + (len(tied) + 1) / 2)
+        ties += len(tied) ** 3 - len(tied)
+        ranked += len(tied)
+    u_excess = rank_sum - n * (n + 1) / 2 - n * m / 2
+    sigma = math.sqrt(n * m / 12 * ((n + m + 1) - ties / ((n + m) * (n + m - 1))))
+    return 1 - NormalDist().cdf((u_excess - 0.5) / sigma) if sigma else 1.0

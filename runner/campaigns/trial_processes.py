@@ -201,13 +201,13 @@ class Processes(Generic[Key]):
 
     def start_trial(self, key: Key, argv: Sequence[str]) -> None:
         """Start a trial (``seatrial run …``)."""
-        told = EventPipeReader() if self._heard else None
+        reader = EventPipeReader() if self._heard else None
         try:
-            events = ["--events", str(told.write_fd)] if told else []
-            self.start(key, [*argv, *events], told=told, keep=self.inherited)
+            event_args = ["--events", str(reader.write_fd)] if reader else []
+            self.start(key, [*argv, *event_args], told=reader, keep=self.inherited)
         finally:
-            if told:
-                told.started()
+            if reader:
+                reader.started()
 
     def start(
         self,
@@ -225,20 +225,20 @@ class Processes(Generic[Key]):
 
     def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:
         """Return exited processes, waiting up to ``within_s`` for the first."""
-        until = time.monotonic() + within_s
+        deadline = time.monotonic() + within_s
         while True:
             self._check_cancel()
-            look = select.poll()
+            poll = select.poll()
             for descriptor, child in self._running.items():
-                look.register(descriptor, select.POLLIN)
+                poll.register(descriptor, select.POLLIN)
                 if child.events and child.events.is_open:
-                    look.register(child.events.read_fd, select.POLLIN)
-            ready = {descriptor for descriptor, _ in look.poll(max(until - time.monotonic(), 0) * 1000)}
+                    poll.register(child.events.read_fd, select.POLLIN)
+            ready = {descriptor for descriptor, _ in poll.poll(max(deadline - time.monotonic(), 0) * 1000)}
             for child in self._running.values():
                 self._read_events(child)
-            over = [self._running.pop(descriptor) for descriptor in ready & self._running.keys()]
-            if over or not ready or time.monotonic() > until:
-                return [self._ended(child) for child in over]
+            exited = [self._running.pop(descriptor) for descriptor in ready & self._running.keys()]
+            if exited or not ready or time.monotonic() > deadline:
+                return [self._ended(child) for child in exited]
 
     def stop(self, why: str) -> None:
         """Stop starting trials and send SIGTERM to running ones; a second call makes it urgent."""

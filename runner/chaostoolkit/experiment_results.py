@@ -56,17 +56,17 @@ def fault_verification(verdict: Verdict) -> Answer:
     faults = verdict.faults
     if not faults:
         return dict(NOTHING_INJECTED)
-    open_ = [f for f in faults if not is_proved(f)]
-    told = {f.name: "proved" if is_proved(f) else f.reason or "not proved" for f in faults}
+    unverified = [f for f in faults if not is_proved(f)]
+    statuses = {f.name: "proved" if is_proved(f) else f.reason or "not proved" for f in faults}
     reason = (
-        "; ".join(f"'{f.name}': {told[f.name]}" for f in open_)
+        "; ".join(f"'{f.name}': {statuses[f.name]}" for f in unverified)
         or f"{len(faults)} verified as injected and removed"
     )
-    stays = any(f.healed is False for f in faults)
+    has_unhealed = any(f.healed is False for f in faults)
     return {
-        "verdict": "violated" if stays else "unknown" if open_ else "held",
+        "verdict": "violated" if has_unhealed else "unknown" if unverified else "held",
         "reason": reason,
-        "faults": told,
+        "faults": statuses,
     }
 
 

@@ -210,23 +210,23 @@ class LiveNetwork:
     def expect(self, expectation: Mapping[str, Any]) -> Answer:
         """Wait until an expectation can be judged, and return its result."""
         steady = "before" in expectation
-        said = self._trivial_result(
+        result = self._trivial_result(
             repr(sorted(expectation.items())), names_in_expectation(expectation, {}), steady
         )
-        if said is None:
-            said = self._steady(expectation) if steady else self._found(expectation)
-        return self._record_result(expectation, said)
+        if result is None:
+            result = self._steady(expectation) if steady else self._found(expectation)
+        return self._record_result(expectation, result)
 
     def proved(self) -> Answer:
         """Report whether all faults took effect and healed."""
-        said = self._trivial_result("proved", frozenset(), False)
-        if said is None:
-            said = experiment_results.fault_verification(
+        result = self._trivial_result("proved", frozenset(), False)
+        if result is None:
+            result = experiment_results.fault_verification(
                 self._await_verdict(None, lambda v: all(map(is_proved, v.faults)))
             )
-            if self.broken and said["verdict"] == "held":
-                said |= {"verdict": "unknown", "reason": "; ".join(self.broken)}
-        return self._record_result(None, said)
+            if self.broken and result["verdict"] == "held":
+                result |= {"verdict": "unknown", "reason": "; ".join(self.broken)}
+        return self._record_result(None, result)
 
     def _trivial_result(self, key: str, about: frozenset[str], steady: bool) -> Answer | None:
         """Return the result if there is nothing to judge, or else None.
@@ -239,24 +239,24 @@ class LiveNetwork:
             return None if steady else dict(experiment_results.DRY)
         if self.injected:
             return None
-        asked, self._asked = key in self._asked, self._asked | {key}
+        is_repeat, self._asked = key in self._asked, self._asked | {key}
         if self.method == "over":
             return dict(experiment_results.NOTHING_INJECTED)
-        if self.method == "" and (self.begun or asked):
+        if self.method == "" and (self.begun or is_repeat):
             return dict(experiment_results.METHOD_STATE_UNKNOWN)
         return None if steady else dict(experiment_results.NOT_DUE)
 
-    def _record_result(self, expectation: Mapping[str, Any] | None, said: Answer) -> Answer:
-        what = experiment_results.expectation_label(expectation)
-        if said["verdict"] in ("violated", "unknown"):
-            logger.warning(f"Seatrial: {what}: {said['verdict']}: {said['reason']}")
-        self.said.pop(what, None)
-        if said["verdict"] != "not due" and (expectation is None or "before" not in expectation):
+    def _record_result(self, expectation: Mapping[str, Any] | None, result: Answer) -> Answer:
+        label = experiment_results.expectation_label(expectation)
+        if result["verdict"] in ("violated", "unknown"):
+            logger.warning(f"Seatrial: {label}: {result['verdict']}: {result['reason']}")
+        self.said.pop(label, None)
+        if result["verdict"] != "not due" and (expectation is None or "before" not in expectation):
             self.answered.append(expectation)
         is_known = expectation is None or expectation in [*self.expected, *self._asked_of]
-        if said["verdict"] != "not due" and not (is_known and said["verdict"] == "held"):
-            self.said[what] = said
-        return said
+        if result["verdict"] != "not due" and not (is_known and result["verdict"] == "held"):
+            self.said[label] = result
+        return result
 
     def _steady(self, expectation: Mapping[str, Any]) -> Answer:
         """Evaluate a steady-state expectation before the method; later calls reuse that result.
@@ -278,39 +278,39 @@ class LiveNetwork:
         return found
 
     def _await_verdict(
-        self, expectation: Mapping[str, Any] | None, known: Callable[[Verdict], bool]
+        self, expectation: Mapping[str, Any] | None, is_final: Callable[[Verdict], bool]
     ) -> Verdict:
         """Poll the journal until the verdict is final, and return it.
 
         It is final once the rest of the window cannot change it, or the window has closed and its
         measurements have arrived or timed out.
         """
-        is_said, look_at = False, 0.0
+        has_logged, next_check_at = False, 0.0
         while True:
-            told = self.ask("expect", expect=expectation)
-            scenario = load(told["scenario"], file="the experiment").scenario
+            response = self.ask("expect", expect=expectation)
+            scenario = load(response["scenario"], file="the experiment").scenario
             assert scenario is not None  # the network has already validated it
-            left = None if told["closes_s"] is None else told["closes_s"] - told["now_s"]
-            if left is not None and left <= 0:
+            left_s = None if response["closes_s"] is None else response["closes_s"] - response["now_s"]
+            if left_s is not None and left_s <= 0:
                 verdict = self._verdict(scenario)
-                if known(verdict) or left < -MEASURED_WITHIN_S or told["over"]:
+                if is_final(verdict) or left_s < -MEASURED_WITHIN_S or response["over"]:
                     return verdict
-            elif left is not None and left <= _open_s(scenario) and time.monotonic() >= look_at:
-                begun = time.monotonic()
+            elif left_s is not None and left_s <= _open_s(scenario) and time.monotonic() >= next_check_at:
+                started_at = time.monotonic()
                 if early := held_early(scenario, self._events()):
                     return early
-                look_at = time.monotonic() + POLL_BACKOFF_FACTOR * (time.monotonic() - begun)
-            if not is_said and (left is None or left > PROGRESS_THRESHOLD_S):
+                next_check_at = time.monotonic() + POLL_BACKOFF_FACTOR * (time.monotonic() - started_at)
+            if not has_logged and (left_s is None or left_s > PROGRESS_THRESHOLD_S):
                 until = (
                     "the end of its window is known"
-                    if left is None
-                    else f"it is decided, {left:.0f} s at most"
+                    if left_s is None
+                    else f"it is decided, {left_s:.0f} s at most"
                 )
                 logger.info(
                     f"Seatrial: {experiment_results.expectation_label(expectation)}: waiting until {until}"
                 )
-                is_said = True
-            time.sleep(POLL_INTERVAL_S if left is None or left <= 0 else min(left, POLL_INTERVAL_S))
+                has_logged = True
+            time.sleep(POLL_INTERVAL_S if left_s is None or left_s <= 0 else min(left_s, POLL_INTERVAL_S))
 
     def _events(self) -> Sequence[Mapping[str, Any]]:
         events = list(Reader(self.run / "journal.jsonl").events())

@@ -98,17 +98,19 @@ def _problems(
     """Validate the scenario with one item per line, so line numbers map errors to activities."""
     head = {k: v for k, v in network.items() if k not in ("timeline", "expect")}
     head.setdefault(RESOLVED, {"folder": "."})
-    lines, whose = ["{"], [""]
+    lines, owners = ["{"], [""]
     for key, value in head.items():
         lines.append(f"{json.dumps(key)}: {json.dumps(value)},")
-        whose.append(key)
+        owners.append(key)
     for key, items in (("timeline", timeline), ("expect", expected)):
         lines.append(f'"{key}": [')
-        whose.append(key)
+        owners.append(key)
         for number, (name, item) in enumerate(items, 1):
             lines.append(json.dumps(item) + ("," if number < len(items) else ""))
-            whose.append(name)
+            owners.append(name)
         lines.append("]," if key == "timeline" else "]}")
-        whose.append(key)
-    found = load("\n".join(lines), file="the experiment").problems
-    return [f"{whose[p.line - 1]}: {p.message}" if 0 < p.line <= len(whose) else p.message for p in found]
+        owners.append(key)
+    problems = load("\n".join(lines), file="the experiment").problems
+    return [
+        f"{owners[p.line - 1]}: {p.message}" if 0 < p.line <= len(owners) else p.message for p in problems
+    ]

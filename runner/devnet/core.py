@@ -172,23 +172,25 @@ class Core(Consensus):
         if link.id != self.syncing:
             return
         self.syncing = None
-        asked, taken, fits = self.sync_from, 0, bool(blocks)
+        from_height, new_count, connects = self.sync_from, 0, bool(blocks)
         self.sync_from = 0
         for block in blocks:
             link.has[block.hash] = None
-            known = self.ledger.knows(block.hash)
+            is_known = self.ledger.knows(block.hash)
             try:
-                fits = self.accept(block, link.name or "?", now, synced=True)
+                connects = self.accept(block, link.name or "?", now, synced=True)
             except Orphan:
-                fits = False
-            if not fits:
+                connects = False
+            if not connects:
                 break
-            taken += not known
-        if taken:
-            self.out.append(Log(f"synced {taken} blocks up to height {blocks[-1].height} from {link.name}"))
-        if fits:
+            new_count += not is_known
+        if new_count:
+            self.out.append(
+                Log(f"synced {new_count} blocks up to height {blocks[-1].height} from {link.name}")
+            )
+        if connects:
             self.sync_from = blocks[-1].height + 1
-        elif asked <= self.ledger.finalized.height + 1:
+        elif from_height <= self.ledger.finalized.height + 1:
             link.head = None
 
     def behind(self) -> list[PeerLink]:

@@ -49,8 +49,8 @@ def library() -> Iterator[Path]:
 
 def linked(programs: Sequence[Path]) -> set[Path]:
     """Return the shared libraries and dynamic loader that ``ldd`` lists for these binaries."""
-    said = subprocess.run(["ldd", *map(str, programs)], capture_output=True, text=True, check=False).stdout
-    return {Path(found) for found in _LIBRARY.findall(said)}
+    output = subprocess.run(["ldd", *map(str, programs)], capture_output=True, text=True, check=False).stdout
+    return {Path(library) for library in _LIBRARY.findall(output)}
 
 
 def contents() -> dict[str, Path]:

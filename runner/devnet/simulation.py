@@ -262,11 +262,11 @@ class Simulation:
 
     def _schedule_tick(self, machine: Machine, t: float) -> None:
         machine.next_tick = t
-        life = machine.life
-        self._schedule(t, lambda: self._tick(machine, life, t))
+        incarnation = machine.life
+        self._schedule(t, lambda: self._tick(machine, incarnation, t))
 
-    def _tick(self, machine: Machine, life: int, t: float) -> None:
-        if machine.life != life or machine.next_tick != t or machine.core is None or machine.paused:
+    def _tick(self, machine: Machine, incarnation: int, t: float) -> None:
+        if machine.life != incarnation or machine.next_tick != t or machine.core is None or machine.paused:
             return
         self._handle(machine, Tick())
         if machine.core is not None:
@@ -307,10 +307,10 @@ class Simulation:
         if not facts:
             return
         for height, block in facts["recent"]:
-            said = self.final.setdefault(height, {})
-            said.setdefault(block, set()).add(name)
-            if len(said) > 1:
-                self.conflicts.append(f"{self.t:.2f} {name} height {height}: {sorted(said)}")
+            reporters = self.final.setdefault(height, {})
+            reporters.setdefault(block, set()).add(name)
+            if len(reporters) > 1:
+                self.conflicts.append(f"{self.t:.2f} {name} height {height}: {sorted(reporters)}")
         height = facts["finalized"][0]
         if height < self._seen.get(name, 0):
             self.backs.append(f"{self.t:.2f} {name}: {self._seen[name]} → {height}")
@@ -351,19 +351,19 @@ class Simulation:
         self.wires.append(wire)
         self._schedule(self.t + self._delay(), lambda: self._answer(machine, wire, machine.life))
 
-    def _answer(self, machine: Machine, wire: Wire, life: int) -> None:
+    def _answer(self, machine: Machine, wire: Wire, incarnation: int) -> None:
         link = wire.link[0]
-        if link is None or machine.life != life or self._severed(wire):
+        if link is None or machine.life != incarnation or self._severed(wire):
             return  # the attempt was abandoned or blocked; a blocked dial times out
-        other = self.machines[wire.ends[1]]
-        if other.core is None:
+        peer = self.machines[wire.ends[1]]
+        if peer.core is None:
             self._close_link(machine, link)
             self._deliver(machine, Closed(link))
             return
-        other.accepted += 1
-        wire.standing, wire.link[1] = True, other.accepted
-        other.links[other.accepted] = (wire, 1)
-        self._deliver(other, Accepted(other.accepted))
+        peer.accepted += 1
+        wire.standing, wire.link[1] = True, peer.accepted
+        peer.links[peer.accepted] = (wire, 1)
+        self._deliver(peer, Accepted(peer.accepted))
         self._deliver(machine, Dialled(link))
 
     def _delay(self) -> float:

@@ -78,8 +78,8 @@ class Activities:
         }
         self._process = ActivityProcess(settings, log, live.clock, put, run=run)
         self._requests = AdminRequests(live.driver, Path(scenario.folder))
-        asked = probes(scenario)
-        self._probes = [_Probe(k, a, i * EVERY_S / len(asked)) for i, (k, a) in enumerate(asked.items())]
+        specs = probes(scenario)
+        self._probes = [_Probe(k, a, i * EVERY_S / len(specs)) for i, (k, a) in enumerate(specs.items())]
         self._begun: dict[str, float] = {}
         """Trial name → start time of its activity."""
         self._checked = self._over = False
@@ -192,20 +192,20 @@ class Activities:
         self._process.ask("run", then, limit_s, activity=activity, within_s=limit_s, keep=keep)
 
     def _on_probe_result(self, probe: _Probe, answer: Reply) -> None:
-        asked, probe.asked = probe.asked, None
+        requested_at, probe.asked = probe.asked, None
         if not self._over:
-            said = self._result_fields(answer, asked)
+            fields = self._result_fields(answer, requested_at)
             emit(
                 self._live.write,
                 ProbeEvent,
                 key=probe.key,
                 name=probe.activity["name"],
                 met=answer.get("met"),
-                **said,
+                **fields,
             )
 
     def _on_activity_result(self, trial: str, name: str, answer: Reply) -> None:
-        said = self._result_fields(answer, self._begun[trial])
+        fields = self._result_fields(answer, self._begun[trial])
         emit(
             self._live.write,
             ActivityEvent,
@@ -213,7 +213,7 @@ class Activities:
             name=name,
             of="step",
             status=answer["status"],
-            **said,
+            **fields,
         )
         if self._over:
             return
@@ -224,13 +224,13 @@ class Activities:
             live.end("abort", f"the steps after '{trial}' could not be scheduled: {error}")
         live.after_sample()
 
-    def _result_fields(self, answer: Reply, asked: float | None) -> Result:
+    def _result_fields(self, answer: Reply, requested_at: float | None) -> Result:
         """Return the journal fields that activities and probes share."""
         clock = self._live.clock
-        moments = {k: clock.from_monotonic(answer[k]) for k in ("from", "to") if k in answer}
+        times = {k: clock.from_monotonic(answer[k]) for k in ("from", "to") if k in answer}
         fields: Result = {
-            "t": moments.get("to", clock.now()),
-            "from": moments.get("from", asked),
+            "t": times.get("to", clock.now()),
+            "from": times.get("from", requested_at),
             "output": answer.get("output"),
             "why": answer.get("why", ""),
         }
@@ -257,19 +257,19 @@ class Activities:
         return left
 
     def _run_rollback(self, activity: Mapping[str, Any]) -> list[str]:
-        live, name, answers = self._live, activity["name"], list[Reply]()
-        since = live.clock.now()
+        live, name, replies = self._live, activity["name"], list[Reply]()
+        started_at = live.clock.now()
         if not live.stop.urgent:
-            self._run(activity, answers.append, keep=True)  # a restarted service must survive
-            self._wait(lambda: bool(answers) or live.stop.urgent)
-        answer = (
-            answers[0]
-            if answers
+            self._run(activity, replies.append, keep=True)  # a restarted service must survive
+            self._wait(lambda: bool(replies) or live.stop.urgent)
+        reply = (
+            replies[0]
+            if replies
             else {"status": "unfinished", "why": "the run was interrupted twice and stopped immediately"}
         )
-        said, status = self._result_fields(answer, since), answer["status"]
-        emit(live.write, ActivityEvent, trial=None, name=name, of="rollback", status=status, **said)
-        return [] if status == "succeeded" else [f"rollback '{name}': {answer['why']}"]
+        fields, status = self._result_fields(reply, started_at), reply["status"]
+        emit(live.write, ActivityEvent, trial=None, name=name, of="rollback", status=status, **fields)
+        return [] if status == "succeeded" else [f"rollback '{name}': {reply['why']}"]
 
     def close(self) -> None:
         """Stop the worker and its activities."""

@@ -129,9 +129,9 @@ class ActivityProcess:
     def handle_event(self, event: Mapping[str, Any]) -> None:
         """Process an event that was queued with ``put``."""
         if "answer" in event:
-            asked = self._asked.pop(event["answer"]["id"], None)
-            if asked is not None:
-                asked.then(event["answer"])
+            request = self._asked.pop(event["answer"]["id"], None)
+            if request is not None:
+                request.then(event["answer"])
         elif event["process"] is self._process:
             self._process = None
             self._answer_all(self._failure(event["why"]))
@@ -154,9 +154,9 @@ class ActivityProcess:
         self._answer_all({"status": "unfinished", "why": "the run ended"})
 
     def _answer_all(self, answer: Reply) -> None:
-        asked, self._asked = self._asked, {}
-        for one in asked.values():
-            one.then(answer)
+        pending, self._asked = self._asked, {}
+        for request in pending.values():
+            request.then(answer)
 
     def _failure(self, why: str) -> dict[str, Any]:
         return {"status": "failed", "why": why, "problem": why}

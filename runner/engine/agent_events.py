@@ -144,16 +144,16 @@ class AgentEvents:
         self._live.scheduler.resend_state(partial(self._journal_move, event))
         self._live.if_reachable(lambda: self._live.loads.on_node_moved(event["node"]))
 
-    def _journal_move(self, event: Mapping[str, Any], done: float) -> None:
+    def _journal_move(self, event: Mapping[str, Any], applied_at: float) -> None:
         """Journal that active faults now apply to a moved node, and for how long it escaped them."""
         since = self._time(event["at"] if event["since"] is None else event["since"])
-        leaked_s = max(0.0, done - since) if self._live.scheduler.affects(event["node"]) else 0.0
-        told = {k: event[k] for k in ("node", "host", "addresses", "pids", "netns")}
+        leaked_s = max(0.0, applied_at - since) if self._live.scheduler.affects(event["node"]) else 0.0
+        fields = {k: event[k] for k in ("node", "host", "addresses", "pids", "netns")}
         emit(
             self._live.write,
             PlaceEvent,
-            t=done,
-            **told,
+            t=applied_at,
+            **fields,
             why="the node moved to another host",
             leaked_s=round(leaked_s, 6),
         )
@@ -211,15 +211,15 @@ class AgentEvents:
         self._journal({k: v for k, v in event.items() if k != "generation"})
 
     def _sample(self, event: Mapping[str, Any]) -> None:
-        live, witness = self._live, self._live.witness
+        live, reachability = self._live, self._live.witness
         self.drops_samples |= live.is_abandoned and live.clock.now() - self._time(event["at"]) > MAX_BACKLOG_S
         if self.drops_samples:
             return
-        earlier = event["at"] < witness.changed_at  # the heartbeat state is newer than this sample
+        is_stale = event["at"] < reachability.changed_at  # the heartbeat state is newer than this sample
         reach = (
             None
-            if witness.scans_every_sample or earlier
-            else infer_reachability(live.scheduler.model, witness.beats)
+            if reachability.scans_every_sample or is_stale
+            else infer_reachability(live.scheduler.model, reachability.beats)
         )
         self.seen = live.clock.now()
         self.sampled = at = self._time(event["at"])
@@ -228,7 +228,7 @@ class AgentEvents:
         emit(live.write, SampleEvent, **fields)
         live.loads.on_sample(fields["nodes"])
         live.if_reachable(
-            lambda: live.observation.update_queries(live.driver, swept=witness.scans_every_sample)
+            lambda: live.observation.update_queries(live.driver, swept=reachability.scans_every_sample)
         )
         live.after_sample()
 

@@ -45,21 +45,21 @@ def preload(scenario: Scenario) -> list[str]:
     A node can log a credential long before the first request. A missing file is no problem: set-up or the
     node may write it.
     """
-    asks = [ask for group in scenario.network.groups for ask in queries_of(scenario.network, group)]
-    asks += [r.ask for load in scenario.workload for r in load.requests]
+    queries = [query for group in scenario.network.groups for query in queries_of(scenario.network, group)]
+    queries += [r.ask for load in scenario.workload for r in load.requests]
     requests = step_queries(scenario)
     problems = missing_variables(requests, "request")
-    asks += requests
-    readies = [group.ready for group in scenario.network.groups if group.ready]
-    for tls in dict.fromkeys([*(ask.tls for ask in asks), *(ready.tls for ready in readies)]):
+    queries += requests
+    ready_checks = [group.ready for group in scenario.network.groups if group.ready]
+    for tls in dict.fromkeys([*(query.tls for query in queries), *(ready.tls for ready in ready_checks)]):
         try:
             if tls is not None:
                 resolve_tls(tls, Path(scenario.folder), str)
         except TlsUnavailable as error:
             problems += [] if isinstance(error.__cause__, FileNotFoundError) else [str(error)]
-    for ask in asks:
-        in_headers = (*ask.headers.values(), ask.token)
-        for source in (*in_headers, *ask.env.values(), ask.login):
+    for query in queries:
+        header_sources = (*query.headers.values(), query.token)
+        for source in (*header_sources, *query.env.values(), query.login):
             if not isinstance(source, Mapping) or "$" in source.get("file", ""):
                 continue
             try:
@@ -67,7 +67,7 @@ def preload(scenario: Scenario) -> list[str]:
             except CredentialUnavailable as error:
                 problems += [] if isinstance(error.__cause__, FileNotFoundError) else [str(error)]
                 continue
-            if source in in_headers and not HEADER_VALUE.fullmatch(value):
+            if source in header_sources and not HEADER_VALUE.fullmatch(value):
                 name = source.get("env") or source["file"]
                 problems.append(f"the credential in {name} must be one line of ASCII to be sent in a header")
     return list(dict.fromkeys(problems))

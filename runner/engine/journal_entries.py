@@ -79,14 +79,14 @@ def step(trial: PlannedTrial, zero: float) -> StepEvent:
 
 def fault_started_reply(trial: Hit, change: AppliedState, clock: RunClock) -> dict[str, Any]:
     """Describe a fault's targets and times: ``*_s`` in timeline seconds, ``began`` in wall time."""
-    moments = {"starts_s": trial.start, "in_force_s": change.done, "ends_s": trial.end}
+    times = {"starts_s": trial.start, "in_force_s": change.done, "ends_s": trial.end}
     return {
         "trial": trial.name,
         "kind": trial.kind,
         "targets": list(trial.targets),
         "sides": {k: list(v) for k, v in trial.sides.items()},
         "began": clock.wall(change.done),
-        **{k: None if t is None else round(clock.timeline(t), 3) for k, t in moments.items()},
+        **{k: None if t is None else round(clock.timeline(t), 3) for k, t in times.items()},
         "problems": list(change.problems),
     }
 

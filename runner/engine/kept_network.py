@@ -13,7 +13,7 @@ def keep_running(
     live: EventLoop, scheduler: Scheduler, readiness: Readiness, reachability: ReachabilityMonitor
 ) -> None:
     """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
-    asked = live.stop.asked
+    stop_requests = live.stop.asked
     scheduler.set_plan(edits.clear_faults(scheduler.plan, live.clock.timeline()))
 
     def go_on() -> None:
@@ -22,6 +22,6 @@ def keep_running(
         scheduler.send_ahead()
         reachability.run_due()
 
-    while live.stop.asked == asked and not live.agent_lost:
+    while live.stop.asked == stop_requests and not live.agent_lost:
         live.process_events()
         live.if_reachable(go_on)

@@ -93,21 +93,21 @@ class Readiness:
 
     def poll(self) -> None:
         """Collect finished checks, and poll the nodes that are not ready yet."""
-        for ready, (answer, asked) in list(self._asked.items()):
-            if answer.done():
+        for ready, (future, checked) in list(self._asked.items()):
+            if future.done():
                 del self._asked[ready]
                 self._next[ready] = time.monotonic() + RETRY_S
-                self._on_check_result(ready, answer, asked)
+                self._on_check_result(ready, future, checked)
         waiting: dict[Ready, dict[str, _Incarnation]] = {}
-        for node, life in self._lives.items():
-            if not life.passed:
-                waiting.setdefault(self._checks[node], {})[node] = life
-            elif not life.done:
-                self._set_up_or_report(node, life)
+        for node, incarnation in self._lives.items():
+            if not incarnation.passed:
+                waiting.setdefault(self._checks[node], {})[node] = incarnation
+            elif not incarnation.done:
+                self._set_up_or_report(node, incarnation)
         now = time.monotonic()
-        for ready, lives in waiting.items():
+        for ready, incarnations in waiting.items():
             if ready not in self._asked and self._next.get(ready, now) <= now:
-                self._asked[ready] = self._submit(partial(self._run_check, ready, lives)), lives
+                self._asked[ready] = self._submit(partial(self._run_check, ready, incarnations)), incarnations
         self._collect_setups()
 
     def close(self) -> None:
@@ -120,49 +120,49 @@ class Readiness:
             self._pool = ThreadPoolExecutor(MAX_WORKERS, thread_name_prefix="ready")
         return self._pool.submit(work)
 
-    def _run_check(self, ready: Ready, lives: dict[str, _Incarnation]) -> tuple[float, Sequence[str]]:
+    def _run_check(self, ready: Ready, incarnations: dict[str, _Incarnation]) -> tuple[float, Sequence[str]]:
         """Run a check in a worker thread; return its completion time and the unready nodes."""
-        read = {n: life.logged for n, life in lives.items()}
-        left = unready(self._driver, ready, list(lives), read, self._folder)
-        for node, life in lives.items():
-            life.logged = read[node]
-        return time.monotonic(), left
+        logged = {n: incarnation.logged for n, incarnation in incarnations.items()}
+        not_ready = unready(self._driver, ready, list(incarnations), logged, self._folder)
+        for node, incarnation in incarnations.items():
+            incarnation.logged = logged[node]
+        return time.monotonic(), not_ready
 
     def _on_check_result(
-        self, ready: Ready, answer: Future[tuple[float, Sequence[str]]], asked: dict[str, _Incarnation]
+        self, ready: Ready, answer: Future[tuple[float, Sequence[str]]], checked: dict[str, _Incarnation]
     ) -> None:
         try:
-            at, left = answer.result()
+            at, not_ready = answer.result()
         except LinkError:
             return  # the next poll retries
-        for node, life in asked.items():
-            if self._lives.get(node) is not life:
+        for node, incarnation in checked.items():
+            if self._lives.get(node) is not incarnation:
                 continue  # the process has exited meanwhile
-            if node not in left:
-                life.passed = True
-                self._set_up_or_report(node, life, at)
-            elif not life.told and at - life.since > ready.within.seconds():
-                life.told = True
+            if node not in not_ready:
+                incarnation.passed = True
+                self._set_up_or_report(node, incarnation, at)
+            elif not incarnation.told and at - incarnation.since > ready.within.seconds():
+                incarnation.told = True
                 self._report(node, at, False, f"not ready within {ready.within}: {describe_failure(ready)}")
 
-    def _set_up_or_report(self, node: str, life: _Incarnation, at: float | None = None) -> None:
+    def _set_up_or_report(self, node: str, incarnation: _Incarnation, at: float | None = None) -> None:
         """Set up a node whose check passed or is absent; if it needs no set-up, report it as ready."""
-        life.done = True
+        incarnation.done = True
         # Drivers written for the first release have no set_up_again.
         if node in self._bare and hasattr(self._driver, "set_up_again"):
             self._bare.discard(node)
-            self._set_up.append((node, life, self._submit(partial(self._driver.set_up_again, node))))
+            self._set_up.append((node, incarnation, self._submit(partial(self._driver.set_up_again, node))))
         elif node in self._checks:
             self._report(
                 node, time.monotonic() if at is None else at, True, describe_success(self._checks[node])
             )
 
     def _collect_setups(self) -> None:
-        over = [entry for entry in self._set_up if entry[2].done()]
-        self._set_up = [entry for entry in self._set_up if entry not in over]
-        for node, life, done in over:
-            error = done.exception()
-            if self._lives.get(node) is not life:
+        finished = [entry for entry in self._set_up if entry[2].done()]
+        self._set_up = [entry for entry in self._set_up if entry not in finished]
+        for node, incarnation, future in finished:
+            error = future.exception()
+            if self._lives.get(node) is not incarnation:
                 self._bare.add(node)  # the process exited meanwhile: retry at its next start
             elif isinstance(error, NetworkError | LinkError):
                 self._failed(f"{node} could not be set up after its start: {error}")

@@ -77,10 +77,12 @@ class Scheduler:
 
         All known changes are scheduled far in the future and cancelled immediately. Raises LinkError.
         """
-        ahead = self._clock.now() + DRY_RUN_LEAD_S
-        asked = [{**self._message(c, 0.0), "at": self._clock.to_monotonic(ahead)} for c in changes(self.plan)]
+        start = self._clock.now() + DRY_RUN_LEAD_S
+        messages = [
+            {**self._message(c, 0.0), "at": self._clock.to_monotonic(start)} for c in changes(self.plan)
+        ]
         try:
-            self._reconcile(asked)
+            self._reconcile(messages)
         except LinkError as error:
             if error.kind not in ("refused", "missing"):
                 raise
@@ -97,20 +99,20 @@ class Scheduler:
     def send_ahead(self) -> None:
         """Send the changes due within half a lease, unless already sent or a change is imminent."""
         now = self._clock.timeline()
-        again: list[PlannedChange] = []
-        made = self._upcoming(now + self._lease_s / 2)
-        coming, message = [change for change, _ in made], [told for _, told in made]
+        resends: list[PlannedChange] = []
+        prepared = self._upcoming(now + self._lease_s / 2)
+        upcoming, message = [change for change, _ in prepared], [entry for _, entry in prepared]
         if message == self._last_message and not self._owed:
             return
         pending = [self._sent[k] for k in self._arrived - self._begun]
         if any(c.at_s <= now + GUARD_S for c in pending):
             return
-        if self._owed and not any(c.at_s <= now for c in coming):  # a due change carries the full state
-            again = [PlannedChange(float("-inf"), f"again-{self._generation + 1}", self.model)]
-        self._send(coming, again)
+        if self._owed and not any(c.at_s <= now for c in upcoming):  # a due change carries the full state
+            resends = [PlannedChange(float("-inf"), f"again-{self._generation + 1}", self.model)]
+        self._send(upcoming, resends)
         self._last_message = message
-        if again:
-            self._again[again[0].key], self._owed = self._owed, []
+        if resends:
+            self._again[resends[0].key], self._owed = self._owed, []
 
     def _upcoming(self, until_s: float) -> list[tuple[PlannedChange, tuple[Any, ...]]]:
         """Return the pending changes that start by ``until_s``."""
@@ -182,8 +184,8 @@ class Scheduler:
 
     def on_applied(self, event: Mapping[str, Any]) -> None:
         """Journal the model that is active after a change that the agents report as applied."""
-        for then in self._again.pop(event["key"], ()):
-            then(self._clock.from_monotonic(event["done"]))
+        for callback in self._again.pop(event["key"], ()):
+            callback(self._clock.from_monotonic(event["done"]))
         change = self._sent.get(event["key"])
         if change is None or event["key"] in self._begun:
             return
@@ -192,18 +194,18 @@ class Scheduler:
         self._last_message = [m for m in self._last_message if m[0] != event["key"]]
         if change.key.startswith(PLANNED_KEY_PREFIX) and change.model != model_at(self.plan, change.at_s):
             self._right = (round_time(self._clock.timeline() + INTERACTIVE_LEAD_S),)
-        asked, at, done = (self._clock.from_monotonic(event[k]) for k in ("asked", "at", "done"))
+        due, at, done = (self._clock.from_monotonic(event[k]) for k in ("asked", "at", "done"))
         if self._latest is None or at >= self._latest[1]:
             self._latest, self.model = (change, at), change.model
         zero = self._clock.zero or 0.0
         if change.at_s > float("-inf"):
             # Use the planned time: the estimate of the host's clock offset may have changed since sending.
-            asked = round(zero + change.at_s, 6)
+            due = round(zero + change.at_s, 6)
         emit(
             self._write,
             ModelEvent,
             state=moved_state(change.model.describe(), lambda t: t + zero),
-            asked=asked,
+            asked=due,
             at=at,
             done=done,
             key=change.key,
@@ -211,16 +213,16 @@ class Scheduler:
             problems=list(event.get("problems", ())),
             hosts={
                 name: {
-                    **{k: self._clock.from_monotonic(said[k]) for k in ("at", "done")},
-                    "raw": said["raw"],
+                    **{k: self._clock.from_monotonic(report[k]) for k in ("at", "done")},
+                    "raw": report["raw"],
                 }
-                for name, said in event.get("hosts", {}).items()
+                for name, report in event.get("hosts", {}).items()
             },
         )
-        for follow in self.on_begun:
-            follow(change, at)
+        for listener in self.on_begun:
+            listener(change, at)
             if self._latest[0] is not change:  # listeners must end on the state that is active
-                follow(*self._latest)
+                listener(*self._latest)
 
     def _send(self, coming: list[PlannedChange], again: Sequence[PlannedChange] = ()) -> None:
         """Replace the pending changes; ``again`` only repeats the current state. Raises LinkError."""
@@ -243,8 +245,8 @@ class Scheduler:
 
     def _desired_state(self, change: PlannedChange) -> dict[str, Any]:
         """Return a change's desired state, from the cache if possible: every generation resends it."""
-        made, told = self._made.get(change.at_s, (None, ()))
-        state: dict[str, Any] = told[2] if made is change else change.model.describe()
+        cached, entry = self._made.get(change.at_s, (None, ()))
+        state: dict[str, Any] = entry[2] if cached is change else change.model.describe()
         return state
 
     def _reconcile(self, messages: list[dict[str, Any]]) -> None:

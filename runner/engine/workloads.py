@@ -98,10 +98,10 @@ class WorkloadController:
             self._live.if_reachable(self._relay)
         if self._sending or not self._loads:
             return
-        for name, said in nodes.items():
-            facts = said.get("facts") or {}
-            told = next((facts[fact] for fact in HEIGHTS if facts.get(fact) is not None), None)
-            height = told[0] if isinstance(told, list | tuple) else told
+        for name, entry in nodes.items():
+            facts = entry.get("facts") or {}
+            value = next((facts[fact] for fact in HEIGHTS if facts.get(fact) is not None), None)
+            height = value[0] if isinstance(value, list | tuple) else value
             if isinstance(height, int):
                 self._heights[name] = height
 

@@ -179,19 +179,19 @@ class Silences:
         except ValueError:
             raise RetryableError("the server's response is not a valid Alertmanager response") from None
 
-    def _at(self, moment: float) -> datetime:
+    def _at(self, monotonic_s: float) -> datetime:
         """Convert a local monotonic time to Alertmanager's wall clock."""
         zero = self._zero or datetime.now(UTC) - timedelta(seconds=self._clock())
-        return zero + timedelta(seconds=moment)
+        return zero + timedelta(seconds=monotonic_s)
 
-    def _timestamp(self, moment: float) -> str:
-        return self._at(moment).isoformat()
+    def _timestamp(self, monotonic_s: float) -> str:
+        return self._at(monotonic_s).isoformat()
 
 
 def _comment(faults: Collection[str]) -> str:
     more = len(faults) - SHOWN_FAULTS
-    told = [*list(faults)[:SHOWN_FAULTS], *([f"{more} more"] if more > 0 else [])]
-    return f"Planned fault injection by Seatrial: {'; '.join(told)}"
+    shown = [*list(faults)[:SHOWN_FAULTS], *([f"{more} more"] if more > 0 else [])]
+    return f"Planned fault injection by Seatrial: {'; '.join(shown)}"
 
 
 def alertmanager(where: str) -> Callable[[], Exporter]:

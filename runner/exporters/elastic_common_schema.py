@@ -33,16 +33,16 @@ class Documents:
 
     def of(self, event: Event) -> Iterator[dict[str, Any]]:
         """Yield the documents for one event."""
-        kind, whose = event["event"], str(event.get(RUN_KEY, ""))
+        kind, run_key = event["event"], str(event.get(RUN_KEY, ""))
         if kind in CAMPAIGN_EVENTS:
             yield from self._command.of(event)
             return
-        known = self._runs.get(whose)
-        if known is None or (kind == "run" and event["run"] != known.name):
-            known = self._runs[whose] = _Run(self._own)
-        yield from known.of(event)
+        run = self._runs.get(run_key)
+        if run is None or (kind == "run" and event["run"] != run.name):
+            run = self._runs[run_key] = _Run(self._own)
+        yield from run.of(event)
         if kind == "exit":
-            del self._runs[whose]
+            del self._runs[run_key]
 
 
 class _Run:
@@ -76,7 +76,7 @@ class _Run:
 
     def _document(self, event: Event, action: str, message: str, about: Mapping[str, Any]) -> dict[str, Any]:
         self._number += 1
-        told: dict[str, Any] = {
+        ecs_event: dict[str, Any] = {
             "id": f"{self.name}-{self._own}-{self._number}",
             "kind": "event",
             "module": "seatrial",
@@ -85,20 +85,20 @@ class _Run:
             "sequence": self._number,
         }
         if action == "verdict":
-            told["outcome"] = OUTCOMES[event["verdict"]]
+            ecs_event["outcome"] = OUTCOMES[event["verdict"]]
         elif action == "gate":
-            told["outcome"] = OUTCOMES[event["answer"]]
+            ecs_event["outcome"] = OUTCOMES[event["answer"]]
         scenario = (self._run.get("scenario") or {}).get("name")
         data = {k: v for k, v in event.items() if k not in ("event", "wall", RUN_KEY)}
-        own = {"run": self.name, "scenario": scenario, "seed": self._run.get("seed"), **about}
+        custom = {"run": self.name, "scenario": scenario, "seed": self._run.get("seed"), **about}
         if not action.startswith("fault-"):
-            own["data"] = data
+            custom["data"] = data
         return {
             "@timestamp": event["wall"],
             "ecs": {"version": VERSION},
-            "event": told,
+            "event": ecs_event,
             "message": message,
-            "seatrial": own,
+            "seatrial": custom,
         }
 
 
@@ -121,7 +121,7 @@ def _message(event: Event) -> str:
         return f"{event['scenario']['name']}: {event['verdict']}: {'; '.join(event['reasons'])}"
     if kind == "gate":
         return f"{event['gate']}: {event['answer']}: {'; '.join(event['reasons'])}"
-    said = [
+    details = [
         str(event[k]) for k in ("node", "host", "trial", "why", "text", "detail", "until") if event.get(k)
     ]
-    return f"{kind}: {', '.join(said)}" if said else kind
+    return f"{kind}: {', '.join(details)}" if details else kind

@@ -99,20 +99,20 @@ class Elasticsearch:
                 self._no_template = f" (the server also rejected the index template: {error})"
         self._has_template = True
 
-    def _bulk(self, part: Sequence[tuple[str, bytes]]) -> tuple[list[tuple[str, bytes]], str]:
+    def _bulk(self, batch: Sequence[tuple[str, bytes]]) -> tuple[list[tuple[str, bytes]], str]:
         """Send one bulk request; return the documents to retry and the reason."""
-        body = b"".join(line({"create": {"_id": name}}) + text for name, text in part)
-        answer = self._request("POST", f"/{self._stream}/_bulk", body, "application/x-ndjson")
-        again, why = [], ""
-        for document, item in zip(part, answer["items"], strict=True):
-            told = item["create"]
-            status = int(told["status"])
+        body = b"".join(line({"create": {"_id": name}}) + text for name, text in batch)
+        response = self._request("POST", f"/{self._stream}/_bulk", body, "application/x-ndjson")
+        retries, reason = [], ""
+        for document, item in zip(batch, response["items"], strict=True):
+            result = item["create"]
+            status = int(result["status"])
             if status in RETRYABLE_STATUSES:
-                again.append(document)
-                why = _reason(told)
+                retries.append(document)
+                reason = _reason(result)
             elif status >= 400 and status != ALREADY_EXISTS:
-                self._refused.append(_reason(told))
-        return again, why
+                self._refused.append(_reason(result))
+        return retries, reason
 
     def _request(self, method: str, path: str, body: bytes, kind: str) -> Any:
         headers = {"Content-Type": kind, "Accept": "application/json", **self._headers}

@@ -75,18 +75,18 @@ def request_with_headers(
 ) -> tuple[bytes, Message]:
     """Send a request like ``send_request``, and return both the body and the headers."""
     try:
-        told = {"User-Agent": "seatrial", **(headers or {})}
-        request = urllib.request.Request(url, body, told, method=method)
-        with _OPENER.open(request, timeout=TIMEOUT_S) as answer:
-            return _redacted(input_files.read_stream(answer)), answer.headers
+        all_headers = {"User-Agent": "seatrial", **(headers or {})}
+        request = urllib.request.Request(url, body, all_headers, method=method)
+        with _OPENER.open(request, timeout=TIMEOUT_S) as response:
+            return _redacted(input_files.read_stream(response)), response.headers
     except urllib.error.HTTPError as error:
         with error:
-            why = f"{error.code} {redact(str(error.reason))}"
+            status = f"{error.code} {redact(str(error.reason))}"
             if error.code not in busy:
                 raise HttpStatusError(
-                    why, error.code, _redacted(error.read(2 * MAX_ERROR_BYTES))[:MAX_ERROR_BYTES]
+                    status, error.code, _redacted(error.read(2 * MAX_ERROR_BYTES))[:MAX_ERROR_BYTES]
                 ) from None
-            raise RetryableError(why, after_s=_retry_after_s(error.headers)) from None
+            raise RetryableError(status, after_s=_retry_after_s(error.headers)) from None
     except OSError as error:
         cause = error.reason if isinstance(error, urllib.error.URLError) else error
         raise RetryableError(redact(str(getattr(cause, "strerror", None) or cause))) from None
@@ -117,15 +117,18 @@ def parse_server_url(text: str, expected: str, secrets: Iterable[str], *, asks: 
 def reason(body: bytes) -> str:
     """Extract the error from a chat, PagerDuty or Alertmanager response: JSON or a single word."""
     try:
-        told = json.loads(body)
+        payload = json.loads(body)
     except ValueError:
         word = body.decode("utf-8", "replace").strip()
         return word if re.fullmatch(r"\w+", word) else ""
-    if isinstance(told, dict):
-        more = told.get("errors")
-        parts = [told.get("message") or told.get("error"), *(more if isinstance(more, list) else ())]
+    if isinstance(payload, dict):
+        errors = payload.get("errors")
+        parts = [
+            payload.get("message") or payload.get("error"),
+            *(errors if isinstance(errors, list) else ()),
+        ]
         return ": ".join(str(part) for part in parts if part)
-    return told if isinstance(told, str) else ""
+    return payload if isinstance(payload, str) else ""
 
 
 def secret(name: str) -> str:

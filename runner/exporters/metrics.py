@@ -160,11 +160,11 @@ class RunMetrics:
         ]
 
     def _load(self, event: Event) -> None:
-        for node, told in event["nodes"].items():
-            self.sent[event["load"], node] = int(told["sent"])
-            self.answers[event["load"], "acknowledged"] += _count([told.get("acked") or ""])
+        for node, report in event["nodes"].items():
+            self.sent[event["load"], node] = int(report["sent"])
+            self.answers[event["load"], "acknowledged"] += _count([report.get("acked") or ""])
             for outcome in ("refused", "unknown"):
-                self.answers[event["load"], outcome] += _count((told.get(outcome) or {}).values())
+                self.answers[event["load"], outcome] += _count((report.get(outcome) or {}).values())
 
     def _run_metrics(self) -> Iterable[Family]:
         run = self.run

@@ -46,23 +46,23 @@ class Notices:
 
     def of(self, event: Event) -> Iterator[Notice]:
         """Yield the notices for one event."""
-        whose, kind = str(event.get(RUN_KEY, "")), event["event"]
+        run_key, kind = str(event.get(RUN_KEY, "")), event["event"]
         if kind == "waiting":
-            was_unwell, self._unwell = self._unwell, event["why"] == UNHEALTHY_NETWORK
-            if self._unwell and not was_unwell:
+            was_unhealthy, self._unwell = self._unwell, event["why"] == UNHEALTHY_NETWORK
+            if self._unwell and not was_unhealthy:
                 yield _campaign_notice(event)
             return
         if kind in ("gate", "stopped"):
             yield _campaign_notice(event)
             return
-        known = self._runs.get(whose)
-        if kind in ("run", "verdict") and (known is None or known.event.get("run") != event.get("run")):
-            known = self._runs[whose] = _Run(event)
+        run = self._runs.get(run_key)
+        if kind in ("run", "verdict") and (run is None or run.event.get("run") != event.get("run")):
+            run = self._runs[run_key] = _Run(event)
             if kind == "run":
-                yield known.notice(event, "run-began", f"begins on {len(event.get('nodes') or ())} nodes")
-        if known is not None:
-            yield from known.of(event)
-        if kind == "exit" and (lost := self._runs.pop(whose, None)) and not lost.ended:
+                yield run.notice(event, "run-began", f"begins on {len(event.get('nodes') or ())} nodes")
+        if run is not None:
+            yield from run.of(event)
+        if kind == "exit" and (lost := self._runs.pop(run_key, None)) and not lost.ended:
             yield lost.notice(
                 event,
                 "run-lost",

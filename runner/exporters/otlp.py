@@ -164,8 +164,8 @@ def _is_disabled(signal: str) -> bool:
 def _rejected(answer: bytes) -> str:
     """Describe the items rejected in a partial success, or return an empty string."""
     try:
-        told = json.loads(answer or b"{}").get("partialSuccess") or {}
+        partial_success = json.loads(answer or b"{}").get("partialSuccess") or {}
     except (ValueError, AttributeError):
         return "the server's response is not valid OTLP"
-    count = next((int(n) for name, n in told.items() if name.startswith("rejected")), 0)
-    return f"{count} rejected: {told.get('errorMessage', '')}" if count else ""
+    count = next((int(n) for name, n in partial_success.items() if name.startswith("rejected")), 0)
+    return f"{count} rejected: {partial_success.get('errorMessage', '')}" if count else ""

@@ -40,8 +40,8 @@ def _value(value: Any) -> Message:
 
 def nanoseconds(wall: str | datetime) -> str:
     """Convert a datetime or RFC 3339 string to Unix nanoseconds."""
-    moment = datetime.fromisoformat(wall) if isinstance(wall, str) else wall
-    return f"{round(moment.timestamp() * 1e6)}000"
+    parsed = datetime.fromisoformat(wall) if isinstance(wall, str) else wall
+    return f"{round(parsed.timestamp() * 1e6)}000"
 
 
 def metrics(
@@ -71,13 +71,13 @@ def _metric(family: Family, now: str, start: str) -> Message:
         {"attributes": attributes(labels), "timeUnixNano": now, "asDouble": float(value)}
         for labels, value in family.samples
     ]
-    told: Message = {"dataPoints": points}
+    data: Message = {"dataPoints": points}
     if family.kind == "counter":
         for point in points:
             point["startTimeUnixNano"] = start
-        told |= {"aggregationTemporality": CUMULATIVE, "isMonotonic": True}
+        data |= {"aggregationTemporality": CUMULATIVE, "isMonotonic": True}
     return {
         "name": family.name,
         "description": family.about,
-        "sum" if family.kind == "counter" else "gauge": told,
+        "sum" if family.kind == "counter" else "gauge": data,
     }

@@ -88,14 +88,14 @@ class RunTrace:
         self.spans.append({"endTimeUnixNano": self._last, **span, "status": status or {}})
 
     def _record(self, document: Mapping[str, Any], about: Mapping[str, Any], span: Message | None) -> None:
-        told = document["event"]
+        event = document["event"]
         self.records.append(
             {
                 "timeUnixNano": self._last,
-                "severityNumber": SEVERITIES.get(told.get("outcome", ""), INFO),
-                "eventName": f"seatrial.{told['action']}",
+                "severityNumber": SEVERITIES.get(event.get("outcome", ""), INFO),
+                "eventName": f"seatrial.{event['action']}",
                 "body": {"stringValue": document["message"]},
-                "attributes": attributes({"event.name": f"seatrial.{told['action']}", **about}),
+                "attributes": attributes({"event.name": f"seatrial.{event['action']}", **about}),
                 **({"traceId": span["traceId"], "spanId": span["spanId"]} if span else {}),
             }
         )

@@ -93,113 +93,125 @@ def prove(account: JournalIndex) -> dict[str, Proof]:
     return {name: _prove(account, trial) for name, trial in account.trials.items()}
 
 
-def _prove(account: JournalIndex, trial: Occurrence) -> Proof:
-    ended_by = _ended_by(account, trial)
-    actual = [_clip(account, i) for i in trial.intervals if i.start < account.closed]
+def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
+    ended_by = _ended_by(index, occurrence)
+    actual = [_clip(index, i) for i in occurrence.intervals if i.start < index.closed]
     if not actual:
-        return Proof(trial, (), None, None, "the run ended before the fault began", ended_by)
-    in_reach = _reachable_part(account, trial)
-    if trial.targets and not in_reach.targets:
-        return _until_lost(account, trial, actual, ended_by)
-    shown = tuple(_verify_interval(account, in_reach, i) for i in actual)
-    disks = wipe_evidence(account, trial)
-    lapses = (*_lapses(account, trial, actual), *escape_evidence(account, trial, actual), *disks)
-    evidence = tuple(e for s in shown for _, m in s.measured for e in m.evidence) + lapses
-    effective, why = _overall(trial, shown, lapses)
+        return Proof(occurrence, (), None, None, "the run ended before the fault began", ended_by)
+    reachable = _reachable_part(index, occurrence)
+    if occurrence.targets and not reachable.targets:
+        return _until_lost(index, occurrence, actual, ended_by)
+    verified = tuple(_verify_interval(index, reachable, i) for i in actual)
+    wipes = wipe_evidence(index, occurrence)
+    lapses = (*_lapses(index, occurrence, actual), *escape_evidence(index, occurrence, actual), *wipes)
+    evidence = tuple(e for v in verified for _, m in v.measured for e in m.evidence) + lapses
+    effective, reason = _overall(occurrence, verified, lapses)
     if effective is not True:
-        why = "; ".join([*_injection_errors(account, actual), *filter(None, [why])])
-    healed, left = _healed(account, trial, shown)
-    if effective and (unseen := _unreachable_reason(account, trial, actual[0].start)):
-        effective, why = None, unseen
-    if effective and (unseen := unverified_wipe(trial, disks)):
-        effective, why = None, unseen
+        reason = "; ".join([*_injection_errors(index, actual), *filter(None, [reason])])
+    healed, heal_problem = _healed(index, occurrence, verified)
+    if effective and (gap := _unreachable_reason(index, occurrence, actual[0].start)):
+        effective, reason = None, gap
+    if effective and (gap := unverified_wipe(occurrence, wipes)):
+        effective, reason = None, gap
     remedy = ""
-    if effective and (missing := missing_effect(account, trial, actual)):
+    if effective and (missing := missing_effect(index, occurrence, actual)):
         lacking, remedy = missing
-        effective, why, evidence = None, lacking.seen, (*evidence, lacking)
-    if healed and in_reach is not trial:
-        healed, left = None, _unreachable_reason(account, trial, float("inf"))
-    return Proof(trial, shown, effective, healed, why or left, ended_by, evidence, remedy)
+        effective, reason, evidence = None, lacking.seen, (*evidence, lacking)
+    if healed and reachable is not occurrence:
+        healed, heal_problem = None, _unreachable_reason(index, occurrence, float("inf"))
+    return Proof(occurrence, verified, effective, healed, reason or heal_problem, ended_by, evidence, remedy)
 
 
-def _until_lost(account: JournalIndex, trial: Occurrence, actual: list[Interval], ended_by: EndedBy) -> Proof:
+def _until_lost(
+    index: JournalIndex, occurrence: Occurrence, actual: list[Interval], ended_by: EndedBy
+) -> Proof:
     """Verify a fault occurrence up to the loss of all its targets. Its heal stays unknown."""
-    lost, why = (
-        min(account.hidden[n] for n in trial.targets),
-        _unreachable_reason(account, trial, float("inf")),
+    lost_at, reason = (
+        min(index.hidden[n] for n in occurrence.targets),
+        _unreachable_reason(index, occurrence, float("inf")),
     )
-    seen = [replace(i, end=lost if i.end is None else min(i.end, lost)) for i in actual if i.start < lost]
-    shown = tuple(replace(_verify_interval(account, trial, i), healed=None) for i in seen)
-    effective = _overall(trial, shown, ())[0] if shown and not missing_effect(account, trial, seen) else None
+    observed = [
+        replace(i, end=lost_at if i.end is None else min(i.end, lost_at)) for i in actual if i.start < lost_at
+    ]
+    verified = tuple(replace(_verify_interval(index, occurrence, i), healed=None) for i in observed)
+    effective = (
+        _overall(occurrence, verified, ())[0]
+        if verified and not missing_effect(index, occurrence, observed)
+        else None
+    )
     return Proof(
-        trial,
-        shown if effective else (),
+        occurrence,
+        verified if effective else (),
         effective or None,
         None,
-        why,
+        reason,
         ended_by,
-        tuple(e for s in shown for _, m in s.measured for e in m.evidence) if effective else (),
+        tuple(e for v in verified for _, m in v.measured for e in m.evidence) if effective else (),
     )
 
 
-def _reachable_part(account: JournalIndex, trial: Occurrence) -> Occurrence:
+def _reachable_part(index: JournalIndex, occurrence: Occurrence) -> Occurrence:
     """Return the fault occurrence restricted to the targets that are still observable at its end."""
-    end = account.closed if trial.end is None else trial.end
-    lost = {n for n, since in account.hidden.items() if since < end + TOLERANCE_S}
-    return replace(trial, targets=tuple(n for n in trial.targets if n not in lost)) if lost else trial
+    end = index.closed if occurrence.end is None else occurrence.end
+    lost = {n for n, since in index.hidden.items() if since < end + TOLERANCE_S}
+    return (
+        replace(occurrence, targets=tuple(n for n in occurrence.targets if n not in lost))
+        if lost
+        else occurrence
+    )
 
 
-def _unreachable_reason(account: JournalIndex, trial: Occurrence, t: float) -> str:
+def _unreachable_reason(index: JournalIndex, occurrence: Occurrence, t: float) -> str:
     """Describe the targets that were unreachable by ``t``, or return an empty string."""
-    hidden = [n for n in trial.targets if account.hidden.get(n, t) < t]
+    hidden = [n for n in occurrence.targets if index.hidden.get(n, t) < t]
     return f"{names(hidden)} {'was' if len(hidden) == 1 else 'were'} unreachable" if hidden else ""
 
 
-def _clip(account: JournalIndex, interval: Interval) -> Interval:
+def _clip(index: JournalIndex, interval: Interval) -> Interval:
     """Truncate a fault's active interval at the run's final heal, which may have come early."""
-    end = account.healing if interval.end is None else min(interval.end, account.closed)
+    end = index.healing if interval.end is None else min(interval.end, index.closed)
     return Interval(interval.start, end, interval.units)
 
 
-def _verify_interval(account: JournalIndex, trial: Occurrence, interval: Interval) -> VerifiedInterval:
-    known = [claims()[c] for c in _claims(trial, interval) if c in claims()]
-    measured = tuple((c.name, c.prove(account, trial, interval)) for c in known)
-    change = account.line.near(interval.start)
-    effects = [m.effective_at for _, m in measured if m.effective_at is not None]
-    heals = [m.healed_at for _, m in measured if m.healed_at is not None]
+def _verify_interval(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> VerifiedInterval:
+    known = [claims()[c] for c in _claims(occurrence, interval) if c in claims()]
+    measured = tuple((c.name, c.prove(index, occurrence, interval)) for c in known)
+    change = index.line.near(interval.start)
+    effect_times = [m.effective_at for _, m in measured if m.effective_at is not None]
+    heal_times = [m.healed_at for _, m in measured if m.healed_at is not None]
     complete = measured and all(m.effective is True for _, m in measured)
-    effective = max(effects) if complete and effects else None
-    leaks = [until - since for _, since, until in escaped(account, trial, interval)]
-    if effective is not None:
-        leaks.append(max(0.0, effective - interval.start))
+    effective_at = max(effect_times) if complete and effect_times else None
+    leaks = [until - since for _, since, until in escaped(index, occurrence, interval)]
+    if effective_at is not None:
+        leaks.append(max(0.0, effective_at - interval.start))
     return VerifiedInterval(
         interval.start,
         change.done if change else None,
-        effective,
+        effective_at,
         interval.end,
-        max(heals) if heals and all(m.healed is True for _, m in measured) else None,
+        max(heal_times) if heal_times and all(m.healed is True for _, m in measured) else None,
         max(leaks, default=None),
         measured,
     )
 
 
-def _injection_errors(account: JournalIndex, actual: list[Interval]) -> dict[str, None]:
+def _injection_errors(index: JournalIndex, actual: list[Interval]) -> dict[str, None]:
     """Return the errors reported during injection. They are a likely cause, not evidence."""
-    changes = [account.line.near(interval.start) for interval in actual]
+    changes = [index.line.near(interval.start) for interval in actual]
     return dict.fromkeys(problem for change in changes if change for problem in change.problems)
 
 
-def _claims(trial: Occurrence, interval: Interval | VerifiedInterval) -> list[str]:
+def _claims(occurrence: Occurrence, interval: Interval | VerifiedInterval) -> list[str]:
     """Return the effects of a fault that must be verified in one of its active intervals.
 
     If a fault has both instantaneous and lasting claims, each applies only to its own kind of interval.
     """
-    moment = interval.start == interval.end
-    fit = [c for c in sorted(trial.claims) if (c in instantaneous_claims()) == moment]
+    is_instant = interval.start == interval.end
+    matching = [c for c in sorted(occurrence.claims) if (c in instantaneous_claims()) == is_instant]
     return (
-        fit
-        if trial.claims & instantaneous_claims() and trial.claims - instantaneous_claims()
-        else sorted(trial.claims)
+        matching
+        if occurrence.claims & instantaneous_claims() and occurrence.claims - instantaneous_claims()
+        else sorted(occurrence.claims)
     )
 
 
@@ -224,51 +236,57 @@ def _overall(
 
 
 def _healed(
-    account: JournalIndex, trial: Occurrence, shown: tuple[VerifiedInterval, ...]
+    index: JournalIndex, occurrence: Occurrence, verified: tuple[VerifiedInterval, ...]
 ) -> tuple[bool | None, str]:
-    left = account.left_behind
-    answers = [m.healed for s in shown for _, m in s.measured]
-    if False in answers:
-        why = next(m.why_left for s in shown for _, m in s.measured if m.healed is False)
-        return False, why
-    if left and not trial.permanent and any(s.healed is None for s in shown):
-        return False, "; ".join(map(str, left))
-    if answers and all(a is True for a in answers):
+    leftovers = index.left_behind
+    results = [m.healed for v in verified for _, m in v.measured]
+    if False in results:
+        reason = next(m.why_left for v in verified for _, m in v.measured if m.healed is False)
+        return False, reason
+    if leftovers and not occurrence.permanent and any(v.healed is None for v in verified):
+        return False, "; ".join(map(str, leftovers))
+    if results and all(r is True for r in results):
         return True, ""
-    why = next((m.why_left for s in shown for _, m in s.measured if m.healed is None and m.why_left), "")
-    return None, "" if trial.stays else (why or "the fault's removal was not measured")
+    reason = next(
+        (m.why_left for v in verified for _, m in v.measured if m.healed is None and m.why_left), ""
+    )
+    return None, "" if occurrence.stays else (reason or "the fault's removal was not measured")
 
 
-def _lapses(account: JournalIndex, trial: Occurrence, actual: list[Interval]) -> tuple[records.Evidence, ...]:
+def _lapses(
+    index: JournalIndex, occurrence: Occurrence, actual: list[Interval]
+) -> tuple[records.Evidence, ...]:
     """Return evidence that the fault was removed externally while it should have been active."""
-    found: dict[tuple[str, str, float], records.Evidence] = {}
-    lapses = {what for c in trial.claims if c in claims() for what in claims()[c].lapses}
-    for event in account.lapses:
+    evidence: dict[tuple[str, str, float], records.Evidence] = {}
+    kinds = {kind for c in occurrence.claims if c in claims() for kind in claims()[c].lapses}
+    for event in index.lapses:
         node = event.get("node")
-        if event.get("what") not in lapses or (node and node not in trial.touched):
+        if event.get("what") not in kinds or (node and node not in occurrence.touched):
             continue
         start = float(event.get("from") or event["t"])
-        end = account.closed if (to := event.get("to")) is None else float(to)
+        end = index.closed if (to := event.get("to")) is None else float(to)
         for interval in actual:
-            over = min(end, interval.end if interval.end is not None else end) - max(start, interval.start)
-            if over <= 0:
+            overlap_s = min(end, interval.end if interval.end is not None else end) - max(
+                start, interval.start
+            )
+            if overlap_s <= 0:
                 continue
-            until = "to the end" if event.get("to") is None else f"to {end - account.start:.2f} s"
+            until = "to the end" if event.get("to") is None else f"to {end - index.start:.2f} s"
             where = f" at {node}" if node else ""
             detail = f" ({event['detail']})" if event.get("detail") else ""
-            seen = f"missing{where} from {start - account.start:.2f} s {until}{detail}"
+            finding = f"missing{where} from {start - index.start:.2f} s {until}{detail}"
             # The report of a lapse's end replaces the report of its start.
-            found[str(event.get("what")), str(node), start] = records.Evidence(
-                f"{event['what']} in the kernel", "present throughout the fault", seen, start, False
+            evidence[str(event.get("what")), str(node), start] = records.Evidence(
+                f"{event['what']} in the kernel", "present throughout the fault", finding, start, False
             )
-    return tuple(found.values())
+    return tuple(evidence.values())
 
 
-def _ended_by(account: JournalIndex, trial: Occurrence) -> EndedBy:
-    if account.heals and (trial.end is None or account.closed < trial.end):
-        why = account.heals[0].get("why")
-        if why == "lease":
+def _ended_by(index: JournalIndex, occurrence: Occurrence) -> EndedBy:
+    if index.heals and (occurrence.end is None or index.closed < occurrence.end):
+        reason = index.heals[0].get("why")
+        if reason == "lease":
             return "lease"
-        if why in ("abort", "interrupt", "error", "timeout"):
+        if reason in ("abort", "interrupt", "error", "timeout"):
             return "abort"
-    return "run_end" if trial.end is None else "plan"
+    return "run_end" if occurrence.end is None else "plan"

@@ -19,17 +19,17 @@ def wall_clock_hint(window: Window, account: JournalIndex, nodes: Mapping[str, N
     needs_rise = any(one.required_rise() for one in predicates(window.expectation.that))
     if window.phase not in ("during", "after") or not needs_rise:
         return ""
-    wrong = {
-        node: trial.name
-        for trial in account.trials.values()
-        if "clock" in trial.claims and trial.start < window.frame.closes
-        for node in trial.targets
+    skewed = {
+        node: occurrence.name
+        for occurrence in account.trials.values()
+        if "clock" in occurrence.claims and occurrence.start < window.frame.closes
+        for node in occurrence.targets
         if node in nodes and nodes[node].verdict != "held"
     }
-    if not wrong:
+    if not skewed:
         return ""
-    whose, fault = names(list(wrong)), next(iter(wrong.values()))
+    listing, fault = names(list(skewed)), next(iter(skewed.values()))
     return (
-        f"; the clock of {whose} was skewed by '{fault}': a wall-clock timer set during the skew may "
+        f"; the clock of {listing} was skewed by '{fault}': a wall-clock timer set during the skew may "
         "fire late by as much as the clock was ahead"
     )

@@ -91,44 +91,44 @@ def judge(
     Raise JournalError if an event lacks a required field or the journal does not begin with ``run``.
     """
     journal = events if isinstance(events, Reader) else Upgraded(events)
-    account, count = index_of(journal)
-    units = {**scenario.network.units, **(account.header.get("units") or {})}
-    proofs = prove(account)
-    if account.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
+    index, count = index_of(journal)
+    units = {**scenario.network.units, **(index.header.get("units") or {})}
+    proofs = prove(index)
+    if index.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
         scenario = replace(scenario, expect=tuple(e for e in scenario.expect if e.phase != "during"))
-    history = History(account, required_facts(scenario), groups=declarations(scenario.network))
+    history = History(index, required_facts(scenario), groups=declarations(scenario.network))
     history.memory.random_facts = random_facts(scenario)
     rolling = {step.name for step in scenario.timeline if step.roll is not None}
-    stalls = HostStalls(account, unreported_s)
+    stalls = HostStalls(index, unreported_s)
     for _ in range(2):
         cases = [
             case
             for expectation in scenario.expect
-            for case in _cases(expectation, account, proofs, units, rolling)
+            for case in _cases(expectation, index, proofs, units, rolling)
         ]
         cases = cases if stages else [replace(case, stages={}) for case in cases]
         cases = [replace(case, extended=extended_window(case.window, stalls)) for case in cases]
-        waited_for = list(conditions(scenario, account))
+        waits = list(conditions(scenario, index))
         # Events that arrived since the first reading belong to a run in progress, not to this verdict.
         peers = PeerComparisons(history)
-        _replay(islice(journal, count), history, peers, cases, waited_for, units)
+        _replay(islice(journal, count), history, peers, cases, waits, units)
         # If the steady state was too short to show the block gaps, judge again with those of the whole run.
         late = history.learned_late(facts_needing_interval(scenario))
         possible_gaps_s = history.irregular_in_hindsight(_stalled_facts(cases))
         if history.memory.hindsight or history.memory.possible_gaps_s or not (late or possible_gaps_s):
             break
-        history = History(account, required_facts(scenario), groups=declarations(scenario.network))
+        history = History(index, required_facts(scenario), groups=declarations(scenario.network))
         history.memory.random_facts = random_facts(scenario)
         history.memory.hindsight, history.memory.possible_gaps_s = late, possible_gaps_s
-    review = StallReview(stalls, account, history.memory, units)
-    expectations = tuple(_verdict(case, account, proofs, units, review) for case in cases)
-    done = [p for p in proofs.values() if not account.header.get("undisturbed")]
-    faults = tuple(p.verdict(account.start) for p in done)
-    untold = [c.why_unknown for c in waited_for]
-    containers = container_failures(account.containers, scenario.network.deploy, account.zero)
-    evidence = account, expectations, faults, untold, unexcused(containers)
+    review = StallReview(stalls, index, history.memory, units)
+    expectations = tuple(_verdict(case, index, proofs, units, review) for case in cases)
+    injected = [p for p in proofs.values() if not index.header.get("undisturbed")]
+    faults = tuple(p.verdict(index.start) for p in injected)
+    wait_reasons = [c.why_unknown for c in waits]
+    containers = container_failures(index.containers, scenario.network.deploy, index.zero)
+    evidence = index, expectations, faults, wait_reasons, unexcused(containers)
     verdict, code, reasons = conclude(*evidence)
-    header = account.header
+    header = index.header
     return Verdict(
         str(header.get("seatrial", "")),
         str(header.get("run", "")),
@@ -141,15 +141,15 @@ def judge(
         faults,
         recovery.summary(expectations, proofs),
         header.get("versions") or {},
-        account.every(),
-        bool(account.header.get("undisturbed")),
-        workload=workload_stats(account),
+        index.every(),
+        bool(index.header.get("undisturbed")),
+        workload=workload_stats(index),
         plugins=tuple(header.get("plugins") or ()),
         reported_peers=peers.results(),
-        propagation=propagation_stats(scenario, account, history, units),
+        propagation=propagation_stats(scenario, index, history, units),
         remedies=remedies(*evidence) if verdict == "inconclusive" else (),
         gaps=gaps(*evidence) if verdict == "inconclusive" else (),
-        incidents=(*incidents(account, history), *excused_incidents(containers)),
+        incidents=(*incidents(index, history), *excused_incidents(containers)),
         containers=containers,
     )
 
@@ -163,39 +163,39 @@ def _stalled_facts(cases: Iterable[Case]) -> set[str]:
 
 def index_of(journal: Iterable[Event]) -> tuple[JournalIndex, int]:
     """Return a journal's index and event count. Raise JournalError if it is damaged."""
-    account, number = JournalIndex(), 0
-    events = journal.events(brief=account.waits_for_no_node) if isinstance(journal, Reader) else journal
+    index, number = JournalIndex(), 0
+    events = journal.events(brief=index.waits_for_no_node) if isinstance(journal, Reader) else journal
     for number, event in enumerate(events, 1):
         if number == 1 and event.get("event") != "run":
             break
         try:
-            account.feed(event)
+            index.feed(event)
         except (KeyError, TypeError, ValueError, AttributeError, IndexError) as e:
-            what = event.get("event") if isinstance(event, Mapping) else event
-            raise JournalError(f"event {number} ('{what}') is damaged: {type(e).__name__}: {e}") from None
-    if not account.header:
+            kind = event.get("event") if isinstance(event, Mapping) else event
+            raise JournalError(f"event {number} ('{kind}') is damaged: {type(e).__name__}: {e}") from None
+    if not index.header:
         raise JournalError("not a run journal: the first event is not 'run'")
-    account.settle()
-    return account, number
+    index.settle()
+    return index, number
 
 
 def _cases(
     expectation: Expectation,
-    account: JournalIndex,
+    index: JournalIndex,
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
     rolling: Collection[str],
 ) -> list[Case]:
-    expectation = as_checked(expectation, account)
-    frames = list(frames_of(expectation, account, proofs, units, rolling))
+    expectation = as_checked(expectation, index)
+    frames = list(frames_of(expectation, index, proofs, units, rolling))
 
     def ramp_window(frame: Frame) -> Window | None:
         """Return a window for the conditions that would skip no ramp by themselves."""
         wider = [
-            (part, own)
+            (part, part_frame)
             for part in conjuncts(expectation.that)
-            for own in frames_of(replace(expectation, that=part), account, proofs, units, rolling)
-            if own.trial == frame.trial and not own.caveats
+            for part_frame in frames_of(replace(expectation, that=part), index, proofs, units, rolling)
+            if part_frame.trial == frame.trial and not part_frame.caveats
         ]
         parts = All(tuple(part for part, _ in wider))
         return Window(replace(expectation, that=parts), wider[0][1]) if wider else None
@@ -309,74 +309,74 @@ def _replay(
 
 def _verdict(
     case: Case,
-    account: JournalIndex,
+    index: JournalIndex,
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
     stalls: StallReview,
 ) -> ExpectationVerdict:
     window = case.window
-    found = stalls.review(resolve(window), window, case.extended)
+    result = stalls.review(resolve(window), window, case.extended)
     if case.ramps:
         in_ramps = stalls.review(resolve(case.ramps), case.ramps, None)
-        if SEVERITY[in_ramps.answer] < SEVERITY[found.answer]:
-            window, found = case.ramps, in_ramps
+        if SEVERITY[in_ramps.answer] < SEVERITY[result.answer]:
+            window, result = case.ramps, in_ramps
     expectation, frame = window.expectation, window.frame
-    if found.answer is Answer.VIOLATED:
-        found = _only_with_evidence(found, window, account, proofs)
-    nodes = recovery.node_verdicts(window, found)
-    if found.answer is not Answer.HELD:
-        found = found._replace(reason=found.reason + wall_clock_hint(window, account, nodes))
-    within = expectation.within.seconds(units) if expectation.within else None
-    recovered = found.start - frame.opens if found.start is not None and window.phase == "after" else None
-    distance = None if found.distance is None else BoundDistance(found.distance, found.unit)
-    flow = recovery.flow_s(proofs.get(frame.trial), frame.opens) if window.phase == "after" else None
+    if result.answer is Answer.VIOLATED:
+        result = _only_with_evidence(result, window, index, proofs)
+    nodes = recovery.node_verdicts(window, result)
+    if result.answer is not Answer.HELD:
+        result = result._replace(reason=result.reason + wall_clock_hint(window, index, nodes))
+    within_s = expectation.within.seconds(units) if expectation.within else None
+    recovery_s = result.start - frame.opens if result.start is not None and window.phase == "after" else None
+    distance = None if result.distance is None else BoundDistance(result.distance, result.unit)
+    flow_s = recovery.flow_s(proofs.get(frame.trial), frame.opens) if window.phase == "after" else None
     stages: dict[str, float | None] = {}
     if case.stages:
-        stages = {"flow_s": flow, **recovery.stages_of(case.stages)}
-    ends = frame.limit if window.phase == "after" else frame.closes
-    late = late_recovery(window) if found.answer is Answer.VIOLATED else None
+        stages = {"flow_s": flow_s, **recovery.stages_of(case.stages)}
+    end = frame.limit if window.phase == "after" else frame.closes
+    recovered_at = late_recovery(window) if result.answer is Answer.VIOLATED else None
     return ExpectationVerdict(
         case.name,
         expectation.phase,
-        found.answer.value,
-        found.reason,
-        within,
-        recovered,
-        flow,
+        result.answer.value,
+        result.reason,
+        within_s,
+        recovery_s,
+        flow_s,
         distance,
         nodes,
         frame.trial,
         stages,
-        recovery.since_planned_s(found.start, frame, account)
-        if recovered is not None and frame.trial
+        recovery.since_planned_s(result.start, frame, index)
+        if recovery_s is not None and frame.trial
         else None,
-        tuple(CoverageCount(item.unit, item.examined, item.required) for item in found.coverage),
-        found.caveats,
-        found.remedy if found.answer is Answer.UNKNOWN else "",
-        window_s=(frame.opens - frame.zero, ends - frame.zero) if frame.origin else None,
-        failed_s=found.failed_at - frame.zero if found.causes and found.failed_at is not None else None,
-        causes=found.causes,
-        late_recovery_s=None if late is None else late - frame.opens,
-        progress_limits=window.progress_limits if found.answer is Answer.HELD else (),
+        tuple(CoverageCount(item.unit, item.examined, item.required) for item in result.coverage),
+        result.caveats,
+        result.remedy if result.answer is Answer.UNKNOWN else "",
+        window_s=(frame.opens - frame.zero, end - frame.zero) if frame.origin else None,
+        failed_s=result.failed_at - frame.zero if result.causes and result.failed_at is not None else None,
+        causes=result.causes,
+        late_recovery_s=None if recovered_at is None else recovered_at - frame.opens,
+        progress_limits=window.progress_limits if result.answer is Answer.HELD else (),
     )
 
 
 def _only_with_evidence(
-    found: Resolution, window: Window, account: JournalIndex, proofs: Mapping[str, Proof]
+    result: Resolution, window: Window, index: JournalIndex, proofs: Mapping[str, Proof]
 ) -> Resolution:
     """Downgrade a violated ``during`` or ``after`` to unknown if a relevant fault is unproved.
 
     The window's own fault and all faults that overlap the window are relevant.
     """
     if window.phase not in ("during", "after"):
-        return found
-    own = window.frame.trial
+        return result
+    own_fault = window.frame.trial
     for proof in proofs.values():
-        concerned = own in (proof.trial.name, "faults") or overlaps(account, proof.trial, window.frame)
-        if concerned and proof.intervals and not proof.is_proved:
+        is_relevant = own_fault in (proof.trial.name, "faults") or overlaps(index, proof.trial, window.frame)
+        if is_relevant and proof.intervals and not proof.is_proved:
             text = (
-                f"{found.reason}; not counted as a violation, because fault '{proof.trial.name}' was "
+                f"{result.reason}; not counted as a violation, because fault '{proof.trial.name}' was "
                 f"not verified: {proof.reason}"
             )
-            return found._replace(answer=Answer.UNKNOWN, reason=text, remedy=UNVERIFIED, causes=())
-    return found
+            return result._replace(answer=Answer.UNKNOWN, reason=text, remedy=UNVERIFIED, causes=())
+    return result

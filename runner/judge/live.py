@@ -366,18 +366,18 @@ class LiveJudge:
 
     def _opened(self, expectation: Expectation) -> list[tuple[str, float, float]]:
         """Return the ``after`` windows opened so far, as (occurrence, opening time, fault start)."""
-        trials = self._trials(expectation)
-        ends = [(t, self._ended(t)) for t in trials]
+        occurrences = self._trials(expectation)
+        ends = [(o, self._ended(o)) for o in occurrences]
         if expectation.of == "faults":
-            known = [e for _, e in ends if e is not None]
-            drawn = Counter(t.step for t in self.history.trials.values())
+            end_times = [e for _, e in ends if e is not None]
+            counts = Counter(o.step for o in self.history.trials.values())
             undecided = any(
-                drawn[s.name] < (s.repeat.times if s.repeat else 1) for s in self._scenario.timeline
+                counts[s.name] < (s.repeat.times if s.repeat else 1) for s in self._scenario.timeline
             )
-            if not trials or undecided or len(known) < len(trials):
+            if not occurrences or undecided or len(end_times) < len(occurrences):
                 return []
-            return [("faults", max(known), min(t.start for t in trials))]
-        return [(t.name, e, t.start) for t, e in ends if e is not None]
+            return [("faults", max(end_times), min(o.start for o in occurrences))]
+        return [(o.name, e, o.start) for o, e in ends if e is not None]
 
     def _pending(self, expectation: Expectation, now: float) -> list[ExpectationStatus]:
         name, phase = expectation.name, expectation.phase

@@ -146,16 +146,16 @@ def remedies(
     return tuple(text for text, needed in applies.items() if needed)
 
 
-def _watched(account: JournalIndex, expectations: Sequence[ExpectationVerdict]) -> str:
+def _watched(index: JournalIndex, expectations: Sequence[ExpectationVerdict]) -> str:
     """Describe how long ``always`` was monitored, if the run ended early once it was decided."""
-    if account.end_reason != "decided" or all(e.phase != "always" for e in expectations):
+    if index.end_reason != "decided" or all(e.phase != "always" for e in expectations):
         return ""
-    return f"; 'always' was watched for {account.closed - account.start:.0f} s"
+    return f"; 'always' was watched for {index.closed - index.start:.0f} s"
 
 
-def _unmentioned_crash(account: JournalIndex, reasons: Sequence[str]) -> list[str]:
+def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]:
     """Quote the first panic of a run that did not hold, unless a reason already does."""
-    crash = next((c for c in account.processes.crashes if c.text and c.t <= account.closed), None)
+    crash = next((c for c in index.processes.crashes if c.text and c.t <= index.closed), None)
     if crash is None or not reasons or any(crash.text in reason for reason in reasons):
         return []
     return [f"{crash.node} crashed ({crash.how}){crash.quote}"]

@@ -140,11 +140,13 @@ def summary(expectations: Iterable[ExpectationVerdict], proofs: Mapping[str, Pro
     for expectation in expectations:
         if expectation.phase != "after":
             continue
-        hit = _hit(expectation.of, proofs)
-        for node, said in expectation.nodes.items():
-            of = times["faulted" if node in hit else "bystanders"]
-            of[node] = max(of.get(node, 0.0), inf if said.recovery_s is None else said.recovery_s)
-    return {kind: _spread(of) for kind, of in times.items()}
+        faulted = _hit(expectation.of, proofs)
+        for node, verdict in expectation.nodes.items():
+            by_node = times["faulted" if node in faulted else "bystanders"]
+            by_node[node] = max(
+                by_node.get(node, 0.0), inf if verdict.recovery_s is None else verdict.recovery_s
+            )
+    return {kind: _spread(by_node) for kind, by_node in times.items()}
 
 
 def _hit(trial: str, proofs: Mapping[str, Proof]) -> frozenset[str]:

@@ -59,28 +59,30 @@ def frames_of(
 
 def _frames(
     expectation: Expectation,
-    account: JournalIndex,
+    index: JournalIndex,
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
     rolling: Collection[str],
 ) -> Iterator[Frame]:
     if expectation.phase == "before":
-        yield _before(expectation, account, units)
+        yield _before(expectation, index, units)
     elif expectation.phase == "always":
-        yield _always(account)
+        yield _always(index)
     elif expectation.of == "faults":
-        yield _after(expectation, account, [*proofs.values()], "faults", units)
+        yield _after(expectation, index, [*proofs.values()], "faults", units)
     else:
-        trials = [t for t in account.trials.values() if expectation.of in (t.step, t.name)]
-        if not trials:
+        occurrences = [o for o in index.trials.values() if expectation.of in (o.step, o.name)]
+        if not occurrences:
             yield _none(
                 expectation.of, f"'{expectation.of}' was never started", "check the step's 'at' or 'when'"
             )
-        for trial in trials:
+        for occurrence in occurrences:
             if expectation.phase == "during":
-                yield _during(expectation, account, proofs[trial.name], units, rolls=trial.step in rolling)
+                yield _during(
+                    expectation, index, proofs[occurrence.name], units, rolls=occurrence.step in rolling
+                )
             else:
-                yield _after(expectation, account, [proofs[trial.name]], trial.name, units)
+                yield _after(expectation, index, [proofs[occurrence.name]], occurrence.name, units)
 
 
 def as_checked(expectation: Expectation, account: JournalIndex) -> Expectation:
@@ -91,7 +93,7 @@ def as_checked(expectation: Expectation, account: JournalIndex) -> Expectation:
 
 def _check_frames(
     expectation: Expectation,
-    account: JournalIndex,
+    index: JournalIndex,
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
     rolling: Collection[str],
@@ -100,23 +102,23 @@ def _check_frames(
 
     ``within`` counts from the last start or end of a fault, so that a late call extends no deadline.
     """
-    called = account.checks[expectation.name]
-    earlier = {t.name for t in account.trials.values() if t.end is not None and t.end <= called}
-    within, hold = within_and_hold(expectation, units, 2 * float(account.learnt.get("hold_s") or HOLD_S))
+    called_at = index.checks[expectation.name]
+    earlier = {t.name for t in index.trials.values() if t.end is not None and t.end <= called_at}
+    within_s, hold_s = within_and_hold(expectation, units, 2 * float(index.learnt.get("hold_s") or HOLD_S))
 
-    def deadline(trial: str, begun: float, opens: float, origin: str) -> Frame:
-        watched = _deadline(expectation, account, trial, begun, max(called, opens), units)
+    def deadline(fault_name: str, begun: float, opens: float, origin: str) -> Frame:
+        watched = _deadline(expectation, index, fault_name, begun, max(called_at, opens), units)
         spans = ((opens, watched.spans[0][1]),)
-        others = other_faults(account.trials.values(), earlier, opens, expectation.despite)
-        return replace(watched.among(others), opens=opens, limit=opens + within, spans=spans, origin=origin)
+        others = other_faults(index.trials.values(), earlier, opens, expectation.despite)
+        return replace(watched.among(others), opens=opens, limit=opens + within_s, spans=spans, origin=origin)
 
     if not expectation.of:
-        yield deadline("", called, called, CALL)
+        yield deadline("", called_at, called_at, CALL)
         return
-    from_call = _counts_from_call(account.check_origins.get(expectation.name), within)
-    heals = (ended(account, proofs[name]) for name in earlier if name in proofs)
-    since = called if from_call else max((t for t in heals if t is not None), default=-inf)
-    for whole in _frames(replace(expectation, within=None), account, proofs, units, rolling):
+    from_call = _counts_from_call(index.check_origins.get(expectation.name), within_s)
+    heals = (ended(index, proofs[name]) for name in earlier if name in proofs)
+    since = called_at if from_call else max((t for t in heals if t is not None), default=-inf)
+    for whole in _frames(replace(expectation, within=None), index, proofs, units, rolling):
         if whole.why_unknown:
             yield whole
         elif expectation.phase == "after":
@@ -124,7 +126,7 @@ def _check_frames(
             yield deadline(whole.trial, whole.begun, max(since, whole.opens), origin)
         else:
             start = max(since, whole.onsets[0])
-            yield _clipped(whole, start + within, max(called, start) + within + hold)
+            yield _clipped(whole, start + within_s, max(called_at, start) + within_s + hold_s)
 
 
 def _counts_from_call(origin: str | None, within_s: float) -> bool:
@@ -134,8 +136,8 @@ def _counts_from_call(origin: str | None, within_s: float) -> bool:
 
 def _deadline(
     expectation: Expectation,
-    account: JournalIndex,
-    trial: str,
+    index: JournalIndex,
+    fault_name: str,
     begun: float,
     opens: float,
     units: Mapping[str, float],
@@ -143,8 +145,8 @@ def _deadline(
     times = window_times(expectation, units, begun, opens)
     assert times.closes is not None
     # One sample after the close shows whether the hold lasted to its end.
-    spans = ((opens, min(times.closes + account.every(), account.closed)),)
-    return Frame(trial, opens, times.limit, times.closes, times.hold_s, begun, spans)
+    spans = ((opens, min(times.closes + index.every(), index.closed)),)
+    return Frame(fault_name, opens, times.limit, times.closes, times.hold_s, begun, spans)
 
 
 def _clipped(whole: Frame, opens: float, closes: float) -> Frame:
@@ -168,28 +170,30 @@ def _none(trial: str, why: str, remedy: str = "repeat the run and let it finish"
     return Frame(trial, 0.0, 0.0, 0.0, 0.0, 0.0, (), why, remedy)
 
 
-def _not_steady(trial: str, account: JournalIndex) -> Frame:
-    why, remedy = NOT_STEADY
-    return _none(trial, why, "correct the error; see logs/" if account.end_reason == "error" else remedy)
+def _not_steady(fault_name: str, index: JournalIndex) -> Frame:
+    reason, remedy = NOT_STEADY
+    return _none(
+        fault_name, reason, "correct the error; see logs/" if index.end_reason == "error" else remedy
+    )
 
 
-def _before(expectation: Expectation, account: JournalIndex, units: Mapping[str, float]) -> Frame:
-    if account.begun is None:
-        return _not_steady("faults", account)
-    learnt = float(account.learnt.get("hold_s") or HOLD_S)
-    opens = window_times(expectation, units, account.begun, None, learnt).opens
-    if earlier := [t for t in account.samples if t <= account.begun + 1e-3]:
+def _before(expectation: Expectation, index: JournalIndex, units: Mapping[str, float]) -> Frame:
+    if index.begun is None:
+        return _not_steady("faults", index)
+    hold_s = float(index.learnt.get("hold_s") or HOLD_S)
+    opens = window_times(expectation, units, index.begun, None, hold_s).opens
+    if earlier := [t for t in index.samples if t <= index.begun + 1e-3]:
         opens = max(min(opens, earlier[-1]), earlier[0])  # a hold shorter than a sample has the last one
     # The sample that completed the steady state counts; those after it belong to the faults.
-    closes = account.begun + 1e-3
+    closes = index.begun + 1e-3
     return Frame("faults", opens, opens, closes, closes - opens, opens, ((opens - 1e-3, closes),))
 
 
-def _always(account: JournalIndex) -> Frame:
-    if account.begun is None:
-        return _not_steady("", account)
-    closed = account.closed
-    return Frame("", account.begun, account.begun, closed, 0.0, account.begun, ((account.begun, closed),))
+def _always(index: JournalIndex) -> Frame:
+    if index.begun is None:
+        return _not_steady("", index)
+    closed = index.closed
+    return Frame("", index.begun, index.begun, closed, 0.0, index.begun, ((index.begun, closed),))
 
 
 def ended(account: JournalIndex, proof: Proof) -> float | None:
@@ -216,48 +220,50 @@ def ended(account: JournalIndex, proof: Proof) -> float | None:
 
 def _after(
     expectation: Expectation,
-    account: JournalIndex,
+    index: JournalIndex,
     proofs: Sequence[Proof],
-    trial: str,
+    fault_name: str,
     units: Mapping[str, float],
 ) -> Frame:
-    lasting = [p for p in proofs if not p.trial.permanent]
-    if not lasting:
-        return _none(trial, "there was no fault that ended", "give the fault a duration with 'for'")
-    ends = [ended(account, p) for p in lasting]
+    temporary = [p for p in proofs if not p.trial.permanent]
+    if not temporary:
+        return _none(fault_name, "there was no fault that ended", "give the fault a duration with 'for'")
+    ends = [ended(index, p) for p in temporary]
     if None in ends:
-        late = next(p.trial.name for p, e in zip(lasting, ends, strict=True) if e is None)
-        return _none(trial, f"the run was over before '{late}' had ended")
-    begun = min(p.trial.start for p in lasting)
-    frame = _deadline(expectation, account, trial, begun, max(e for e in ends if e is not None), units)
-    own = {p.trial.name for p in lasting}
-    others = other_faults(account.trials.values(), own, frame.opens, expectation.despite)
-    return replace(frame.among(others), claimed=(_healed_at(account, lasting, frame.opens), frame.closes))
+        unfinished = next(p.trial.name for p, e in zip(temporary, ends, strict=True) if e is None)
+        return _none(fault_name, f"the run was over before '{unfinished}' had ended")
+    begun = min(p.trial.start for p in temporary)
+    frame = _deadline(expectation, index, fault_name, begun, max(e for e in ends if e is not None), units)
+    own = {p.trial.name for p in temporary}
+    others = other_faults(index.trials.values(), own, frame.opens, expectation.despite)
+    return replace(frame.among(others), claimed=(_healed_at(index, temporary, frame.opens), frame.closes))
 
 
-def _healed_at(account: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:
+def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:
     """Return when the last fault was removed. Its nodes run again only when the window opens."""
     last = max(proofs, key=lambda proof: proof.trial.end or 0.0).trial
     has_duration = all(i.end is not None and i.end > i.start for i in last.intervals)
-    change = account.line.near(last.end) if last.end is not None and has_duration else None
+    change = index.line.near(last.end) if last.end is not None and has_duration else None
     return min(opens, change.done) if change else opens
 
 
 def _during(
-    expectation: Expectation, account: JournalIndex, proof: Proof, units: Mapping[str, float], *, rolls: bool
+    expectation: Expectation, index: JournalIndex, proof: Proof, units: Mapping[str, float], *, rolls: bool
 ) -> Frame:
-    trial = proof.trial
+    occurrence = proof.trial
     if not proof.intervals:
-        return _none(trial.name, f"the run was over before '{trial.name}' began")
-    active = _active_periods(account, proof)
+        return _none(occurrence.name, f"the run was over before '{occurrence.name}' began")
+    active = _active_periods(index, proof)
     whole = min(start for start, _ in active), max(end for _, end in active)
     common = max(start for start, _ in active), min(end for _, end in active)
     caveats: tuple[str, ...] = ()
-    if not trial.flaps and len(active) > 1:
-        others = {node.name for node in account.nodes} - set(trial.targets)
-        skips_ramps = common[0] < common[1] and not covers_ramps(expectation.that, trial, others, rolls=rolls)
+    if not occurrence.flaps and len(active) > 1:
+        bystanders = {node.name for node in index.nodes} - set(occurrence.targets)
+        skips_ramps = common[0] < common[1] and not covers_ramps(
+            expectation.that, occurrence, bystanders, rolls=rolls
+        )
         active = [common if skips_ramps else whole]
-        caveats = ramp_caveats(trial, whole, common) if skips_ramps else ()
+        caveats = ramp_caveats(occurrence, whole, common) if skips_ramps else ()
     spans, onsets = [], []
     for start, end in active:
         a, b = window_times(expectation, units, start, end).opens, end
@@ -267,30 +273,34 @@ def _during(
             spans.append((a, b))
             onsets.append(start)
     if not spans:
-        return _ended_too_soon(trial.name)
+        return _ended_too_soon(occurrence.name)
     opens, closes = spans[0][0], spans[-1][1]
     first = window_times(expectation, units, onsets[0], None).opens
     if first == onsets[0]:  # Without a grace period, events count from the command.
         first = min(whole[0], *(i.commanded or i.start for i in proof.intervals))
-    frame = Frame(trial.name, opens, opens, closes, 0.0, trial.start, tuple(spans), onsets=tuple(onsets))
+    frame = Frame(
+        occurrence.name, opens, opens, closes, 0.0, occurrence.start, tuple(spans), onsets=tuple(onsets)
+    )
     return replace(frame, claimed=(first, max(closes, whole[1] - EVENT_DATING_S)), caveats=caveats)
 
 
-def _active_periods(account: JournalIndex, proof: Proof) -> list[Span]:
+def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
     """Return the periods in which the fault occurrence, or one of its staggered parts, is active."""
 
     def heals_at(end: float | None) -> float:
-        if end is None or end >= account.closed:
-            return account.healing if end is None else account.closed
-        change = account.line.near(end)
+        if end is None or end >= index.closed:
+            return index.healing if end is None else index.closed
+        change = index.line.near(end)
         return change.at if change else end
 
-    trial = proof.trial
-    moments = any(i.start == i.end for i in proof.intervals) and bool(trial.claims - instantaneous_claims())
-    if trial.end is not None and (trial.stays or moments):
+    occurrence = proof.trial
+    has_instants = any(i.start == i.end for i in proof.intervals) and bool(
+        occurrence.claims - instantaneous_claims()
+    )
+    if occurrence.end is not None and (occurrence.stays or has_instants):
         # With churn, or effects that outlast the step, use the step's own duration.
-        change = account.line.near(trial.start)
-        return [(change.done if change else trial.start, heals_at(trial.end))]
+        change = index.line.near(occurrence.start)
+        return [(change.done if change else occurrence.start, heals_at(occurrence.end))]
     return [(i.effective or i.commanded or i.start, heals_at(i.end)) for i in proof.intervals]
 
 

@@ -28,36 +28,36 @@ def workload_stats(account: JournalIndex) -> dict[str, WorkloadVerdict]:
     return {name: _statistics(load, account) for name, load in account.loads.items()}
 
 
-def _statistics(load: WorkloadHistory, account: JournalIndex) -> WorkloadVerdict:
+def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     streams = [*load.streams.values()]
-    whole = tally((s, s.first, s.due(s.sent)) for s in streams)
-    whys: dict[str, int] = {}
+    total = tally((s, s.first, s.due(s.sent)) for s in streams)
+    reasons: dict[str, int] = {}
     for stream in streams:
-        for why, many in stream.whys.items():
-            whys[why] = whys.get(why, 0) + many
-    outage = _outage(load, streams, account.start)
-    joins = account.line.joins()
-    alone = [(_outage(load, [s], account.start, joins.get(s.node)), s.node) for s in streams]
-    known = [(o, node) for o, node in alone if o is not None]
-    worst, node = max(known, key=lambda one: one[0].to_s - one[0].from_s, default=(None, ""))
+        for reason, n in stream.whys.items():
+            reasons[reason] = reasons.get(reason, 0) + n
+    outage = _outage(load, streams, index.start)
+    joins = index.line.joins()
+    per_node = [(_outage(load, [s], index.start, joins.get(s.node)), s.node) for s in streams]
+    outages = [(o, node) for o, node in per_node if o is not None]
+    worst, node = max(outages, key=lambda item: item[0].to_s - item[0].from_s, default=(None, ""))
     if worst is None or (outage and worst.to_s - worst.from_s <= outage.to_s - outage.from_s + SLOT_S):
         worst = None
-    (gone, sure), again = confirmed_losses(load), duplicates(load)
-    named = islice(affected_writes(load, gone.lost or again), SHOWN)
-    phases = _tally_phases(load, account)
+    (losses, is_certain), duplicated = confirmed_losses(load), duplicates(load)
+    anomalies = islice(affected_writes(load, losses.lost or duplicated), SHOWN)
+    phases = _tally_phases(load, index)
     return WorkloadVerdict(
         load.about,
         sum(s.sent for s in streams),
-        whole.acknowledged,
-        whole.refused,
-        whole.unknown + whole.missed,
-        dict(sorted(whys.items(), key=lambda why: (-why[1], why[0]))),
+        total.acknowledged,
+        total.refused,
+        total.unknown + total.missed,
+        dict(sorted(reasons.items(), key=lambda reason: (-reason[1], reason[0]))),
         outage,
         worst and replace(worst, node=node),
         {phase: _latency(seen) for phase, seen in phases.items() if seen.acknowledged},
-        count(gone.lost) if gone.lost or (sure and not gone.coming) else None,
-        count(again) if again or (sure and load.counts) else None,
-        tuple(Anomaly(one.key, one.node, one.at - account.start, one.readers) for one in named),
+        count(losses.lost) if losses.lost or (is_certain and not losses.coming) else None,
+        count(duplicated) if duplicated or (is_certain and load.counts) else None,
+        tuple(Anomaly(item.key, item.node, item.at - index.start, item.readers) for item in anomalies),
         load.late_s(load.streams, -inf, inf),
         tuple(p for p, seen in phases.items() if not seen.acknowledged and (seen.refused or seen.unknown)),
     )
@@ -93,15 +93,15 @@ def _outage(
     return ClientOutage(load.at + start * SLOT_S - zero, load.at + end * SLOT_S - zero, ongoing=end == slots)
 
 
-def _tally_phases(load: WorkloadHistory, account: JournalIndex) -> Mapping[str, Tally]:
+def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Tally]:
     """Count the requests before the first fault, during faults, and in later fault-free periods."""
     end = load.stopped + load.every
     faults = [
-        *_merge_spans((t.start, account.closed if t.end is None else t.end) for t in account.trials.values())
+        *_merge_spans((t.start, index.closed if t.end is None else t.end) for t in index.trials.values())
     ]
     edges = [load.ready or load.at, *(t for span in faults for t in span), end]
-    calm = [*zip(edges[::2], edges[1::2], strict=True)]
-    phases = {"before": calm[:1], "during": faults, "after": calm[1:]}
+    fault_free = [*zip(edges[::2], edges[1::2], strict=True)]
+    phases = {"before": fault_free[:1], "during": faults, "after": fault_free[1:]}
     return {
         phase: tally((s, max(a, load.at), min(b, end)) for s in load.streams.values() for a, b in spans)
         for phase, spans in phases.items()

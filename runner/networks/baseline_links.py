@@ -49,23 +49,25 @@ def _of_item(item: Links, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
     return [LinkRule(sources, targets, condition) for sources, targets in links if condition]
 
 
-def _of_regions(known: RegionSet, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
+def _of_regions(regions: RegionSet, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
     zones: dict[str, list[str]] = {}
     for node in nodes:
         zones.setdefault(node.zone, []).append(node.name)
     for zone, members in zones.items():
-        if zone not in known.places:
-            whose = ", ".join(members[:3]) + (f" and {len(members) - 3} more" if len(members) > 3 else "")
-            what = (
-                f"zone '{zone}' ({whose}) is not a region"
+        if zone not in regions.places:
+            listing = ", ".join(members[:3]) + (f" and {len(members) - 3} more" if len(members) > 3 else "")
+            problem = (
+                f"zone '{zone}' ({listing}) is not a region"
                 if zone
-                else f"{whose}: no zone is set; expected a region"
+                else f"{listing}: no zone is set; expected a region"
             )
-            raise ChoiceError(f"{what} of '{known.name}', which has {', '.join(known.places)}")
+            raise ChoiceError(f"{problem} of '{regions.name}', which has {', '.join(regions.places)}")
     members_of = {zone: frozenset(members) for zone, members in zones.items()}
     return [
-        LinkRule(members_of[here], members_of[there], LinkCondition(delay_s=known.one_way_s(here, there)))
-        for here in zones
-        for there in zones
-        if here != there
+        LinkRule(
+            members_of[source], members_of[target], LinkCondition(delay_s=regions.one_way_s(source, target))
+        )
+        for source in zones
+        for target in zones
+        if source != target
     ]

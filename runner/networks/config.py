@@ -125,7 +125,7 @@ class DiscoveredGroup(Values):
 
     def ways(self) -> list[str]:
         """Return the keys of ``find`` that are set."""
-        return [way for way in type(self.find).model_fields if getattr(self.find, way) is not None]
+        return [key for key in type(self.find).model_fields if getattr(self.find, key) is not None]
 
 
 class DriverKeys(Values):

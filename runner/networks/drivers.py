@@ -101,8 +101,8 @@ def foretell(network: Network) -> Sequence[str]:
     """
     if network.deploy is not None:
         return [f"a fresh network from 'deploy.{network.deploy.kind}', and an agent on each of its hosts"]
-    asked = getattr(_class_of(network.driver), "foretell", None)
-    return [] if asked is None else list(asked(network))
+    hook = getattr(_class_of(network.driver), "foretell", None)
+    return [] if hook is None else list(hook(network))
 
 
 def heal(network: Network) -> Iterator[tuple[str, HealResult]]:
@@ -110,15 +110,15 @@ def heal(network: Network) -> Iterator[tuple[str, HealResult]]:
 
     ``state_directories.heal_all`` covers agents on this machine. Raises NetworkError.
     """
-    asked = getattr(_class_of(network.driver), "heal", None)
-    return iter(()) if asked is None else asked(network)
+    hook = getattr(_class_of(network.driver), "heal", None)
+    return iter(()) if hook is None else hook(network)
 
 
 def installed() -> Iterator[Capability]:
     """Check each driver's prerequisites on this machine, without remote calls or changes."""
     for name in DRIVERS:
-        if asked := getattr(_class_of(name), "installed", None):
-            yield asked()
+        if hook := getattr(_class_of(name), "installed", None):
+            yield hook()
 
 
 def examine(name: str, place: Mapping[str, Any]) -> Iterator[Capability]:
@@ -127,10 +127,10 @@ def examine(name: str, place: Mapping[str, Any]) -> Iterator[Capability]:
     ``place`` holds the driver settings; an empty mapping selects the defaults.
     """
     driver = _class_of(name)
-    if asked := getattr(driver, "examine", None):
-        yield from asked(place)
-    elif asked := getattr(driver, "installed", None):
-        yield replace(asked(), needed=True)
+    if hook := getattr(driver, "examine", None):
+        yield from hook(place)
+    elif hook := getattr(driver, "installed", None):
+        yield replace(hook(), needed=True)
 
 
 def unable(network: Network, condition: OnLinks) -> Sequence[str]:

@@ -116,26 +116,29 @@ class FoundDriver(abc.ABC):
 
         self.link = self._fleet(hear)
         try:
-            ways = self._ways()
+            transports = self._ways()
             self.nodes = tuple(replace(n, host=self._host_of(n)) for n in self.nodes)
             self.link.place({n.name: n.host for n in self.nodes})
-            described = [self._described(n) for n in self.nodes]
+            specs = [self._described(n) for n in self.nodes]
             with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="join") as pool:
-                joined = [pool.submit(self._join, host, way, lease_s) for host, way in ways.items()]
-            for one in joined:
-                one.result()
+                futures = [
+                    pool.submit(self._join, host, transport, lease_s)
+                    for host, transport in transports.items()
+                ]
+            for future in futures:
+                future.result()
         except (LinkError, OSError) as error:
             raise self._unreached(error) from None
         except command_variables.UnknownVariable as error:
             raise NetworkError(str(error)) from None
-        found = self._attach(described)
-        self.nodes = tuple(replace(n, address=_first(found[n.name]["addresses"])) for n in self.nodes)
+        locations = self._attach(specs)
+        self.nodes = tuple(replace(n, address=_first(locations[n.name]["addresses"])) for n in self.nodes)
         ports = {n.name: group_of(self.network, n.name).ports for n in self.nodes}
-        self.link.introduce({name: place["addresses"] for name, place in found.items()}, ports)
+        self.link.introduce({name: location["addresses"] for name, location in locations.items()}, ports)
         for n in (n for n in self.nodes if not group_of(self.network, n.name).waits):
-            place = {"event": "place", "node": n.name, **found[n.name]}
-            hear({**place, "why": "found", "at": time.monotonic(), "host": n.host})
-        fingerprints.emit_programs([*self._programs(found), *self.later_programs], on_event)
+            location = {"event": "place", "node": n.name, **locations[n.name]}
+            hear({**location, "why": "found", "at": time.monotonic(), "host": n.host})
+        fingerprints.emit_programs([*self._programs(locations), *self.later_programs], on_event)
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
         """Wait for the groups that have a readiness check; no nodes are started."""
@@ -243,19 +246,19 @@ class FoundDriver(abc.ABC):
 
     # -- agent connections
 
-    def _join(self, host: str, way: AgentWay, lease_s: float) -> None:
-        us = [os.getpid(), start_ticks(os.getpid())]
-        greeting = {"run": self._run, "owner": self._owner, "process": us}
+    def _join(self, host: str, transport: AgentWay, lease_s: float) -> None:
+        process = [os.getpid(), start_ticks(os.getpid())]
+        greeting = {"run": self._run, "owner": self._owner, "process": process}
 
-        def connect(take: OnEvent) -> Link:
-            return Relay(host, lambda: self._pipe(way), take, greeting=greeting, lease_s=lease_s)
+        def connect(on_event: OnEvent) -> Link:
+            return Relay(host, lambda: self._pipe(transport), on_event, greeting=greeting, lease_s=lease_s)
 
         self.link.join(host, connect)
-        self._reached[host] = way
+        self._reached[host] = transport
 
-    def _pipe(self, way: AgentWay) -> Pipe:
+    def _pipe(self, transport: AgentWay) -> Pipe:
         """Open a pipe to an agent, initially or to reconnect. Raises OSError."""
-        return way.pipe()
+        return transport.pipe()
 
     def _attach(self, nodes: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
         """Have the agents find the nodes. Raises NetworkError."""
@@ -271,9 +274,9 @@ class FoundDriver(abc.ABC):
         kind = error.kind if isinstance(error, LinkError) else ""
         if kind == "held":
             return Held(str(error))
-        said = self._complaints.read_text(errors="replace").strip().splitlines()
-        if kind == "lost" and said:
-            return NetworkError(said[-1].removeprefix("seatrial: "))
+        log_lines = self._complaints.read_text(errors="replace").strip().splitlines()
+        if kind == "lost" and log_lines:
+            return NetworkError(log_lines[-1].removeprefix("seatrial: "))
         return NetworkError(f"no agent could be reached: {error}")
 
 

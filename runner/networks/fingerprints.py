@@ -68,30 +68,32 @@ def of_image(group: str, name: str, digest: str) -> NodeProgram:
 
 def emit_programs(programs: Iterable[NodeProgram], on_event: OnEvent) -> None:
     """Hash the programs in a background thread, then emit the ``programs`` event."""
-    sought = list(dict.fromkeys(programs))
+    unique = list(dict.fromkeys(programs))
 
     def work() -> None:
-        known: dict[tuple[int, int], str] = {}
-        found = {tuple(told.items()): told for told in (_fingerprint(program, known) for program in sought)}
-        on_event({"event": "programs", "at": time.monotonic(), "programs": list(found.values())})
+        hashes: dict[tuple[int, int], str] = {}
+        entries = {
+            tuple(entry.items()): entry for entry in (_fingerprint(program, hashes) for program in unique)
+        }
+        on_event({"event": "programs", "at": time.monotonic(), "programs": list(entries.values())})
 
-    if sought:
+    if unique:
         threading.Thread(target=work, name="programs", daemon=True).start()
 
 
-def _fingerprint(program: NodeProgram, known: dict[tuple[int, int], str]) -> dict[str, Any]:
-    sha256, why = program.sha256, ""
+def _fingerprint(program: NodeProgram, hashes: dict[tuple[int, int], str]) -> dict[str, Any]:
+    sha256, reason = program.sha256, ""
     if program.file:
         try:
             with open(program.file, "rb") as file:
                 stat = os.fstat(file.fileno())
                 key = stat.st_dev, stat.st_ino
-                if key not in known:
-                    known[key] = hashlib.file_digest(file, "sha256").hexdigest()
-                sha256 = known[key]
+                if key not in hashes:
+                    hashes[key] = hashlib.file_digest(file, "sha256").hexdigest()
+                sha256 = hashes[key]
         except OSError as error:
-            why = f"cannot read the executable: {error.strerror}"
-    told = {"group": program.group, "program": program.name, "sha256": sha256}
-    return told | {
-        k: v for k, v in (("version", program.version), ("why", why), ("child", program.child)) if v
+            reason = f"cannot read the executable: {error.strerror}"
+    entry = {"group": program.group, "program": program.name, "sha256": sha256}
+    return entry | {
+        k: v for k, v in (("version", program.version), ("why", reason), ("child", program.child)) if v
     }

@@ -61,22 +61,22 @@ class LocalDriver:
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Start the agent, the namespaces and the links; no process of the network runs yet."""
-        if lacking := program_lookup.missing(self.network, self._base):
-            raise Missing("; ".join(lacking))
+        if missing := program_lookup.missing(self.network, self._base):
+            raise Missing("; ".join(missing))
         self._run, self._on_event = folder.resolve(), on_event
-        for part in ("data", "logs"):
-            (self._run / part).mkdir(exist_ok=True)
+        for subfolder in ("data", "logs"):
+            (self._run / subfolder).mkdir(exist_ok=True)
         self._build_topology()
-        complaints = self._run / "logs" / "agent.log"
+        log_path = self._run / "logs" / "agent.log"
         self._state = state_directories.lab_folder(run, folder)
-        records = [] if self._state is None else ["--state", str(self._state)]
+        state_args = [] if self._state is None else ["--state", str(self._state)]
         to_agent, from_agent = os.pipe(), os.pipe()
-        with complaints.open("wb") as errors:
+        with log_path.open("wb") as log:
             self._agent = subprocess.Popen(
-                [sys.executable, "-E", "-s", str(AGENT), *records],
+                [sys.executable, "-E", "-s", str(AGENT), *state_args],
                 stdin=to_agent[0],
                 stdout=from_agent[1],
-                stderr=errors,
+                stderr=log,
                 start_new_session=True,
                 cwd="/",
             )
@@ -102,8 +102,10 @@ class LocalDriver:
         except LinkError as error:
             with contextlib.suppress(subprocess.TimeoutExpired):
                 self._agent.wait(2)
-            said = complaints.read_text(errors="replace").strip().splitlines()
-            raise NetworkError(said[-1] if said else f"cannot create the local network: {error}") from None
+            log_lines = log_path.read_text(errors="replace").strip().splitlines()
+            raise NetworkError(
+                log_lines[-1] if log_lines else f"cannot create the local network: {error}"
+            ) from None
         self.nodes = tuple(replace(n, address=addresses[n.name]) for n in self.nodes)
         home = self._run / ".home"  # for set-up commands that belong to no node
         if self.network.setup:
@@ -315,13 +317,13 @@ class LocalDriver:
                 yield fingerprints.NodeProgram(group.name, f"{group.use} of Seatrial {runner.__version__}")
                 continue
             node = next(n for n in self.nodes if n.name == group.members[0])
-            told = self._described(node, self._argv(node))
-            where = {"folder": told["cwd"], "path": told["env"]["PATH"]}
-            yield from fingerprints.of_command(group.name, told["run"], **where)
-            for name, version in told["versions"].items():
-                env = {**told["env"], **version["env"]}
-                where["path"] = env["PATH"]
-                yield from fingerprints.of_command(group.name, version["run"], **where, version=name)
+            spec = self._described(node, self._argv(node))
+            lookup = {"folder": spec["cwd"], "path": spec["env"]["PATH"]}
+            yield from fingerprints.of_command(group.name, spec["run"], **lookup)
+            for name, version in spec["versions"].items():
+                env = {**spec["env"], **version["env"]}
+                lookup["path"] = env["PATH"]
+                yield from fingerprints.of_command(group.name, version["run"], **lookup, version=name)
 
     def _files(self, node: NodeInfo, group: Group) -> dict[str, str]:
         """Return the contents of the group's ``files`` with the node's variables expanded."""

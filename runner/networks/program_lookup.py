@@ -36,15 +36,15 @@ def missing(network: Network, folder: Path) -> list[str]:
 
     Relative paths are resolved against ``folder``.
     """
-    out, needs = [], network.place.get("needs", {})
-    for program, how in needs.items():
+    messages, needs = [], network.place.get("needs", {})
+    for program, install_hint in needs.items():
         found = (folder / program).exists() if "/" in program else shutil.which(program, path=path())
         if not found:
-            out.append(f"'{program}' is not installed; to install it: {how}")
-    for program, who in _initial_programs(network):
+            messages.append(f"'{program}' is not installed; to install it: {install_hint}")
+    for program, purpose in _initial_programs(network):
         if program not in needs and shutil.which(program, path=path()) is None:
-            out.append(f"'{program}' was not found in PATH, but {who}")
-    return out
+            messages.append(f"'{program}' was not found in PATH, but {purpose}")
+    return messages
 
 
 def _initial_programs(network: Network) -> Iterator[tuple[str, str]]:
@@ -59,6 +59,6 @@ def _initial_programs(network: Network) -> Iterator[tuple[str, str]]:
         starts = [
             (g.run[0], f"{g.members[0]} runs it") for g in network.groups if g.run and "PATH" not in g.env
         ]
-    for program, who in dict(starts).items():
+    for program, purpose in dict(starts).items():
         if "/" not in program and "$" not in program:
-            yield program, who
+            yield program, purpose

@@ -145,9 +145,9 @@ def _raise_if_exited(driver: Driver, names: list[str], absent_since: dict[str, f
         if members.get(name):
             absent_since.pop(name, None)
         elif time.monotonic() - absent_since.setdefault(name, time.monotonic()) > ABSENT_S:
-            last = _logs(driver, [name], "", {}).get(name, {}).get("last")
-            said = f": {last}" if last else ""
-            text = f"{name} ended before it was ready{said}{_log_hint(driver, name)}"
+            last_line = _logs(driver, [name], "", {}).get(name, {}).get("last")
+            detail = f": {last_line}" if last_line else ""
+            text = f"{name} ended before it was ready{detail}{_log_hint(driver, name)}"
             raise NetworkError(text).caused_by("node_exited")
 
 

@@ -108,21 +108,21 @@ class SetupRunner:
         """Return a step's target nodes, or ``[None]`` for an untargeted step, which runs once."""
         return self._choose(step) if has_selector(step) else [None]
 
-    def _run_step(self, step: Setup, whom: Sequence[str | None], meanwhile: Meanwhile) -> None:
-        for name in whom:
-            everyone = self._values()
-            values = everyone[name] if name else {"run": str(self._run), **self._shared}
+    def _run_step(self, step: Setup, nodes: Sequence[str | None], meanwhile: Meanwhile) -> None:
+        for name in nodes:
+            all_values = self._values()
+            values = all_values[name] if name else {"run": str(self._run), **self._shared}
             if step.copy_ is not None:
                 source, target = (
-                    command_variables.substitute(t or "", values, everyone) for t in (step.copy_, step.to)
+                    command_variables.substitute(t or "", values, all_values) for t in (step.copy_, step.to)
                 )
                 _copy(self._base / source, Path(target))
                 continue
-            said = self._command(
-                step, name, command_variables.substitute_all(step.run or (), values, everyone), meanwhile
+            output = self._command(
+                step, name, command_variables.substitute_all(step.run or (), values, all_values), meanwhile
             )
             if step.save:
-                (self._saved[name] if name else self._shared)[step.save] = said
+                (self._saved[name] if name else self._shared)[step.save] = output
 
     def _command(self, step: Setup, name: str | None, words: Sequence[str], meanwhile: Meanwhile) -> str:
         """Run a command, retrying until the step's ``within``, and return its standard output.

@@ -174,10 +174,10 @@ class SshDriver(AttachDriver):
 
     def _used_hosts(self) -> list[tuple[Host, str]]:
         """Return each host that has nodes, with the name of its agent's state directory."""
-        sought: dict[str, list[tuple[str, str]]] = {}
+        selectors: dict[str, list[tuple[str, str]]] = {}
         for node in self.nodes:
-            sought.setdefault(node.host, [("host", node.host)]).extend(self._find(node).items())
-        return [(self._hosts[host], state_directories.key_for(items)) for host, items in sought.items()]
+            selectors.setdefault(node.host, [("host", node.host)]).extend(self._find(node).items())
+        return [(self._hosts[host], state_directories.key_for(items)) for host, items in selectors.items()]
 
     def _way(self, host: str, key: str) -> CommandTransport:
         state = f"{deployment.STATE}/{key}"
@@ -204,9 +204,9 @@ class SshDriver(AttachDriver):
         return Path(PurePosixPath("/") / self._put(text, name))
 
     def _unreached(self, error: LinkError | OSError) -> NetworkError:
-        said = self._complaints.read_text(errors="replace").strip().splitlines()
-        if isinstance(error, LinkError) and error.kind == "lost" and said:
-            return NetworkError(f"{error}: {said[-1].removeprefix('seatrial: ')}")
+        log_lines = self._complaints.read_text(errors="replace").strip().splitlines()
+        if isinstance(error, LinkError) and error.kind == "lost" and log_lines:
+            return NetworkError(f"{error}: {log_lines[-1].removeprefix('seatrial: ')}")
         return super()._unreached(error)
 
 
@@ -266,7 +266,7 @@ def login_addresses(host: Host, place: Mapping[str, Any]) -> list[str]:
 
 def command(host: Host, place: Mapping[str, Any], words: Sequence[str]) -> list[str]:
     """Return the ``ssh`` command that runs the argument list ``words`` on a host."""
-    told = {**OPTIONS, "Port": host.port, "User": host.user}
-    options = [f"-o{key}={value}" for key, value in told.items() if value is not None]
+    settings = {**OPTIONS, "Port": host.port, "User": host.user}
+    options = [f"-o{key}={value}" for key, value in settings.items() if value is not None]
     config = ["-F", place["ssh_config"]] if place.get("ssh_config") else []
     return ["ssh", *config, *options, "--", host.address or host.name, shlex.join(words)]

@@ -18,8 +18,8 @@ _PAIR = re.compile(r"\s*([^:=]+?)\s*[:=]\s*(.*?)\s*\Z")
 def command(name: str, facts: Mapping[str, Any], request: Mapping[str, Any]) -> Observer:
     """Create an observer for ``request["command"]``, run in the node's network namespace."""
 
-    def read(body: str, asked: int | None = None) -> Reading:
-        return read_document(parse_output(body), name, facts, asked)
+    def read(body: str, height: int | None = None) -> Reading:
+        return read_document(parse_output(body), name, facts, height)
 
     points = mapped.points_of(facts)
     return Observer(name, 0, "", read, tuple(facts), points=points, request=request, read_at=read)

@@ -75,7 +75,7 @@ def read(document: Any, facts: Mapping[str, Any], asked: int | None = None) -> R
 
 def derived_observer(facts: Mapping[str, Any]) -> Observer:
     """Create an observer for derived facts, whose input document is the node's other facts."""
-    return Observer("its facts", 0, "", lambda told: read(_decoded(told), facts), tuple(facts))
+    return Observer("its facts", 0, "", lambda body: read(_decoded(body), facts), tuple(facts))
 
 
 def _decoded(text: str) -> dict[str, Any]:
@@ -95,26 +95,26 @@ class _ExtractedFacts:
         self.why = ""
 
 
-def _extract(out: _ExtractedFacts, name: str, written: Any, document: Any, asked: int | None) -> None:
-    if isinstance(written, list | tuple):
-        point = _point(document, written, asked)
+def _extract(out: _ExtractedFacts, name: str, spec: Any, document: Any, height: int | None) -> None:
+    if isinstance(spec, list | tuple):
+        point = _point(document, spec, height)
         if point is not None:
             out.facts[name] = point
-    elif isinstance(written, Mapping) and "each" in written:
-        items = find(document, written["each"], asked, partial=True)
-        found = [_point(item, written["point"], asked) for item in items] if isinstance(items, list) else []
-        points = sorted((p for p in found if p is not None), key=lambda p: int(p[0]))
+    elif isinstance(spec, Mapping) and "each" in spec:
+        items = find(document, spec["each"], height, partial=True)
+        parsed = [_point(item, spec["point"], height) for item in items] if isinstance(items, list) else []
+        points = sorted((p for p in parsed if p is not None), key=lambda p: int(p[0]))
         if points:
             out.facts[name], out.points[name] = points[-1], points
-    elif isinstance(written, Mapping) and written.get("set"):
-        if (items := find(document, written["set"], asked)) is not None:
+    elif isinstance(spec, Mapping) and spec.get("set"):
+        if (items := find(document, spec["set"], height)) is not None:
             out.facts[name] = _set(items)
-    elif isinstance(written, Mapping):
-        value = find(document, written["not"], asked)
+    elif isinstance(spec, Mapping):
+        value = find(document, spec["not"], height)
         if value is not None:
             out.facts[name] = not to_scalar(value)
     else:
-        _value(out, name, find(document, written, asked))
+        _value(out, name, find(document, spec, height))
 
 
 def _set(items: Any) -> str:
@@ -129,14 +129,14 @@ def _set(items: Any) -> str:
     return encoded
 
 
-def _point(document: Any, places: Any, asked: int | None) -> list[Any] | None:
+def _point(document: Any, paths: Any, height: int | None) -> list[Any] | None:
     """Return ``[height, hash]``, or None if either is missing."""
-    at, digest = (find(document, place, asked) for place in places)
-    if at is None or digest is None or digest == "":
+    raw_height, digest = (find(document, path, height) for path in paths)
+    if raw_height is None or digest is None or digest == "":
         return None
     if isinstance(digest, list | dict):
         raise InvalidValue("has an invalid hash: expected a string, got a list or a mapping")
-    return [parse_height(at), str(digest)]
+    return [parse_height(raw_height), str(digest)]
 
 
 def _value(out: _ExtractedFacts, name: str, value: Any) -> None:

@@ -48,11 +48,11 @@ def http(
 ) -> Observer:
     """Create an observer that fetches JSON by GET, or by POST if ``request`` has a ``post`` body."""
 
-    def read(body: str, asked: int | None = None) -> Reading:
-        answer = parse_json(body)
-        if isinstance(answer, dict) and "jsonrpc" in answer and answer.get("error") is not None:
-            return _error_reading(answer["error"], path)  # some servers accept JSON-RPC over GET
-        return read_document(answer, path, facts, asked)
+    def read(body: str, height: int | None = None) -> Reading:
+        response = parse_json(body)
+        if isinstance(response, dict) and "jsonrpc" in response and response.get("error") is not None:
+            return _error_reading(response["error"], path)  # some servers accept JSON-RPC over GET
+        return read_document(response, path, facts, height)
 
     points = mapped.points_of(facts)
     return Observer(path, port, path, read, tuple(facts), points=points, request=request or {}, read_at=read)
@@ -71,8 +71,8 @@ def rpc(
     A response with an ``error`` yields no facts, regardless of its HTTP status.
     """
 
-    def read(body: str, asked: int | None = None) -> Reading:
-        return _result(parse_json(body), method, facts, asked)
+    def read(body: str, height: int | None = None) -> Reading:
+        return _result(parse_json(body), method, facts, height)
 
     call = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
     return Observer(
@@ -88,18 +88,18 @@ def rpc(
     )
 
 
-def _result(answer: Any, method: str, facts: Mapping[str, Any], asked: int | None) -> Reading:
+def _result(answer: Any, method: str, facts: Mapping[str, Any], height: int | None) -> Reading:
     if not isinstance(answer, dict) or not answer.keys() & {"result", "error"}:
         raise InvalidResponse("its response is not JSON-RPC: it has neither 'result' nor 'error'")
     if answer.get("error") is None:
-        return read_document(answer.get("result"), method, facts, asked)
+        return read_document(answer.get("result"), method, facts, height)
     return _error_reading(answer["error"], method)
 
 
 def _error_reading(error: Any, method: str) -> Reading:
-    told = error if isinstance(error, dict) else {"message": error}
-    code = f" {told['code']}" if isinstance(told.get("code"), int) else ""
-    message = str(told.get("message", ""))[:200]
+    fields = error if isinstance(error, dict) else {"message": error}
+    code = f" {fields['code']}" if isinstance(fields.get("code"), int) else ""
+    message = str(fields.get("message", ""))[:200]
     return Reading({}, why=f"{method} returned error{code}: {message}", error=message or "error")
 
 

@@ -90,12 +90,14 @@ def _dotted(value: Any, parts: Sequence[str]) -> Any:
 
 
 @lru_cache(maxsize=256)
-def _compiled(place: str) -> Any:
+def _compiled(path: str) -> Any:
     import jmespath
     from jmespath.exceptions import JMESPathError
 
     try:
-        return jmespath.compile(place)
+        return jmespath.compile(path)
     except JMESPathError as error:
-        said = next(iter(str(error).splitlines()), "")
-        raise InvalidJsonPath(f"'{place}' is neither a dotted JSON path nor valid JMESPath: {said}") from None
+        detail = next(iter(str(error).splitlines()), "")
+        raise InvalidJsonPath(
+            f"'{path}' is neither a dotted JSON path nor valid JMESPath: {detail}"
+        ) from None

@@ -38,12 +38,12 @@ def labels_resemble(wanted: Mapping[str, str], labels: Mapping[str, str]) -> boo
 
 def _names_resemble(wanted: str, name: str) -> bool:
     """Allow one typing error, another suffix, a missing namespace, or another order of the words."""
-    ours, theirs = family_of(wanted).lower(), family_of(name).lower()
+    wanted_family, family = family_of(wanted).lower(), family_of(name).lower()
     return (
-        _is_typo(ours, theirs)
-        or any(_is_typo(wanted, theirs + suffix) for suffix in FAMILY_SUFFIXES)
-        or ("_" in wanted and theirs.endswith(f"_{ours}"))
-        or sorted(ours.split("_")) == sorted(theirs.split("_"))
+        _is_typo(wanted_family, family)
+        or any(_is_typo(wanted, family + suffix) for suffix in FAMILY_SUFFIXES)
+        or ("_" in wanted and family.endswith(f"_{wanted_family}"))
+        or sorted(wanted_family.split("_")) == sorted(family.split("_"))
     )
 
 

@@ -49,24 +49,26 @@ def describe_fault(fault: Fault) -> str:
     """Describe a fault and its explicitly set fields."""
     if headline := fault.plan_headline(format_names):
         return headline
-    own = _explicit_fields(fault)
-    said = [
+    fields = _explicit_fields(fault)
+    parts = [
         _value(getattr(fault, name))
         if name == fault.short and not fault.timed
         else f"{type(fault).model_fields[name].alias or name}: {_value(getattr(fault, name))}"
-        for name in own
+        for name in fields
     ]
     if isinstance(fault, Targets) and not fault.selects_link_sets():
-        whom = describe(Targets(**{k: getattr(fault, k) for k in Targets.model_fields}))
-        whom = "all nodes" if whom == "nodes" else whom
-        said.append(f"on {whom}" if not whom.startswith("{") else whom)
-    return f"{fault.kind} " + ", ".join(said)
+        targets = describe(Targets(**{k: getattr(fault, k) for k in Targets.model_fields}))
+        targets = "all nodes" if targets == "nodes" else targets
+        parts.append(f"on {targets}" if not targets.startswith("{") else targets)
+    return f"{fault.kind} " + ", ".join(parts)
 
 
 def _explicit_fields(fault: Fault) -> list[str]:
-    drawn = {k for k, v in fault if isinstance(v, Range)}
+    ranges = {k for k, v in fault if isinstance(v, Range)}
     return [
-        k for k in type(fault).model_fields if k in fault.model_fields_set - set(Targets.model_fields) - drawn
+        k
+        for k in type(fault).model_fields
+        if k in fault.model_fields_set - set(Targets.model_fields) - ranges
     ]
 
 
@@ -86,24 +88,25 @@ def _value(value: object) -> str:
 
 def describe_ranges(fault: Fault) -> list[str]:
     """Describe the per-target random ranges, before targets are chosen: ``offset -2s..+2s``."""
-    asked = [(name, value) for name, value in fault if isinstance(value, Range)]
+    ranges = [(name, value) for name, value in fault if isinstance(value, Range)]
     return [
         f"{name} "
         + "..".join(dict.fromkeys(_format_random_value(name, end) for end in (value.low, value.high)))
-        for name, value in asked
+        for name, value in ranges
     ]
 
 
 def describe_random_values(chosen: Chosen) -> list[str]:
     """Describe each field's random values: ``offset +30s`` if all are equal, otherwise per node."""
-    told = []
+    parts = []
     for name, values in chosen.draws.items():
-        shown = {n: _format_random_value(name, v) for n, v in values.items()}
-        same = set(shown.values())
-        told.append(
-            f"{name} " + (same.pop() if len(same) == 1 else ", ".join(f"{n} {v}" for n, v in shown.items()))
+        texts = {n: _format_random_value(name, v) for n, v in values.items()}
+        distinct = set(texts.values())
+        parts.append(
+            f"{name} "
+            + (distinct.pop() if len(distinct) == 1 else ", ".join(f"{n} {v}" for n, v in texts.items()))
         )
-    return told
+    return parts
 
 
 def _format_random_value(name: str, value: float) -> str:
@@ -143,15 +146,17 @@ def _describe_twins(twins: Mapping[str, str], plan: Plan) -> list[str]:
 
 def describe_churn(trial: PlannedTrial) -> list[str]:
     """Describe when each target of a churn-like fault is absent from the network or joins it."""
-    away, joins = [], []
+    absences, joins = [], []
     for span in trial.spans:
-        whom = format_names(t for t in trial.chosen.targets if span.units is None or t in span.units)
+        nodes = format_names(t for t in trial.chosen.targets if span.units is None or t in span.units)
         if span.end_s == span.start_s:
-            joins.append(f"{whom} at {format_time(span.start_s)}")
+            joins.append(f"{nodes} at {format_time(span.start_s)}")
         else:
             until = "onwards" if span.end_s is None else f"to {format_time(span.end_s)}"
-            away.append(f"{whom} from {format_time(span.start_s)} {until}")
-    return [f"{what}: {', '.join(told)}" for what, told in (("absent", away), ("join", joins)) if told]
+            absences.append(f"{nodes} from {format_time(span.start_s)} {until}")
+    return [
+        f"{label}: {', '.join(parts)}" for label, parts in (("absent", absences), ("join", joins)) if parts
+    ]
 
 
 def describe_duration(trial: PlannedTrial) -> str:
@@ -173,29 +178,29 @@ def describe_duration(trial: PlannedTrial) -> str:
 
 def describe_modifiers(step: Step) -> list[str]:
     """Describe the step's timing modifiers, keeping protocol time units as written."""
-    told = []
+    parts = []
     if step.onset:
-        told.append(f"onset over {step.onset.over}, {step.onset.order}")
+        parts.append(f"onset over {step.onset.over}, {step.onset.order}")
     if step.heal:
-        told.append(f"heal over {step.heal.over}, {step.heal.order}")
+        parts.append(f"heal over {step.heal.over}, {step.heal.order}")
     if step.roll:
         every = f"every {step.roll.every}" if step.roll.every else "each once its condition holds"
-        told.append(
+        parts.append(
             f"rolling, {step.roll.batch} at a time, {every}"
             + (f", at most {step.roll.within}" if step.roll.within else "")
         )
     if step.flap:
-        told.append(f"on for {step.flap.lasting} every {step.flap.every}")
+        parts.append(f"on for {step.flap.lasting} every {step.flap.every}")
     if step.fault.stays and step.lasting is None:
-        told.append("not reverted")
+        parts.append("not reverted")
     if step.repeat:
-        told.append(
+        parts.append(
             f"{step.repeat.times} times, every {step.repeat.every}"
             + (", with new targets each time" if step.repeat.redraw else "")
         )
     if step.until is not None:
-        told.append("or until its condition holds")
-    return told
+        parts.append("or until its condition holds")
+    return parts
 
 
 def format_sizes(members: Sequence[frozenset[str]], size_of: Callable[[frozenset[str]], int] = len) -> str:

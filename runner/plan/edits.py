@@ -40,11 +40,13 @@ def with_steps(
     scenario = scenario_with_steps(plan, steps, since_s)
     if unlimited:
         scenario = replace(scenario, limits=Limits(lose_quorum=True, time=scenario.limits.time))
-    grown = replace(plan, scenario=scenario)
+    extended = replace(plan, scenario=scenario)
     if seed is not None:
-        drawn = planning.again(replace(grown, seed=seed))
-        grown = replace(grown, choices={**grown.choices, **{t.name: t.chosen for t in drawn.trials}})
-    return planning.again(grown)
+        reseeded = planning.again(replace(extended, seed=seed))
+        extended = replace(
+            extended, choices={**extended.choices, **{t.name: t.chosen for t in reseeded.trials}}
+        )
+    return planning.again(extended)
 
 
 def scenario_with_steps(plan: Plan, steps: Sequence[Mapping[str, Any]], since_s: float = 0.0) -> Scenario:
@@ -58,8 +60,8 @@ def scenario_with_steps(plan: Plan, steps: Sequence[Mapping[str, Any]], since_s:
 def _delay(at: Any, by_s: float, units: Mapping[str, float]) -> Any:
     """Delay a time relative to the steady state by ``by_s``. Return other values unchanged."""
     try:
-        moment = parse_moment(at)
-        return f"{by_s + moment.plus.seconds(units):.6f}s" if by_s and moment.anchor == "steady" else at
+        start = parse_moment(at)
+        return f"{by_s + start.plus.seconds(units):.6f}s" if by_s and start.anchor == "steady" else at
     except (PydanticCustomError, KeyError):
         return at
 

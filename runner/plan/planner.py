@@ -309,10 +309,10 @@ def _choose(
 def _with_draws(step: Step, reused: Chosen, pool: Pool) -> Chosen:
     """Complete targets reused from an earlier run with per-node random values derived from the seed."""
     try:
-        drawn = step.fault.choose(pool)
+        fresh = step.fault.choose(pool)
     except (ChoiceError, Undecided):
         return reused
-    return replace(reused, draws=drawn.draws) if drawn.targets == reused.targets else reused
+    return replace(reused, draws=fresh.draws) if fresh.targets == reused.targets else reused
 
 
 def _duration_s(step: Step, units: Mapping[str, float]) -> float | None:
@@ -322,25 +322,27 @@ def _duration_s(step: Step, units: Mapping[str, float]) -> float | None:
 
 
 def _schedule_trial(
-    step: Step, name: str, number: int, at_s: float, chosen: Chosen, book: _PlannerState
+    step: Step, name: str, number: int, at_s: float, chosen: Chosen, state: _PlannerState
 ) -> PlannedTrial:
-    units, plan = book.units, book.plan
+    units, plan = state.units, state.plan
     stays = step.fault.stays and step.lasting is None
-    lasting = None if stays else _duration_s(step, units)
+    duration_s = None if stays else _duration_s(step, units)
     chosen = replace(chosen, participants=plan.participants)
     staggered = step.fault.units(chosen) if step.onset or step.heal or step.roll else ()
-    together = spans.group_units(staggered, plan.participants)
-    hit = tuple(together)
+    unit_groups = spans.group_units(staggered, plan.participants)
+    unit_names = tuple(unit_groups)
 
-    def spread(way: str, wanted: Spread | None) -> spans.UnitSpread | None:
-        if wanted is None:
+    def spread(phase: str, spec: Spread | None) -> spans.UnitSpread | None:
+        if spec is None:
             return None
-        rng = random.Random(f"{plan.seed}/{step.name}/{number}/{way}")
-        return spans.UnitSpread(times.seconds(wanted.over, units), spans.order_units(hit, wanted.order, rng))
+        rng = random.Random(f"{plan.seed}/{step.name}/{number}/{phase}")
+        return spans.UnitSpread(
+            times.seconds(spec.over, units), spans.order_units(unit_names, spec.order, rng)
+        )
 
     timing = spans.Timing(
         start_s=at_s,
-        lasting_s=lasting,
+        lasting_s=duration_s,
         momentary=step.fault.momentary,
         onset=spread("onset", step.onset),
         heal=spread("heal", step.heal),
@@ -356,22 +358,22 @@ def _schedule_trial(
     )
     _check_timing(step, timing)
     if step.fault.timed:
-        laid = spans.schedule_own_spans(timing, step.fault.moments(chosen))
+        schedule = spans.schedule_own_spans(timing, step.fault.moments(chosen))
     else:
-        laid = spans.expand_units(spans.schedule_spans(timing, hit), together)
-    over = plan.finished.get(name) if step.fault.beside else laid.end_s
+        schedule = spans.expand_units(spans.schedule_spans(timing, unit_names), unit_groups)
+    end_s = plan.finished.get(name) if step.fault.beside else schedule.end_s
     return PlannedTrial(
         step=step.name,
         name=name,
         kind=step.kind,
         fault=step.fault,
         chosen=chosen,
-        spans=laid.spans,
+        spans=schedule.spans,
         start_s=at_s,
-        end_s=at_s if step.fault.beside and over is None else over,
-        heals_s=laid.heals_s,
-        pending=laid.pending,
-        awaited=step.fault.beside and over is None,
+        end_s=at_s if step.fault.beside and end_s is None else end_s,
+        heals_s=schedule.heals_s,
+        pending=schedule.pending,
+        awaited=step.fault.beside and end_s is None,
     )
 
 

@@ -41,14 +41,14 @@ def describe_baseline_links(plan: Plan) -> Iterator[str]:
         rules = baseline_rules([item], plan.nodes)
         if item.use is None:
             assert item.between is not None
-            whose = " and ".join(describe(side) for side in item.between)
+            sides = " and ".join(describe(side) for side in item.between)
             count = len({(a, b) for r in rules for a in r.sources for b in r.targets if a != b})
-            yield f"between {whose}: {format_condition(item.condition())} one way ({count} links)"
+            yield f"between {sides}: {format_condition(item.condition())} one way ({count} links)"
             continue
-        known = region_sets()[item.use]
+        regions = region_sets()[item.use]
         zones = list(dict.fromkeys(n.zone for n in plan.nodes))
         delays = [
-            f"{a} – {b} {1000 * known.one_way_s(a, b):g}ms"
+            f"{a} – {b} {1000 * regions.one_way_s(a, b):g}ms"
             for i, a in enumerate(zones)
             for b in zones[i + 1 :]
         ]
@@ -78,36 +78,36 @@ def shaping_warnings(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[
     """Warn about long delays, impairments too rare to measure, and very low memory limits."""
     yield from _long_delays(plan, predicted)
     for step in plan.scenario.timeline:
-        for name, what in IMPAIRMENTS.items():
-            asked = getattr(step.fault, name, None) if "shaped" in step.fault.claims() else None
-            if asked is not None and 0 < asked.base < MIN_MEASURABLE_RATE:
-                few = "a few hundred probe packets may not be enough to verify it"
-                yield f"{step.name}: a {what} rate of {asked} is very low: {few}"
-    for trial in plan.trials:
-        if "starved" in trial.fault.claims():
-            least = min(trial.chosen.draws.get("memory", {}).values(), default=SMALL_MEMORY)
-            if least < SMALL_MEMORY:
-                what = f"{format_bytes(least)} of memory is less than most programs need to start"
-                yield f"{trial.name}: {what}: expect an OOM kill"
+        for name, text in IMPAIRMENTS.items():
+            rate = getattr(step.fault, name, None) if "shaped" in step.fault.claims() else None
+            if rate is not None and 0 < rate.base < MIN_MEASURABLE_RATE:
+                caveat = "a few hundred probe packets may not be enough to verify it"
+                yield f"{step.name}: a {text} rate of {rate} is very low: {caveat}"
+    for occurrence in plan.trials:
+        if "starved" in occurrence.fault.claims():
+            min_memory = min(occurrence.chosen.draws.get("memory", {}).values(), default=SMALL_MEMORY)
+            if min_memory < SMALL_MEMORY:
+                text = f"{format_bytes(min_memory)} of memory is less than most programs need to start"
+                yield f"{occurrence.name}: {text}: expect an OOM kill"
 
 
 def _long_delays(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
     """Warn about delays that extend the heartbeat timeout. Overlapping delays add up."""
     if _max_delay_s(plan) < LONG_DELAY_S:
         return
-    told: set[str] = set()
+    reported: set[str] = set()
     for phase in predicted:
         delays = [c.delay_s + c.jitter_s for c in phase.model.on_links(LinkCondition)[1].values()]
         if max(delays, default=0.0) < LONG_DELAY_S:
             continue
-        by = [n for n in phase.active if "shaped" in plan.index.by_name(n)[0].fault.claims()]
-        whose = ", ".join(by) or "links"
-        if whose not in told:
-            told.add(whose)
-            late = descriptions.format_time(max(delays))
+        steps = [n for n in phase.active if "shaped" in plan.index.by_name(n)[0].fault.claims()]
+        whose = ", ".join(steps) or "links"
+        if whose not in reported:
+            reported.add(whose)
+            delay = descriptions.format_time(max(delays))
             yield (
-                f"{whose}: packets, including Seatrial's heartbeats, are delayed by up to {late} one way, so"
-                f" a partition on these links is detected up to {late} later"
+                f"{whose}: packets, including Seatrial's heartbeats, are delayed by up to {delay} one way, so"
+                f" a partition on these links is detected up to {delay} later"
             )
 
 
@@ -121,9 +121,9 @@ def _max_delay_s(plan: Plan) -> float:
 
 def all_cut(plan: Plan, trial: PlannedTrial, at: float) -> bool:
     """Return whether other faults cut every link that this fault degrades at time ``at``."""
-    model, alone = model_at(plan, at), model_at(plan, at, among=[trial])
-    mine = NetworkModel(alone.nodes, rules=alone.rules[len(healthy_model(plan, at).rules) :])
-    blocks, shaped = mine.on_links(LinkCondition)
+    model, isolated = model_at(plan, at), model_at(plan, at, among=[trial])
+    own_model = NetworkModel(isolated.nodes, rules=isolated.rules[len(healthy_model(plan, at).rules) :])
+    blocks, shaped = own_model.on_links(LinkCondition)
     return bool(shaped) and all(
         model.is_cut(a, b) for i, j in shaped for a in blocks[i] for b in blocks[j] if a != b
     )

@@ -72,12 +72,12 @@ class Ledger:
 
     def flush(self) -> None:
         """Apply pending block reports to the per-node views ``latest`` and ``chain``."""
-        for nodes, told in self._fresh:
+        for nodes, blocks in self._fresh:
             for node in nodes:
                 latest, chain = self.latest[node], self.chain[node]
-                latest.update(told)
+                latest.update(blocks)
                 if chain is not latest:
-                    chain.update(told)
+                    chain.update(blocks)
         self._fresh.clear()
 
     def record(self, t: float, node: str, points: list[Point], tip: Point | None) -> Replaced | None:
@@ -119,10 +119,10 @@ class Ledger:
     def _is_new(self, nodes: Sequence[str], points: list[Point], tip: Point) -> bool:
         """Check that these heights are new to all the nodes and add no fork below the tip."""
         for height, digest in points:
-            said = self.said.get(height)
-            if said and (
-                (digest not in said and height != tip[0])
-                or not all(by.keys().isdisjoint(nodes) for by in said.values())
+            by_hash = self.said.get(height)
+            if by_hash and (
+                (digest not in by_hash and height != tip[0])
+                or not all(reporters.keys().isdisjoint(nodes) for reporters in by_hash.values())
             ):
                 return False
         return len(points) == 1 or len(dict(points)) == len(points)
@@ -130,22 +130,22 @@ class Ledger:
     def _extending_nodes(self, nodes: Sequence[str], lowest: int, tip: Point) -> Sequence[str]:
         """Return the nodes whose chains the blocks from height ``lowest`` certainly extend."""
         tips = set(map(self.tip.get, nodes))
-        on = all(before is not None and before[0] < lowest for before in tips)
-        said = self.said.get(tip[0])
-        splits = bool(said) and tip[1] not in (said or ())
-        if not self.forked and not splits:
-            if on and self._parted.isdisjoint(nodes):
+        all_extend = all(old_tip is not None and old_tip[0] < lowest for old_tip in tips)
+        by_hash = self.said.get(tip[0])
+        is_fork = bool(by_hash) and tip[1] not in (by_hash or ())
+        if not self.forked and not is_fork:
+            if all_extend and self._parted.isdisjoint(nodes):
                 return nodes
             return [n for n in nodes if n in self.tip and n not in self._parted and self.tip[n][0] < lowest]
         # Invalidation depends on node order, so batch either all nodes or none.
-        if not on or self._is_disputed(nodes, tip):
+        if not all_extend or self._is_disputed(nodes, tip):
             return ()
-        if all(before is not None and before[0] + 1 == lowest for before in tips):
+        if all(old_tip is not None and old_tip[0] + 1 == lowest for old_tip in tips):
             return nodes
         self.flush()
         for node in nodes:
-            chain, before = self.chain[node], self.tip[node]
-            if before[0] + 1 < lowest and chain and (splits or self.forked[-1] >= next(iter(chain))):
+            chain, old_tip = self.chain[node], self.tip[node]
+            if old_tip[0] + 1 < lowest and chain and (is_fork or self.forked[-1] >= next(iter(chain))):
                 return ()
         return nodes
 
@@ -181,53 +181,53 @@ class Ledger:
 
     def _extend(self, t: float, nodes: Sequence[str], points: list[Point], tip: Point) -> None:
         """Record blocks that only extend the nodes' chains, replacing and invalidating nothing."""
-        now = dict.fromkeys(nodes, t)
+        report_times = dict.fromkeys(nodes, t)
         for height, digest in points:
-            said = self.said.setdefault(height, {})
-            by = self._reporters(said, height, digest)
-            by.update(now)
-            if len(said) > 1:
+            by_hash = self.said.setdefault(height, {})
+            reporters = self._reporters(by_hash, height, digest)
+            reporters.update(report_times)
+            if len(by_hash) > 1:
                 self._take_side(nodes, height, digest)
-            for node in self._again.keys() & now.keys():
+            for node in self._again.keys() & report_times.keys():
                 self._again[node].add(height)
         self._fresh.append((nodes, dict(points)))
-        stood = {height: (t, height) for height, _ in {self.tip[n] for n in nodes}}
-        if len(stood) == 1:
-            self.before.update(dict.fromkeys(nodes, *stood.values()))
+        previous = {height: (t, height) for height, _ in {self.tip[n] for n in nodes}}
+        if len(previous) == 1:
+            self.before.update(dict.fromkeys(nodes, *previous.values()))
         else:
-            self.before.update({n: stood[self.tip[n][0]] for n in nodes})
+            self.before.update({n: previous[self.tip[n][0]] for n in nodes})
         self.tip.update(dict.fromkeys(nodes, tip))
         self.top = max(self.top, max(points)[0])
 
-    def _reporters(self, said: dict[str, dict[str, float]], height: int, digest: str) -> dict[str, float]:
+    def _reporters(self, by_hash: dict[str, dict[str, float]], height: int, digest: str) -> dict[str, float]:
         """Return the reporters of a hash at a height. Record a fork on a second distinct hash."""
-        by = said.get(digest)
-        if by is None:
-            by = said[digest] = {}
-            if len(said) == 2:
+        reporters = by_hash.get(digest)
+        if reporters is None:
+            reporters = by_hash[digest] = {}
+            if len(by_hash) == 2:
                 self.forked.append(height)
-                first = next(iter(said))
-                self._take_side(said[first], height, first)
-        return by
+                first = next(iter(by_hash))
+                self._take_side(by_hash[first], height, first)
+        return reporters
 
     def _add(self, t: float, node: str, points: Iterable[Point]) -> list[tuple[int, str, str]]:
         """Record a node's blocks. Return the replaced blocks as (height, old hash, new hash)."""
         replaced = []
-        own = self.latest.get(node)
-        if own is None:
-            own = self.latest[node] = {}
-            self.chain.setdefault(node, own)
+        hashes = self.latest.get(node)
+        if hashes is None:
+            hashes = self.latest[node] = {}
+            self.chain.setdefault(node, hashes)
         for height, digest in points:
-            said = self.said.get(height)
-            if said is None:
-                said = self.said[height] = {}
-            self._reporters(said, height, digest).setdefault(node, t)
+            by_hash = self.said.get(height)
+            if by_hash is None:
+                by_hash = self.said[height] = {}
+            self._reporters(by_hash, height, digest).setdefault(node, t)
             if node in self._again:
                 self._again[node].add(height)
-            before = own.get(height)
-            if before is not None and before != digest:
-                replaced.append((height, before, digest))
-            own[height] = digest
+            old_digest = hashes.get(height)
+            if old_digest is not None and old_digest != digest:
+                replaced.append((height, old_digest, digest))
+            hashes[height] = digest
         return replaced
 
     def shared_heights(self, among: set[str]) -> tuple[dict[str, int], dict[str, list[int]]]:
@@ -236,20 +236,20 @@ class Ledger:
         A height is shared if another node in ``among`` also reported a hash for it.
         """
         shared: dict[str, int] = {}
-        apart: dict[str, list[int]] = {}
-        left = among & self.latest.keys()
+        unshared: dict[str, list[int]] = {}
+        remaining = among & self.latest.keys()
         for height in sorted(self.said, reverse=True):
-            tellers = among & set().union(*self.said[height].values())
-            told = {n for n in tellers & left if n not in self._again or height in self._again[n]}
-            if len(tellers) > 1:
-                shared.update(dict.fromkeys(told, height))
-                left -= told
+            reporters = among & set().union(*self.said[height].values())
+            eligible = {n for n in reporters & remaining if n not in self._again or height in self._again[n]}
+            if len(reporters) > 1:
+                shared.update(dict.fromkeys(eligible, height))
+                remaining -= eligible
             else:
-                for node in told:
-                    apart.setdefault(node, []).append(height)
-            if not left:
+                for node in eligible:
+                    unshared.setdefault(node, []).append(height)
+            if not remaining:
                 break
-        return shared, apart
+        return shared, unshared
 
     def _follow(
         self,
@@ -308,10 +308,10 @@ class Ledger:
 
     def _differ(self, a: str, b: str, below: int) -> bool:
         """Check whether two nodes differ at the latest fork under ``below`` that both reported."""
-        mine, other = self.chain[a], self.chain[b]
+        chain_a, chain_b = self.chain[a], self.chain[b]
         for height in islice(reversed(self.forked), FORKS):
-            if height < below and height in mine and height in other:
-                return mine[height] != other[height]
+            if height < below and height in chain_a and height in chain_b:
+                return chain_a[height] != chain_b[height]
         return False
 
     def fork_depth(self, node: str, among: Collection[str]) -> Depth:
@@ -347,9 +347,9 @@ class Ledger:
     def last_common_height(self, a: str, b: str) -> int | None:
         """Return the greatest height with a hash on both nodes' current chains, unless empty on both."""
         self.flush()
-        mine, other = self.chain.get(a, {}), self.chain.get(b, {})
-        common = sorted(mine.keys() & other.keys(), reverse=True)
-        return next((h for h in common if not mine[h] == other[h] == EMPTY), None)
+        chain_a, chain_b = self.chain.get(a, {}), self.chain.get(b, {})
+        common = sorted(chain_a.keys() & chain_b.keys(), reverse=True)
+        return next((h for h in common if not chain_a[h] == chain_b[h] == EMPTY), None)
 
     def may_be_reorg(self, a: str, b: str, height: int, since: float) -> bool:
         """Check whether a reorg of both nodes after the sample at ``since`` explains a conflict.
@@ -376,17 +376,17 @@ class Ledger:
         """Return the last height that two nodes reported, if only one has a block there as of ``since``."""
         if not self.forked:
             return None
-        mine, other = self.latest.get(a, {}), self.latest.get(b, {})
-        height = max(mine.keys() & other.keys(), default=None)
-        if height is None or (mine[height] == EMPTY) == (other[height] == EMPTY):
+        blocks_a, blocks_b = self.latest.get(a, {}), self.latest.get(b, {})
+        height = max(blocks_a.keys() & blocks_b.keys(), default=None)
+        if height is None or (blocks_a[height] == EMPTY) == (blocks_b[height] == EMPTY):
             return None
-        return height if self.said[height][EMPTY][a if mine[height] == EMPTY else b] >= since else None
+        return height if self.said[height][EMPTY][a if blocks_a[height] == EMPTY else b] >= since else None
 
     def reported_chain(self, node: str, tip: Point, lag: int, since: float) -> ReportedChain:
         """Return a node's chain at ``tip`` for comparison. ``since`` is the previous sample time."""
         self.flush()
-        came, height = self.before.get(node, (since, 0))
-        skipped = came > since and tip[0] - MAX_SKIPPED <= height <= tip[0]
+        advanced_at, height = self.before.get(node, (since, 0))
+        skipped = advanced_at > since and tip[0] - MAX_SKIPPED <= height <= tip[0]
         return ReportedChain(tip, self.chain.get(node, {}), lag, height if skipped else None)
 
     def forget(self, node: str) -> None:

@@ -91,40 +91,40 @@ def _usual(view: View, fact: str) -> str:
     return "reach" if fact == "components" and view.phase == "during" else "overlay"
 
 
-def _whole(view: View, bound: Bound, chosen: tuple[str, ...], graph: str) -> Evidence:
-    if not chosen:
+def _whole(view: View, bound: Bound, targets: tuple[str, ...], graph: str) -> Evidence:
+    if not targets:
         return Evidence(nodes={})
     edges, parts = (
         (None, components(view, graph)) if bound.fact == "components" else (edges_of(view, graph), ())
     )
     if parts is None or (bound.fact != "components" and edges is None):
         return GRAPH_UNOBSERVED
-    wanted = set(chosen)
-    meant = sorted((p & wanted for p in parts if p & wanted), key=len, reverse=True)
-    value: int | None = len(meant)
-    detail = sizes(meant) if meant else ""
+    target_set = set(targets)
+    groups = sorted((p & target_set for p in parts if p & target_set), key=len, reverse=True)
+    value: int | None = len(groups)
+    detail = sizes(groups) if groups else ""
     if bound.fact == "diameter":
         assert edges is not None
-        value = graph_algorithms.diameter(edges, chosen)
+        value = graph_algorithms.diameter(edges, targets)
         if value is None:
             return Evidence(counterexample="the graph is disconnected and has no diameter")
         detail = f"the diameter is {value}"
     elif bound.fact == "edge_connectivity":
         assert edges is not None
-        value = graph_algorithms.edge_connectivity(edges, chosen)
+        value = graph_algorithms.edge_connectivity(edges, targets)
         detail = f"the loss of {value} connections can split the graph"
-    (seen, text), missing = examine_value(view, bound, value)
-    if seen is Observed.GAP:
+    (observed, text), distance = examine_value(view, bound, value)
+    if observed is Observed.GAP:
         return Evidence(gaps=(Gap(f"the graph {text}", f"compare {bound.fact} with a number"),))
-    if seen is Observed.MISMATCH:
+    if observed is Observed.MISMATCH:
         detail += f", {bound} wanted"
     if bound.fact == "components":
         detail += f" ({BY.get(graph, 'in the graph ' + graph)})"
     return Evidence(
         summary=detail,
-        counterexample=detail if seen is Observed.MISMATCH else "",
-        coverage=(Coverage("nodes", len(chosen), len(chosen)),),
-        pending=relations.NO_COMPARISON if len(chosen) == 1 else None,
-        distance=float(missing),
+        counterexample=detail if observed is Observed.MISMATCH else "",
+        coverage=(Coverage("nodes", len(targets), len(targets)),),
+        pending=relations.NO_COMPARISON if len(targets) == 1 else None,
+        distance=float(distance),
         unit=bound.fact,
     )

@@ -151,11 +151,11 @@ def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Ite
         return
     ledger.flush()
     for height in ledger.forked[-FORKS:]:
-        said = ledger.said[height]
-        reports = Counter(node for reporters in said.values() for node in reporters)
+        by_hash = ledger.said[height]
+        reports = Counter(node for reporters in by_hash.values() for node in reporters)
         latest = {n: ledger.latest.get(n, {}).get(height, EMPTY) for n in reports}
         blocks = {n: d for n, d in latest.items() if d != EMPTY and (n not in fallen or reports[n] > 1)}
-        if all(said[digest][node] < since for node, digest in blocks.items()):
+        if all(by_hash[digest][node] < since for node, digest in blocks.items()):
             continue
         for later in range(max(height, ledger.top - FORKS) + 1, ledger.top + 1):
             for digest, reporters in ledger.said.get(later, {}).items():

@@ -197,10 +197,12 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             return no_points(self.fact)
         conflicts, among = {}, targets.union(relations.counterparts(view, self))
         for height in ledger.forked:
-            said = {d: [n for n in by if n in among] for d, by in ledger.said[height].items()}
-            said = {d: nodes for d, nodes in said.items() if nodes}
-            if len(said) > 1 and not all(map(targets.isdisjoint, said.values())):
-                conflicts[height] = said
+            by_hash = {
+                d: [n for n in reporters if n in among] for d, reporters in ledger.said[height].items()
+            }
+            by_hash = {d: nodes for d, nodes in by_hash.items() if nodes}
+            if len(by_hash) > 1 and not all(map(targets.isdisjoint, by_hash.values())):
+                conflicts[height] = by_hash
         if not conflicts:
             return self._compared(view, ledger, among)
         height = min(conflicts)

@@ -185,23 +185,23 @@ class FactHistory:
         for _, facts, _ in changes:
             if not self.known.issuperset(facts):
                 self.known.update(name for name, value in facts.items() if value is not None)
-        look = SampleChanges(changes, self._about)
-        for name, node in look.gone:
+        grouped = SampleChanges(changes, self._about)
+        for name, node in grouped.gone:
             self._gone(t, node, name)
-        for name, node, text in look.texts():
+        for name, node, text in grouped.texts():
             self.texts.setdefault(name, {}).setdefault(node, Series()).add(t, text)
-        numbers = look.numbers()
-        for group in look.points():
+        numbers = grouped.numbers()
+        for group in grouped.points():
             self._points(t, group)
             if group.tip:
                 key = group.name, group.tip[0]
                 numbers[key] = [*numbers[key], *group.nodes] if key in numbers else group.nodes
-        fell = [
+        decreases = [
             (node, name, f"fell from {before:g} to {number:g}")
             for (name, number), nodes in numbers.items()
             for node, before in self._numbers(t, name, number, nodes, sampled)
         ]
-        for node, name, text in sorted(fell, key=lambda f: look.order[f[0]]) if fell else ():
+        for node, name, text in sorted(decreases, key=lambda f: grouped.order[f[0]]) if decreases else ():
             self._fell(t, node, name, text)
 
     def record_logged(self, t: float, lines: Mapping[str, Sequence[Mapping[str, Any]]]) -> None:
@@ -300,12 +300,12 @@ class FactHistory:
         key = (tuple(facts), t)
         if key in self._highest:
             return self._highest[key]
-        every = (s for fact in key[0] for s in self.series(fact).values())
-        told = (v for s in every for v in s.values[: bisect_right(s.times, t)])
-        found = max((v for v in told if v is not None), default=None)
+        all_series = (s for fact in key[0] for s in self.series(fact).values())
+        values = (v for s in all_series for v in s.values[: bisect_right(s.times, t)])
+        maximum = max((v for v in values if v is not None), default=None)
         if t < self._until:
-            self._highest[key] = found
-        return found
+            self._highest[key] = maximum
+        return maximum
 
     def paired(self, fact: str, per: str) -> Ledger:
         """Return a ledger with ``per`` as the height and the simultaneous ``fact`` as the hash."""
@@ -330,14 +330,14 @@ class Pairs:
     def take(self, values: Mapping[str, Series[Any]], counts: Mapping[str, Series[float]]) -> None:
         """Add the reports since the previous call, in time order."""
         fresh: list[tuple[float, str, Point]] = []
-        for node, said in values.items():
+        for node, series in values.items():
             count = counts.get(node)
             if count is None:
                 continue
             until = self.until.get(node, float("-inf"))
-            times = {t for s in (said, count) for t in s.times[bisect_right(s.times, until) :]}
+            times = {t for s in (series, count) for t in s.times[bisect_right(s.times, until) :]}
             for t in times:
-                height, value = count.at(t), said.at(t)
+                height, value = count.at(t), series.at(t)
                 if height is not None and value is not None:
                     fresh.append((t, node, (int(height), str(value))))
             self.until[node] = max(times, default=until)

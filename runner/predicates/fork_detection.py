@@ -59,16 +59,16 @@ class ReportedChain:
 
 def branches(nodes: Mapping[str, ReportedChain]) -> list[Branch]:
     """Group nodes into branches, largest first. Branches without a conflict may be one chain."""
-    alike: dict[Point, list[str]] = {}
-    for node, told in nodes.items():
-        alike.setdefault(told.tip, []).append(node)
-    found = [Branch(members) for members in alike.values()]
-    lowest = min(told.lowest for told in nodes.values())
-    for height in range(max(height for height, _ in alike), lowest - 1, -1):
-        if len(found) == 1 or _settled(found):
+    by_tip: dict[Point, list[str]] = {}
+    for node, chain in nodes.items():
+        by_tip.setdefault(chain.tip, []).append(node)
+    result = [Branch(members) for members in by_tip.values()]
+    lowest = min(chain.lowest for chain in nodes.values())
+    for height in range(max(height for height, _ in by_tip), lowest - 1, -1):
+        if len(result) == 1 or _settled(result):
             break
-        found = _at(height, found, nodes)
-    return sorted(found, key=lambda branch: -len(branch.nodes))
+        result = _at(height, result, nodes)
+    return sorted(result, key=lambda branch: -len(branch.nodes))
 
 
 def _settled(found: list[Branch]) -> bool:
@@ -102,7 +102,7 @@ def _near(height: int, nodes: Mapping[str, ReportedChain], a: Branch, b: Branch)
 
     It must be within ``lag`` of the lower tip, or not below the previous height of either branch.
     """
-    both = [[told for n in branch.nodes if (told := nodes[n]).at(height) is not None] for branch in (a, b)]
-    if any(height >= told.tip[0] - told.lag for side in both for told in side):
+    sides = [[chain for n in branch.nodes if (chain := nodes[n]).at(height) is not None] for branch in (a, b)]
+    if any(height >= chain.tip[0] - chain.lag for side in sides for chain in side):
         return True
-    return all(any(told.before is not None and height >= told.before for told in side) for side in both)
+    return all(any(chain.before is not None and height >= chain.before for chain in side) for side in sides)

@@ -168,11 +168,11 @@ class Connected(GraphPredicate, name="connected"):
             return GRAPH_UNOBSERVED
         if not judged:
             return Evidence(nodes={})
-        order, wanted = view.roster.names, set(targets)
-        meant = sorted((p & wanted for p in parts if p & wanted), key=len, reverse=True)
-        main = meant[0]
-        outside = [n for n in order if n in wanted and n not in main]
-        link = "does" if len(outside) == 1 else "do"
+        order, target_set = view.roster.names, set(targets)
+        groups = sorted((p & target_set for p in parts if p & target_set), key=len, reverse=True)
+        main = groups[0]
+        outside = [n for n in order if n in target_set and n not in main]
+        verb = "does" if len(outside) == 1 else "do"
         nodes: dict[str, NodeEvidence] = {
             n: (Observed.MATCH, "connected")
             if n in main
@@ -181,9 +181,9 @@ class Connected(GraphPredicate, name="connected"):
         }
         if self.share == "all":
             nodes |= relations.without_majority(nodes, outside, f"is in a component of only {len(main)}")
-        found = Evidence(
+        evidence = Evidence(
             summary="connected" if outside else "all are connected",
-            mismatch=f"{names(outside)} {link} not connect to the other {len(main)}: {sizes(meant)}"
+            mismatch=f"{names(outside)} {verb} not connect to the other {len(main)}: {sizes(groups)}"
             if outside
             else "",
             nodes=nodes,
@@ -191,7 +191,7 @@ class Connected(GraphPredicate, name="connected"):
             distance=float(max(0, parse_share(self.share).least(len(targets)) - len(main))),
             unit="nodes",
         )
-        return relations.about_targets(found, judged)
+        return relations.about_targets(evidence, judged)
 
 
 class Isolated(GraphPredicate, name="isolated"):
@@ -258,23 +258,23 @@ class MatchesModel(GraphPredicate, name="matches_model"):
     ) -> dict[str, str] | None:
         if view.now.reach is None:
             return None
-        seen, said = graph_algorithms.block_of(view.now.reach), graph_algorithms.block_of(model)
+        observed, modeled = graph_algorithms.block_of(view.now.reach), graph_algorithms.block_of(model)
         # Nodes in the same block of both the model and the observation are compared once.
         classes: dict[tuple[int, int], list[str]] = {}
         for n in targets:
-            classes.setdefault((said.get(n, 0), seen.get(n, -1)), []).append(n)
-        wrong: dict[str, str] = {}
+            classes.setdefault((modeled.get(n, 0), observed.get(n, -1)), []).append(n)
+        mismatches: dict[str, str] = {}
         for (ma, oa), sources in classes.items():
             for (mb, ob), sinks in classes.items():
                 if sources is sinks and len(sources) == 1:
                     continue
-                wanted, found = (ma, mb) in model[1], -1 in (oa, ob) or (oa, ob) in view.now.reach[1]
-                if wanted != found:
-                    text = "reaches {} despite the partition" if wanted else "does not reach {}"
+                expect_cut, is_cut = (ma, mb) in model[1], -1 in (oa, ob) or (oa, ob) in view.now.reach[1]
+                if expect_cut != is_cut:
+                    text = "reaches {} despite the partition" if expect_cut else "does not reach {}"
                     for n in sources:
                         others = [s for s in sinks if s != n]
-                        wrong.setdefault(n, text.format(names(others, 3)))
-        return wrong
+                        mismatches.setdefault(n, text.format(names(others, 3)))
+        return mismatches
 
     def _by_edges(self, view: View, model: graph_algorithms.Reach) -> dict[str, str] | None:
         edges, parts = edges_of(view, self.graph), components(view, self.graph)

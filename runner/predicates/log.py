@@ -126,15 +126,15 @@ class Log(NodePredicate, name="log", short="text"):
         # A line that the node was repeating anyway is not a reaction to the fault or to its end.
         if not view.negated and not any(x.end < lead for x in logs.lines(node, self.pattern, lead - 1, lead)):
             earliest, opens = since - RESOLUTION_S, lead
-        doubt = None
+        borderline = None
         for line in logs.lines(node, self.pattern, opens, view.until):
             if earliest <= line.start and line.end <= view.until:
                 return line
-            doubt = doubt or line
-        if doubt is None:
+            borderline = borderline or line
+        if borderline is None:
             return None
         return Gap(
-            f"logged {doubt.text!r} {_between(view, doubt)}, which may be outside the window",
+            f"logged {borderline.text!r} {_between(view, borderline)}, which may be outside the window",
             "move the window's edge away from this line with 'within' or 'for'",
         )
 

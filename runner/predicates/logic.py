@@ -27,9 +27,9 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
     worst = [part for part in parts if _rank(part) == rank]
     nodes: dict[str, tuple[Answer, str]] = {}
     for part in parts:
-        for node, said in part.nodes.items():
-            if node not in nodes or SEVERITY[said[0]] < SEVERITY[nodes[node][0]]:
-                nodes[node] = said
+        for node, result in part.nodes.items():
+            if node not in nodes or SEVERITY[result[0]] < SEVERITY[nodes[node][0]]:
+                nodes[node] = result
     polled = [part.polled for part in worst if part.polled is not None]
     return next((part for part in worst if part.distance is not None), worst[0])._replace(
         reason="; ".join(dict.fromkeys(part.reason for part in worst if part.reason)),

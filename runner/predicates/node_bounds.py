@@ -117,9 +117,9 @@ def value_of(view: View, node: str, fact: str) -> Any:
 
 def comparable(view: View, node: str) -> dict[str, Any]:
     """Return all of a node's known facts, reported and computed."""
-    told = {fact: view.fact(node, fact) for fact in (*view.node(node).facts, "height")}
-    counted = {fact: value_of(view, node, fact) for fact in COMPUTED_FACTS if fact != "degree"}
-    return {fact: value for fact, value in (*counted.items(), *told.items()) if value is not None}
+    reported = {fact: view.fact(node, fact) for fact in (*view.node(node).facts, "height")}
+    computed = {fact: value_of(view, node, fact) for fact in COMPUTED_FACTS if fact != "degree"}
+    return {fact: value for fact, value in (*computed.items(), *reported.items()) if value is not None}
 
 
 def examine_value(view: View, bound: Bound, value: Any) -> tuple[NodeEvidence, float]:

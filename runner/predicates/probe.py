@@ -60,25 +60,29 @@ class Probe(Predicate, ActivityFields, name="probe"):
         from runner.predicates.fact_history import Replies  # slow to import, and the parser does not need it
 
         replies = view.memory.replies.get(self.key, Replies())
-        last, coming = replies.around(now)
-        patience = FIRST_S if last is None else max(OPEN_S, LATE * last.took_s if last.met is not None else 0)
+        last, upcoming = replies.around(now)
+        timeout_s = (
+            FIRST_S if last is None else max(OPEN_S, LATE * last.took_s if last.met is not None else 0)
+        )
         # The network is stable before the faults, so a response from before the hold remains valid.
         if last is None or (last.asked < view.since and view.phase != "before"):
-            if now - view.since > EVERY_S + patience:
+            if now - view.since > EVERY_S + timeout_s:
                 return _unanswered(f"{name} has not responded for {now - view.since:.1f} s")
             return Evidence(pending=Gap(f"{name} has not responded yet", "lengthen the window"))
         # Look ahead to find the total duration of the call that is pending now.
-        asked = min(last.t + EVERY_S, coming.asked if coming else inf)
-        silent = (coming.t if coming else max(now, replies.until)) - asked
-        if asked <= now and silent > patience:
-            return _unanswered(f"{name} did not respond for {silent:.1f} s")
+        requested_at = min(last.t + EVERY_S, upcoming.asked if upcoming else inf)
+        silent_s = (upcoming.t if upcoming else max(now, replies.until)) - requested_at
+        if requested_at <= now and silent_s > timeout_s:
+            return _unanswered(f"{name} did not respond for {silent_s:.1f} s")
         if last.met is None:
             return _unanswered(f"probe {name} failed: {last.why or 'no reason is known'}")
-        said = f"{name} returned {shown(last.output)}"
-        refuted = "" if last.met else f"{said}, not {shown(self.tolerance)}"
+        summary = f"{name} returned {shown(last.output)}"
+        counterexample = "" if last.met else f"{summary}, not {shown(self.tolerance)}"
         responses = replies.count(min(view.since, last.asked), now)
         return Evidence(
-            summary=said, counterexample=refuted, coverage=(Coverage(f"responses of {name}", responses),)
+            summary=summary,
+            counterexample=counterexample,
+            coverage=(Coverage(f"responses of {name}", responses),),
         )
 
 

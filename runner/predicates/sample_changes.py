@@ -31,8 +31,8 @@ class PointGroup:
 
     def points(self) -> list[Point]:
         """Return all reported (height, hash) pairs, with the tip last."""
-        told = [p for p in map(point_of, self.more) if p != self.tip]
-        return [*told, self.tip] if self.tip else told
+        others = [p for p in map(point_of, self.more) if p != self.tip]
+        return [*others, self.tip] if self.tip else others
 
 
 class SampleChanges:
@@ -58,15 +58,15 @@ class SampleChanges:
 
     def numbers(self) -> dict[tuple[str, float], Sequence[str]]:
         """Map each (fact, numeric value) to the nodes that report it."""
-        return {said: self._joined(parts) for said, parts in self._numbers.items()}
+        return {key: self._joined(parts) for key, parts in self._numbers.items()}
 
     def texts(self) -> Iterator[tuple[str, str, str]]:
         """Yield (fact, node, value) for text and boolean facts."""
-        for name, told in self._texts.items():
-            every = [(node, text) for nodes, text in told for node in nodes]
-            if len(told) > 1:
-                every.sort(key=lambda said: self.order[said[0]])
-            yield from ((name, node, text) for node, text in every)
+        for name, groups in self._texts.items():
+            pairs = [(node, text) for nodes, text in groups for node in nodes]
+            if len(groups) > 1:
+                pairs.sort(key=lambda pair: self.order[pair[0]])
+            yield from ((name, node, text) for node, text in pairs)
 
     def points(self) -> Iterator[PointGroup]:
         """Yield each group of nodes with the same report for a (height, hash) fact."""
@@ -91,21 +91,21 @@ class SampleChanges:
                 self._add(nodes, name, value, points.get(name) or ())
             elif isinstance(value, str | bool):
                 self._texts.setdefault(name, []).append((nodes, canonical(str(value))))
-        for name, told in points.items():
-            if told and (about is None or name in about) and not is_point(facts.get(name)):
-                self._add(nodes, name, None, told)
+        for name, fact_points in points.items():
+            if fact_points and (about is None or name in about) and not is_point(facts.get(name)):
+                self._add(nodes, name, None, fact_points)
 
     def _add(
         self, nodes: Sequence[str], name: str, tip: Sequence[Any] | None, more: Sequence[Sequence[Any]]
     ) -> None:
         if len(more) == 1 and more[0] == tip:
             more = ()
-        told = [(height, str(digest)) for height, digest in more]
-        key = (name, None if tip is None else (tip[0], str(tip[1])), *told)
-        same = self._points.get(key)
-        if same is None:
-            same = self._points[key] = None if tip is None else point_of(tip), more, []
-        same[2].append(nodes)
+        pairs = [(height, str(digest)) for height, digest in more]
+        key = (name, None if tip is None else (tip[0], str(tip[1])), *pairs)
+        group = self._points.get(key)
+        if group is None:
+            group = self._points[key] = None if tip is None else point_of(tip), more, []
+        group[2].append(nodes)
 
     def _joined(self, parts: Parts) -> Sequence[str]:
         if len(parts) == 1:
@@ -117,25 +117,25 @@ def _group_changes(
     changes: Sequence[Change], about: frozenset[str] | None
 ) -> Iterator[tuple[list[str], Any, Any]]:
     """Yield groups of nodes with equal relevant changes, with the first node's facts and points."""
-    asked = None if about is None else tuple(about)
-    nothing = (...,) * len(asked or ())
+    names = None if about is None else tuple(about)
+    defaults = (...,) * len(names or ())
     groups: dict[bytes | str, tuple[list[str], Any, Any]] = {}
-    same: dict[tuple[int, int], list[str]] = {}  # Identical objects need no comparison.
+    by_identity: dict[tuple[int, int], list[str]] = {}  # Identical objects need no comparison.
     for node, facts, points in changes:
         ids = id(facts), id(points)
-        if ids in same:
-            same[ids].append(node)
+        if ids in by_identity:
+            by_identity[ids].append(node)
             continue
-        new: Any = points or None
-        said: Any = (facts or None) if asked is None else [*map(facts.get, asked, nothing)]
+        new_points: Any = points or None
+        values: Any = (facts or None) if names is None else [*map(facts.get, names, defaults)]
         try:
             # marshal is the fastest way to key nested lists. Its version 2 emits no object references.
-            key: bytes | str = marshal.dumps((said, new), 2)
+            key: bytes | str = marshal.dumps((values, new_points), 2)
         except ValueError:  # The value cannot occur in a stored journal.
             key = node
         group = groups.get(key)
         if group is None:
             group = groups[key] = [], facts, points
-        same[ids] = group[0]
+        by_identity[ids] = group[0]
         group[0].append(node)
     yield from groups.values()

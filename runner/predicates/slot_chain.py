@@ -99,11 +99,11 @@ class SlotChains:
             block = below
 
     def _parent(self, block: Block) -> Block | None:
-        said = self._ledger.said
+        by_slot = self._ledger.said
         if block.parent is None:
             return None
-        candidates = chain((block.slot - 1,), reversed(said))
-        slot = next((s for s in candidates if s < block.slot and block.parent in said.get(s, ())), None)
+        candidates = chain((block.slot - 1,), reversed(by_slot))
+        slot = next((s for s in candidates if s < block.slot and block.parent in by_slot.get(s, ())), None)
         return None if slot is None else self._block(slot, block.parent)
 
     def _block(self, slot: int, root: str) -> Block:

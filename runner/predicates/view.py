@@ -24,8 +24,8 @@ class View(Instant):
 
     def effect(self, *, first: bool = False) -> float:
         """Return when samples began to show the fault (``first``: its first flap), or the window's start."""
-        moment = self.counted if first else self.onset
-        return self.since if moment is None else moment + self.sample_s
+        start = self.counted if first else self.onset
+        return self.since if start is None else start + self.sample_s
 
     def within(self, layer: str, without: frozenset[str] = frozenset()) -> View:
         """Return the view of a layer's nodes and their history (of all nodes, for an unknown layer)."""
@@ -123,9 +123,9 @@ class View(Instant):
     def names(self, fact: str) -> Mapping[str, bool]:
         """Return whether a fact such as ``leader`` names each node; empty if the fact names no node."""
         if fact not in self._named:
-            told = {n: seen.facts for n, seen in self.now.nodes.items() if seen.answers}
+            facts = {n: node.facts for n, node in self.now.nodes.items() if node.answers}
             self._named[fact] = resolve_node_reference(
-                fact, told, {n.name: n.address for n in self.roster.nodes}
+                fact, facts, {n.name: n.address for n in self.roster.nodes}
             )
         return self._named[fact]
 

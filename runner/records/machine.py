@@ -10,11 +10,11 @@ from typing import Any
 
 def machine() -> dict[str, Any]:
     """Return the hostname, kernel, architecture, CPU model and CPU count."""
-    said = os.uname()
+    uname = os.uname()
     return {
-        "name": said.nodename,
-        "kernel": f"{said.sysname} {said.release}",
-        "architecture": said.machine,
+        "name": uname.nodename,
+        "kernel": f"{uname.sysname} {uname.release}",
+        "architecture": uname.machine,
         "processor": _model(),
         "processors": os.cpu_count(),
     }

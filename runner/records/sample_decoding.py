@@ -29,14 +29,14 @@ def sample(line: bytes, *, brief: bool) -> dict[str, Any] | None:
         # For an absent substring, rfind is about ten times faster than a forward search.
         if brief and b"\\" not in line and line.rfind(b'"version"') < 0:
             return {**event, "nodes": {}}
-        said: dict[bytes, Any] = {}
-        told = event["nodes"] = {}
+        cache: dict[bytes, Any] = {}
+        entries = event["nodes"] = {}
         for name, part in parts_of(nodes).items():
             text = bytes(part)
-            entry = said.get(text)
+            entry = cache.get(text)
             if entry is None:
-                entry = said[text] = value_of(text)
-            told[name] = entry
+                entry = cache[text] = value_of(text)
+            entries[name] = entry
     except (KeyError, ValueError, RecursionError):
         return None
     return event

@@ -333,16 +333,18 @@ def _fault(data: Mapping[str, Any]) -> FaultVerdict:
 
 
 def _load(data: Mapping[str, Any]) -> WorkloadVerdict:
-    known = _known(WorkloadVerdict, data)
-    known |= {older: data[key] for key, older in _WORKLOAD_KEYS.items() if key in data and older not in data}
+    fields = _known(WorkloadVerdict, data)
+    fields |= {
+        old_key: data[key] for key, old_key in _WORKLOAD_KEYS.items() if key in data and old_key not in data
+    }
     for key in ("outage", "node_outage"):
-        if known.get(key):
-            known[key] = ClientOutage(**_known(ClientOutage, known[key]))
-    known["latency"] = {k: Latency(**_known(Latency, v)) for k, v in known.get("latency", {}).items()}
-    known["unserved"] = tuple(known.get("unserved", ()))
-    astray = [_known(Anomaly, one) for one in known.get("astray", ())]
-    known["astray"] = tuple(Anomaly(**{**one, "at": tuple(one["at"])}) for one in astray)
-    return WorkloadVerdict(**known)
+        if fields.get(key):
+            fields[key] = ClientOutage(**_known(ClientOutage, fields[key]))
+    fields["latency"] = {k: Latency(**_known(Latency, v)) for k, v in fields.get("latency", {}).items()}
+    fields["unserved"] = tuple(fields.get("unserved", ()))
+    anomalies = [_known(Anomaly, a) for a in fields.get("astray", ())]
+    fields["astray"] = tuple(Anomaly(**{**a, "at": tuple(a["at"])}) for a in anomalies)
+    return WorkloadVerdict(**fields)
 
 
 def _rounded(value: Any) -> Any:

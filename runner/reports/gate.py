@@ -51,9 +51,10 @@ def markdown(gate: Mapping[str, Any]) -> str:
     lines += [f"| {' | '.join(map(escape_markdown, rule))} |" for rule in rules(gate)]
     lines += ["", f"| {' | '.join(HEADING)} |", "|---" * len(HEADING) + "|"]
     lines += [f"| {' | '.join(map(escape_markdown, row(s)))} |" for s in gate["series"]]
-    said = notes(gate)
+    remarks = notes(gate)
     return (
-        "\n".join([*lines, *([""] if said else []), *(f"{escape_markdown(text)}  " for text in said)]) + "\n"
+        "\n".join([*lines, *([""] if remarks else []), *(f"{escape_markdown(text)}  " for text in remarks)])
+        + "\n"
     )
 
 
@@ -136,20 +137,20 @@ def notes(gate: Mapping[str, Any]) -> list[str]:
     """Return notes on flaky series, unusable trials and the baseline."""
     series = gate["series"]
     flaky = [clean(s["name"]) for s in series if s["flaky"]]
-    unwell = sum(s["unwell"] for s in series)
-    silent = sum(s["inconclusive"] for s in series)
-    out = []
+    unhealthy = sum(s["unwell"] for s in series)
+    inconclusive = sum(s["inconclusive"] for s in series)
+    lines = []
     if flaky:
-        out.append(f"flaky: {', '.join(flaky)}")
-    if silent:
-        out.append(f"inconclusive: {count(silent, 'trial')}")
-    if unwell:
-        out.append(f"{count(unwell, 'trial')} found the network unhealthy")
+        lines.append(f"flaky: {', '.join(flaky)}")
+    if inconclusive:
+        lines.append(f"inconclusive: {count(inconclusive, 'trial')}")
+    if unhealthy:
+        lines.append(f"{count(unhealthy, 'trial')} found the network unhealthy")
     if interrupted := gate.get("interrupted"):
-        out.append(f"interrupted and not counted: {count(len(interrupted), 'trial')}")
+        lines.append(f"interrupted and not counted: {count(len(interrupted), 'trial')}")
     if gate.get("baseline"):
-        out.append(f"baseline: {clean(gate['baseline'])}")
-    return out
+        lines.append(f"baseline: {clean(gate['baseline'])}")
+    return lines
 
 
 def escape_markdown(text: object) -> str:

@@ -136,8 +136,8 @@ def _at(group: Group, over: Factor) -> str:
 def _cell(group: Group, metric: Metric | None, at: str) -> Cell | None:
     """Return a group's estimate of a metric or, without one, its pass rate."""
     if metric is not None:
-        found = estimates(group).get(metric)
-        return _estimate_cell(found, at) if found else None
+        recovery = estimates(group).get(metric)
+        return _estimate_cell(recovery, at) if recovery else None
     conclusive, holds = group["held"] + group["violated"], group["holds"]
     if not conclusive:
         return None

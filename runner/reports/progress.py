@@ -87,9 +87,11 @@ class ProgressReporter:
 
     def _line(self, text: str, tone: str = "", at: float | None = None) -> ProgressLine:
         """Build a line for the run-clock time ``at`` (default: now)."""
-        moment = self.scene.now if at is None else at
-        known = self.scene.timeline(moment)
-        return ProgressLine(moment if known is None else known, clean(text), tone, setup=known is None)
+        run_s = self.scene.now if at is None else at
+        timeline_s = self.scene.timeline(run_s)
+        return ProgressLine(
+            run_s if timeline_s is None else timeline_s, clean(text), tone, setup=timeline_s is None
+        )
 
     # --- before the steady state ------------------------------------------------------------------
 
@@ -151,11 +153,11 @@ class ProgressReporter:
     # --- faults -----------------------------------------------------------------------------------
 
     def _on_model(self, event: Event) -> list[ProgressLine]:
-        asked = float(event.get("asked", event["t"]))
-        starts = [s for s in self.scene.steps.values() if _near(s.get("start"), asked)]
-        ends = [s for s in self.scene.steps.values() if _near(s.get("end"), asked) and s not in starts]
+        due = float(event.get("asked", event["t"]))
+        starts = [s for s in self.scene.steps.values() if _near(s.get("start"), due)]
+        ends = [s for s in self.scene.steps.values() if _near(s.get("end"), due) and s not in starts]
         ends = [s for s in ends if s.get("kind") not in ("activity", "request")]  # these report their own end
-        at = float(event.get("at") or asked)
+        at = float(event.get("at") or due)
         lines = [
             self._line(f"{s['trial']}: {_describe_step(s, self.scene)}{_ports(s, event)}", "warn", at)
             for s in starts
@@ -406,11 +408,11 @@ _EARLY = {"violated": "an expectation is definitively violated", "decided": "all
 """Normal reasons for a trial to end before its plan does."""
 
 
-def _near(planned: float | None, asked: float) -> bool:
-    return planned is not None and abs(planned - asked) <= NEAR_S
+def _near(planned: float | None, due: float) -> bool:
+    return planned is not None and abs(planned - due) <= NEAR_S
 
 
-def _describe_step(step: Event, scene: RunState) -> str:
+def _describe_step(step: Event, state: RunState) -> str:
     """Describe a step, using its ``text`` from the journal if present.
 
     Examples: ``partition: a = n1–n4, b = n5–n8``; ``isolate n3: rest = n1 n2``; ``kill n3``.
@@ -422,14 +424,14 @@ def _describe_step(step: Event, scene: RunState) -> str:
         return "an activity begins"
     sides = step.get("sides") or {}
     if sides:
-        beside = set(step.get("targets", ())).difference(*sides.values())
-        hit = f" {scene.format_nodes(n for n in step['targets'] if n in beside)}" if beside else ""
-        return f"{kind}{hit}: " + ", ".join(
-            f"{side} = {scene.format_nodes(of)}" for side, of in sides.items()
+        sideless = set(step.get("targets", ())).difference(*sides.values())
+        targets = f" {state.format_nodes(n for n in step['targets'] if n in sideless)}" if sideless else ""
+        return f"{kind}{targets}: " + ", ".join(
+            f"{side} = {state.format_nodes(values)}" for side, values in sides.items()
         )
     draws = {} if step.get("kind") in ("churn", "damage") else step.get("draws") or {}
-    drawn = "".join(f", {field} {_format_range(field, of)}" for field, of in draws.items() if of)
-    return f"{kind} {scene.format_nodes(step.get('targets', ()))}{drawn}"
+    ranges = "".join(f", {field} {_format_range(field, values)}" for field, values in draws.items() if values)
+    return f"{kind} {state.format_nodes(step.get('targets', ()))}{ranges}"
 
 
 def _ports(step: Event, change: Event) -> str:

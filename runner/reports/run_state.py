@@ -49,19 +49,19 @@ class Cuts:
 
         Equivalent nodes are counted as a group, which avoids enumerating every pair.
         """
-        mine, other = self.group_indexes(), seen.group_indexes()
+        own_group, seen_group = self.group_indexes(), seen.group_indexes()
         groups: dict[tuple[int, int], int] = {}
         for name in among:
-            key = (mine.get(name, -1), other.get(name, -1))
+            key = (own_group.get(name, -1), seen_group.get(name, -1))
             groups[key] = groups.get(key, 0) + 1
-        both = every = 0
+        agreed = total = 0
         for (i, p), n in groups.items():
             for (j, q), m in groups.items():
                 if (i, j) in self.cut:
                     pairs = n * m if (i, p) != (j, q) else n * (n - 1)
-                    every += pairs
-                    both += pairs if (p, q) in seen.cut else 0
-        return both, every
+                    total += pairs
+                    agreed += pairs if (p, q) in seen.cut else 0
+        return agreed, total
 
 
 @dataclass
@@ -115,8 +115,8 @@ class RunState:
 
     def active(self, at: float | None = None) -> list[Event]:
         """Return the steps that are planned to be active at a time (default: now)."""
-        moment = self.now if at is None else at
-        return [s for s in self.steps.values() if _covers(s, moment)]
+        t = self.now if at is None else at
+        return [s for s in self.steps.values() if _covers(s, t)]
 
     def phase(self) -> str:
         """Describe the current phase, such as ``starting nodes``, ``split + crash`` or ``healing``."""

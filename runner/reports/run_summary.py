@@ -49,15 +49,15 @@ def summary(
     the coverage of a held expectation are printed in full, even if that takes more lines.
     """
     paint = paint or Paint()
-    head, told = _header(verdict, width, paint)
-    foot = _footer(verdict, directory, width, paint)
-    broken = len(NEXT_STEPS + clean(directory)) > width  # the terminal wraps it; a truncated path is useless
-    room = max(height - 1 - len(head) - len(foot) - broken, 8)
-    required = len(_expectations(verdict["expectations"], told, width, 0, paint))
+    header, reasons = _header(verdict, width, paint)
+    footer = _footer(verdict, directory, width, paint)
+    wraps = len(NEXT_STEPS + clean(directory)) > width  # the terminal wraps it; a truncated path is useless
+    room = max(height - 1 - len(header) - len(footer) - wraps, 8)
+    required = len(_expectations(verdict["expectations"], reasons, width, 0, paint))
     fault_room = min(room - required, max(room // 2, room - 4 - len(verdict["expectations"])))
     faults = _faults(verdict.get("faults", ()), width, fault_room, paint)
-    expectations = _expectations(verdict["expectations"], told, width, room - len(faults), paint)
-    return "\n".join([*head, *_blind_spots(verdict, width), *expectations, *faults, *foot]) + "\n"
+    expectations = _expectations(verdict["expectations"], reasons, width, room - len(faults), paint)
+    return "\n".join([*header, *_blind_spots(verdict, width), *expectations, *faults, *footer]) + "\n"
 
 
 def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list[str]]:
@@ -101,23 +101,28 @@ def _expectations(
     """
     if not rows:
         return ["", "  no expectations: the verdict covers only fault injection and healing"]
-    wide = min(max([len("expectation"), *(len(clean(r["name"])) for r in rows)]), width - 36)
-    lines = ["", paint(f"  {'expectation':<{wide}}  {'verdict':<8}  {'recovered':>10}  {'within':>8}", "dim")]
-    first = sorted(rows, key=lambda r: -_SEVERITY.get(r["verdict"], 1))
-    left = len(first)
-    for row in first:
-        entry = _expectation(row, wide, width, paint)
+    name_width = min(max([len("expectation"), *(len(clean(r["name"])) for r in rows)]), width - 36)
+    lines = [
+        "",
+        paint(f"  {'expectation':<{name_width}}  {'verdict':<8}  {'recovered':>10}  {'within':>8}", "dim"),
+    ]
+    ordered = sorted(rows, key=lambda r: -_SEVERITY.get(r["verdict"], 1))
+    remaining = len(ordered)
+    for row in ordered:
+        entry = _expectation(row, name_width, width, paint)
         if f"{clean(row['name'])}: {clean(row.get('reason', ''))}" in told:
             entry = entry[:1]
-        is_required = row["verdict"] != "held" and len(first) - left < MIN_FAILED_ROWS
-        if not is_required and len(lines) + len(entry) + (left > 1) > room:
+        is_required = row["verdict"] != "held" and len(ordered) - remaining < MIN_FAILED_ROWS
+        if not is_required and len(lines) + len(entry) + (remaining > 1) > room:
             break
-        covered = _coverage(row, width, paint) if row["verdict"] == "held" else []
-        lines += entry + covered
-        room += len(covered)
-        left -= 1
-    if left:
-        lines.append(f"  … and {left} more, {_tally(first[len(first) - left :])} (verdict.json)")
+        coverage = _coverage(row, width, paint) if row["verdict"] == "held" else []
+        lines += entry + coverage
+        room += len(coverage)
+        remaining -= 1
+    if remaining:
+        lines.append(
+            f"  … and {remaining} more, {_tally(ordered[len(ordered) - remaining :])} (verdict.json)"
+        )
     return lines
 
 
@@ -324,17 +329,17 @@ def runs_table(
     wide = min(max(len("run"), *(len(clean(v[0])) for v in verdicts)), 36)
     lines = [paint(f"  {'run':<{wide}}  {'verdict':<12}  {'recovered':>10}  {'seed':>10}  exit", "dim")]
     for label, verdict, code, message in verdicts:
-        word = str(verdict["verdict"]) if verdict else "no verdict"
+        result = str(verdict["verdict"]) if verdict else "no verdict"
         slowest = format_duration(slowest_recovery(verdict)) if verdict else "–"
         seed = verdict.get("seed") if verdict else None
-        mark = paint.verdict(word) + " " * (12 - len(word))
-        drawn = "–" if seed is None else str(seed)
+        mark = paint.verdict(result) + " " * (12 - len(result))
+        seed_text = "–" if seed is None else str(seed)
         lines.append(
-            f"  {truncate(clean(label), wide):<{wide}}  {mark}  {slowest:>10}  {drawn:>10}  {code:>4}"
+            f"  {truncate(clean(label), wide):<{wide}}  {mark}  {slowest:>10}  {seed_text:>10}  {code:>4}"
         )
-        if code and (why := _first_reason(verdict, message)):
-            where = f"{clean(verdict['run'])}: " if verdict and verdict.get("run") else ""
-            lines += [f"      {part}" for part in wrap(f"{where}{why}", 74)]
+        if code and (reason := _first_reason(verdict, message)):
+            prefix = f"{clean(verdict['run'])}: " if verdict and verdict.get("run") else ""
+            lines += [f"      {part}" for part in wrap(f"{prefix}{reason}", 74)]
         for text in incident_lines(verdict or {}):
             lines += [f"      {part}" for part in wrap(f"warning: {text}", 74)]
     lines += ["", "  " + counts([v[1] for v in verdicts])]

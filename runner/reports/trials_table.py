@@ -24,29 +24,29 @@ def render_text(
     held_width = max(8, *(len(row[1]) for row in [HEADING, *table]))
     room = width - 48 - held_width
     sizes = [
-        min(max(len(r[i]) for r in [HEADING, *table]), most) for i, most in ((0, room * 3 // 5), (3, room))
+        min(max(len(r[i]) for r in [HEADING, *table]), limit) for i, limit in ((0, room * 3 // 5), (3, room))
     ]
-    expected = min(sizes[1], max(room - sizes[0], 12))
+    name_width = min(sizes[1], max(room - sizes[0], 12))
 
     def line(row: Sequence[str]) -> str:
-        name, held, holds, of, recovered, never = row
+        name, held, holds, expectation, recovered, never = row
         return (
             f"  {truncate(name, sizes[0]):<{sizes[0]}}  {held:>{held_width}}  {holds:>9}  "
-            f"{truncate(of, expected):<{expected}}  {recovered:>21}  {never:>5}"
+            f"{truncate(expectation, name_width):<{name_width}}  {recovered:>21}  {never:>5}"
         ).rstrip()
 
     lines = [paint(line(HEADING), "dim"), *map(line, table)] if table else []
     for title, body in quantity_tables(summary, quantities).items():
         heading, *figures = _align([("", *quantity_table.HEADING), *body], width)
         lines += ["", f"  {paint(title, 'bold')}", paint(heading, "dim"), *figures]
-    said = notes(summary, quantities=quantities)
+    remarks = notes(summary, quantities=quantities)
     unread = [f"skipped: {clean(u['path'])}: {clean(u['why'])}" for u in summary["unread"]]
     if len(unread) > MAX_SKIPPED:
         unread = [
             *unread[: MAX_SKIPPED - 1],
             f"… and {len(unread) - MAX_SKIPPED + 1} more; use --json to list all",
         ]
-    return "\n".join([*lines, *([""] if table and (said or unread) else []), *said, *unread]) + "\n"
+    return "\n".join([*lines, *([""] if table and (remarks or unread) else []), *remarks, *unread]) + "\n"
 
 
 def _align(table: Sequence[Sequence[str]], width: int) -> list[str]:
@@ -64,10 +64,11 @@ def markdown(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> s
     lines = _markdown_table(HEADING, rows(summary))
     for title, body in quantity_tables(summary, quantities).items():
         lines += ["", *_markdown_table((escape_markdown(title), *quantity_table.HEADING), body)]
-    said = notes(summary, quantities=quantities)
-    said += [f"skipped: {u['path']}: {u['why']}" for u in summary["unread"]]
+    remarks = notes(summary, quantities=quantities)
+    remarks += [f"skipped: {u['path']}: {u['why']}" for u in summary["unread"]]
     return (
-        "\n".join([*lines, *([""] if said else []), *(f"- {escape_markdown(note)}" for note in said)]) + "\n"
+        "\n".join([*lines, *([""] if remarks else []), *(f"- {escape_markdown(note)}" for note in remarks)])
+        + "\n"
     )
 
 

@@ -53,7 +53,7 @@ class FindFields(Values):
 
     def methods(self) -> dict[str, str]:
         """Return the discovery methods that are set, with their values."""
-        return {way: getattr(self, way) for way in type(self).model_fields if getattr(self, way) is not None}
+        return {key: getattr(self, key) for key in type(self).model_fields if getattr(self, key) is not None}
 
 
 def check_attach_group(
@@ -71,31 +71,31 @@ def check_attach_group(
     ``together`` is the largest number of the group's nodes on one host, and ``shortage`` explains why
     they share it.
     """
-    for key, why in STARTED_KEYS.items():
+    for key, reason in STARTED_KEYS.items():
         if key in raw:
-            text = f"'{key}' is not supported for existing nodes (driver: {driver}): {why}"
+            text = f"'{key}' is not supported for existing nodes (driver: {driver}): {reason}"
             context.report.add((*loc, key), text, key=True)
     if find is None:
         if "find" not in raw:
             text = "a group needs 'find' to locate its nodes, such as find: {netns: lab-$name}"
             context.report.add(loc, text)
         return
-    ways = find.methods()
+    methods = find.methods()
     ready = raw.get("ready")
-    if isinstance(ready, dict) and "log" in ready and not {"log", "container"} & {*raw, *ways}:
+    if isinstance(ready, dict) and "log" in ready and not {"log", "container"} & {*raw, *methods}:
         text = "'ready.log' needs the path of the node's log: add log: /path/to/the/log to the group"
         context.report.add((*loc, "ready", "log"), text, key=True)
-    if len(ways) != 1:
+    if len(methods) != 1:
         text = f"'find' needs exactly one of {', '.join(FindFields.model_fields)}"
         context.report.add((*loc, "find"), text, key=True)
-    for way, text in ways.items():
+    for method, text in methods.items():
         if together > 1 and not any(f"${name}" in text for name in ("name", "index", "offset", "port_")):
             problem = f"'{text}' would be the same for all {together} nodes: put $name or $index into it"
             if shortage:
                 problem = (
                     f"{shortage}: restore the missing hosts or lower 'count'; on a shared host, {problem}"
                 )
-            context.report.add((*loc, "find", way), problem)
+            context.report.add((*loc, "find", method), problem)
 
 
 def reject_attach_keys(raw: Mapping[str, Any], loc: Loc, context: Context) -> set[str]:

@@ -83,9 +83,9 @@ def read_toolkit(raw: Any, parameters: Mapping[str, Any], context: Context) -> T
     for name, value in fields.configuration.items():
         if isinstance(value, dict) and value.get("type") == "probe":
             loc = (KEY, "configuration", name)
-            asked = {k: v for k, v in value.items() if k != "tolerance"}
+            probe = {k: v for k, v in value.items() if k != "tolerance"}
             if (
-                validate_model(Activity, asked, loc, context.report, what=f"the probe for '{name}'")
+                validate_model(Activity, probe, loc, context.report, what=f"the probe for '{name}'")
                 is not None
             ):
                 context.record_program("configuration", {**value, "name": name}, loc)

@@ -59,8 +59,8 @@ def read_discovered(
     for key in (key for key in raw if key in refused):
         text = f"'{key}' is not supported for existing nodes (driver: {driver}): {refused[key]}"
         context.report.add((*loc, key), text, key=True)
-    left = {key: value for key, value in raw.items() if key not in {*refused, "observe"}}
-    given = restore_source_text(left, loc, ("find", "data", "log"), context)
+    accepted = {key: value for key, value in raw.items() if key not in {*refused, "observe"}}
+    given = restore_source_text(accepted, loc, ("find", "data", "log"), context)
     if isinstance(given.get("ready"), dict):
         given["ready"] = restore_source_text(given["ready"], (*loc, "ready"), ("http", "log"), context)
     if "find" not in raw and not misspelt("find", raw, keys_of(kind)):
@@ -70,41 +70,41 @@ def read_discovered(
     if fields is None:
         return None
     collect(fields, given, loc, context)
-    for text, way in fields.wrong({**dict.fromkeys(generated_settings(network)), **network}):
-        context.report.add((*loc, *way), text, key=True)
+    for text, path in fields.wrong({**dict.fromkeys(generated_settings(network)), **network}):
+        context.report.add((*loc, *path), text, key=True)
     _check(fields, given["find"], loc, context)
     check_ready(fields.ready, loc, context)
-    made = _make(fields, given["find"])
+    group = _make(fields, given["find"])
     return ParsedGroup(
         loc,
-        made.name,
-        made.members,
+        group.name,
+        group.members,
         use=None,
         layer=None,
-        made=with_observe(made, raw, loc, context),
+        made=with_observe(group, raw, loc, context),
         named=fields.group is not None,
-        sure=bool(made.members),
+        sure=bool(group.members),
     )
 
 
 def _check(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context) -> None:
     """Check the ``find``, ``zone`` and ``stake`` fields of the group at ``loc``."""
     for keys, text in _texts(find):
-        where = (*loc, "find", *keys)
+        text_loc = (*loc, "find", *keys)
         if "$" in expand(text, ""):
-            said = f"'{text}': 'find' selects the whole group, so it cannot use per-node '$' variables"
-            context.report.add(where, said)
+            problem = f"'{text}': 'find' selects the whole group, so it cannot use per-node '$' variables"
+            context.report.add(text_loc, problem)
         elif "*" in text[:-1] or ("*" in text and keys[-1] != fields.starred):
-            said = f"'{text}': only names of containers and pods may end in a '*'"
-            context.report.add(where, said)
+            problem = f"'{text}': only names of containers and pods may end in a '*'"
+            context.report.add(text_loc, problem)
     if fields.found is not None and not fields.found:
         context.report.add(
             (*loc, "find"), f"no nodes were discovered: no running {fields.one} matches 'find'"
         )
-    for key, mark in (("zone", fields.zone), ("stake", fields.stake)):
-        if mark is not None and (mark.label is None) == (mark.annotation is None):
+    for key, source in (("zone", fields.zone), ("stake", fields.stake)):
+        if source is not None and (source.label is None) == (source.annotation is None):
             context.report.add((*loc, key), f"'{key}' needs exactly one of label, annotation", key=True)
-        elif mark is not None and fields.names:
+        elif source is not None and fields.names:
             text = (
                 f"'{key}' cannot be read before the nodes in 'names' exist: remove it, and use several groups"
             )

@@ -144,7 +144,7 @@ def topics() -> dict[str, dict[str, str]]:
             k: first_sentence(docstring(c)) for k, c in runner.predicates.predicate.catalogue().items()
         },
         "parts": {k: first_sentence(docstring(c)) for k, c in _PARTS.items()},
-        "values": {k: first_sentence(told) for k, (told, _) in VALUES.items()},
+        "values": {k: first_sentence(text) for k, (text, _) in VALUES.items()},
         "regions": {k: s.about for k, s in region_sets().items()},
         "presets": {
             k: f"{first_sentence(p.about)} ({TEST_LEVELS[p.tried]})" for k, p in all_presets().items()
@@ -223,16 +223,16 @@ def _topic_of_field(word: str) -> str | None:
 
 def _preset(name: str) -> dict[str, Any]:
     """Describe an observer preset, including its file so that users can copy and adapt it."""
-    told = preset(name)
+    spec = preset(name)
     return {
         "topic": name,
         "kind": "preset",
-        "about": told.about,
-        "source": told.source,
-        "tried": told.tried,
-        "ran_against": told.ran_against,
-        "facts": sorted(facts_of(told.asks)),
-        "text": told.text,
+        "about": spec.about,
+        "source": spec.source,
+        "tried": spec.tried,
+        "ran_against": spec.ran_against,
+        "facts": sorted(facts_of(spec.asks)),
+        "text": spec.text,
     }
 
 
@@ -252,8 +252,8 @@ def _regions(name: str) -> dict[str, Any]:
 def _devnet() -> dict[str, Any]:
     from runner.devnet.bugs import catalogue
 
-    told = ("name", "about", "caught_by", "expectation", "reason_has")
-    bugs = [{key: getattr(bug, key) for key in told} for bug in catalogue().values()]
+    keys = ("name", "about", "caught_by", "expectation", "reason_has")
+    bugs = [{key: getattr(bug, key) for key in keys} for bug in catalogue().values()]
     about = topics()["networks"]["devnet"] + "\n\nSwitch a bug on with --set 'network.nodes.bugs=[NAME]'."
     return {"topic": "devnet", "kind": "network", "about": about, "bugs": bugs}
 

@@ -45,6 +45,10 @@ def check_protocol_times(network: Network, context: Context) -> None:
     if network.genesis is not None or any(group.use == "devnet" for group in network.groups):
         return
     for mention in context.mentions:
-        moment = mention.value
-        if mention.kind == "moment" and moment.anchor in ("next", "nth") and moment.name in network.units:
-            context.report.add(mention.loc, f"'{moment}' cannot be scheduled because {MISSING}")
+        time_spec = mention.value
+        if (
+            mention.kind == "moment"
+            and time_spec.anchor in ("next", "nth")
+            and time_spec.name in network.units
+        ):
+            context.report.add(mention.loc, f"'{time_spec}' cannot be scheduled because {MISSING}")

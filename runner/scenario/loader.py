@@ -70,30 +70,30 @@ def load(
     raw, shown_as, folder = _bytes(path_or_text, file, problems)
     if raw is None:
         return Loaded(None, problems)
-    data = isinstance(path_or_text, Mapping)
-    document = yaml_parser.of_data(path_or_text, shown_as) if data else yaml_parser.read(raw, shown_as)
-    whole = overrides.assemble(
+    is_data = isinstance(path_or_text, Mapping)
+    document = yaml_parser.of_data(path_or_text, shown_as) if is_data else yaml_parser.read(raw, shown_as)
+    assembled = overrides.assemble(
         document,
         file=shown_as,
         folder=folder,
         sets=sets,
         network=str(network) if network is not None else None,
     )
-    origin = _origin(whole)
+    origin = _origin(assembled)
     sha256 = hashlib.sha256(raw).hexdigest()
-    told: list[str] = []
-    scenario, found = _check(whole, params or {}, origin, sha256, told=told, allow_exec=allow_exec)
+    notes: list[str] = []
+    scenario, errors = _check(assembled, params or {}, origin, sha256, told=notes, allow_exec=allow_exec)
     if scenario is not None and not scenario.network.surveyed and survey is not None:
         try:
-            there = survey(scenario.network, folder=scenario.folder)
+            discovered = survey(scenario.network, folder=scenario.folder)
         except Missing as missing:
-            found = [_missing_node_problem(missing, whole)]
+            errors = [_missing_node_problem(missing, assembled)]
         else:
-            scenario, found = _check(whole, params or {}, origin, sha256, there)
-    if not data and document.data is None and not found:
-        found = [Problem(shown_as, 1, 1, "the file is empty: a scenario begins with 'seatrial: 1'")]
-    ordered = sort_problems(found, shown_as)
-    return Loaded(None if ordered else scenario, ordered, told)
+            scenario, errors = _check(assembled, params or {}, origin, sha256, discovered)
+    if not is_data and document.data is None and not errors:
+        errors = [Problem(shown_as, 1, 1, "the file is empty: a scenario begins with 'seatrial: 1'")]
+    ordered = sort_problems(errors, shown_as)
+    return Loaded(None if ordered else scenario, ordered, notes)
 
 
 def _missing_node_problem(missing: Missing, whole: overrides.Assembly) -> Problem:

@@ -246,16 +246,16 @@ def _step(mention: Mention, names: Names, context: Context) -> None:
 
 
 def _moment(mention: Mention, names: Names, context: Context) -> None:
-    moment: Moment = mention.value
-    _duration(Mention("duration", moment.plus, mention.loc), names, context)
-    if moment.anchor in ("next", "nth"):
-        if moment.name not in names.units:
-            hint = spelling_hint(moment.name, names.units) or (
+    time_spec: Moment = mention.value
+    _duration(Mention("duration", time_spec.plus, mention.loc), names, context)
+    if time_spec.anchor in ("next", "nth"):
+        if time_spec.name not in names.units:
+            hint = spelling_hint(time_spec.name, names.units) or (
                 f" (available: {', '.join(names.units)})" if names.units else ": define it in network.units"
             )
-            context.report.add(mention.loc, f"the network has no unit '{moment.name}'{hint}")
-    elif moment.anchor in ("start", "end"):
-        draft = _named_step(moment.name, mention.loc, names, context)
+            context.report.add(mention.loc, f"the network has no unit '{time_spec.name}'{hint}")
+    elif time_spec.anchor in ("start", "end"):
+        draft = _named_step(time_spec.name, mention.loc, names, context)
         if draft is not None and draft.index == mention.step and mention.step >= 0:
             context.report.add(mention.loc, f"step '{draft.name}' cannot refer to itself in 'at'")
 

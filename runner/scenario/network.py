@@ -80,19 +80,19 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             )
         return ParsedNetwork(None)
     driver = _driver(raw, loc, context)
-    place = (
+    settings = (
         driver_settings.read_driver_settings(raw, loc, driver, context)
         if driver and driver in DRIVERS
         else {}
     )
-    read_hosts(raw, loc, place, context)
+    read_hosts(raw, loc, settings, context)
     deploy = read_deploy(raw, loc, driver, context)
-    looks = group_of(driver or "")
+    group_model = group_of(driver or "")
 
-    def read(one: Any, where: Loc) -> ParsedGroup | None:
-        if looks is not None:
-            return discovery.read_discovered(one, where, looks, raw, context)
-        return read_group(one, where, driver, context)
+    def read(raw_group: Any, group_loc: Loc) -> ParsedGroup | None:
+        if group_model is not None:
+            return discovery.read_discovered(raw_group, group_loc, group_model, raw, context)
+        return read_group(raw_group, group_loc, driver, context)
 
     groups, all_read = read_groups(raw.get("nodes"), (*loc, "nodes"), read, context)
     groups = read_participants(raw, loc, groups, context)
@@ -107,25 +107,25 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     links = read_links(raw.get("links"), (*loc, "links"), context)
     udp = _udp(raw.get("udp"), (*loc, "udp"), groups, context)
     _keys(raw, loc, driver or "", context)
-    if looks is not None:
+    if group_model is not None:
         discovery.check_groups(groups, context)
     complete = driver in DRIVERS and all_read and bool(groups)
     network = None
     if (
-        (complete or (looks is not None and groups))
+        (complete or (group_model is not None and groups))
         and observe is not None
         and all(g.made is not None for g in groups)
     ):
-        made = members(groups)
+        node_groups = members(groups)
         network = Network(
             driver or "",
-            made,
+            node_groups,
             setup,
             observe,
             units,
             quorum,
             links,
-            place=place,
+            place=settings,
             surveyed=complete,
             genesis=genesis,
             udp=udp,
@@ -168,11 +168,11 @@ def _keys(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context) -> No
     known = [*NETWORK_KEYS, *driver_settings.setting_keys(driver)]
     for key in raw:
         if key not in known:
-            if not (whose := driver_settings.drivers_with_key(key)):
+            if not (owners := driver_settings.drivers_with_key(key)):
                 message = f"unknown key '{key}' in the network{nearest_or_all(key, known, limit=len(known))}"
                 context.report.add((*loc, key), message, key=True)
             elif driver in DRIVERS:
-                message = f"'{key}' belongs to driver {' and '.join(whose)}, not to {driver}"
+                message = f"'{key}' belongs to driver {' and '.join(owners)}, not to {driver}"
                 context.report.add((*loc, key), message, key=True)
 
 
@@ -227,15 +227,19 @@ def _observe(
 ) -> tuple[tuple[Observe, ...] | None, frozenset[str] | None]:
     """Return the network's queries and the available facts. Either is None if unknown."""
     ports = next((dict(g.made.ports) for g in groups if g.made and g.made.ports and not g.made.helper), {})
-    asks = () if raw is None else read_observe(raw, loc, ports, context)
-    own = [g.made.observe for g in groups if g.made is not None and g.made.observe is not None]
-    if asks is None:
+    queries = () if raw is None else read_observe(raw, loc, ports, context)
+    per_group = [g.made.observe for g in groups if g.made is not None and g.made.observe is not None]
+    if queries is None:
         return None, None
     built_in = raw is None and any(g.use == "devnet" for g in groups)
-    if not (asks or own or built_in):
+    if not (queries or per_group or built_in):
         return (), KERNEL_FACTS if driver in DRIVERS else None
-    everything = [*asks, *(ask for of in own for ask in of), *([DEVNET] if built_in else [])]
-    return asks, _available_facts(facts_of(everything))
+    all_queries = [
+        *queries,
+        *(query for group_queries in per_group for query in group_queries),
+        *([DEVNET] if built_in else []),
+    ]
+    return queries, _available_facts(facts_of(all_queries))
 
 
 def _available_facts(own: frozenset[str]) -> frozenset[str]:

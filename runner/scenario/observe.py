@@ -67,16 +67,20 @@ def read_observe(
     """
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'observe' is an empty list: add a preset or a query, or remove 'observe'")
-    made = [
-        _read_one(one, (*loc, index) if isinstance(raw, list) else loc, ports, context)
-        for index, one in enumerate(ensure_list(raw))
+    parsed = [
+        _read_one(item, (*loc, index) if isinstance(raw, list) else loc, ports, context)
+        for index, item in enumerate(ensure_list(raw))
     ]
-    asked = _with_layer(tuple(ask for asks in made for ask in asks or ()), ensure_list(raw), loc, context)
-    for index, asks in enumerate(made) if None not in made else ():
-        earlier = [ask for before in made[:index] for ask in before or ()]
-        _check_fact_parameters(asks or (), earlier, (*loc, index) if isinstance(raw, list) else loc, context)
-    context.graphs |= graphs_of(asked)
-    if asked and asked[0].is_derived and None not in made:
+    all_queries = _with_layer(
+        tuple(query for queries in parsed for query in queries or ()), ensure_list(raw), loc, context
+    )
+    for index, queries in enumerate(parsed) if None not in parsed else ():
+        earlier = [query for previous in parsed[:index] for query in previous or ()]
+        _check_fact_parameters(
+            queries or (), earlier, (*loc, index) if isinstance(raw, list) else loc, context
+        )
+    context.graphs |= graphs_of(all_queries)
+    if all_queries and all_queries[0].is_derived and None not in parsed:
         text = (
             f"the first item of 'observe' must be a query ({', '.join(QUERY_KINDS)}): "
             f"an item with only 'facts' "
@@ -85,15 +89,15 @@ def read_observe(
         context.report.add((*loc, 0) if isinstance(raw, list) else loc, text)
     if not context.plugins.is_resolved:
         _check_one_chain(ensure_list(raw), loc, context)
-    return None if None in made or not made else asked
+    return None if None in parsed or not parsed else all_queries
 
 
 def _with_layer(
-    asks: tuple[Observe, ...], items: Iterable[Any], loc: Loc, context: Context
+    queries: tuple[Observe, ...], items: Iterable[Any], loc: Loc, context: Context
 ) -> tuple[Observe, ...]:
     """Apply the ``layer`` of one item to all queries. Report a second layer."""
-    written = (item.get("layer") if isinstance(item, dict) else None for item in items)
-    layers = [(index, layer) for index, layer in enumerate(written) if isinstance(layer, str)]
+    declared = (item.get("layer") if isinstance(item, dict) else None for item in items)
+    layers = [(index, layer) for index, layer in enumerate(declared) if isinstance(layer, str)]
     for index, layer in layers:
         if layer != layers[0][1]:
             text = (
@@ -101,7 +105,7 @@ def _with_layer(
                 "node group"
             )
             context.report.add((*loc, index, "layer"), text)
-    return tuple(replace(ask, layer=layers[0][1]) for ask in asks) if layers else asks
+    return tuple(replace(query, layer=layers[0][1]) for query in queries) if layers else queries
 
 
 def _check_one_chain(items: Iterable[Any], loc: Loc, context: Context) -> None:
@@ -121,12 +125,12 @@ def _check_one_chain(items: Iterable[Any], loc: Loc, context: Context) -> None:
 
 
 def _check_fact_parameters(
-    asks: Sequence[Observe], earlier: Sequence[Observe], loc: Loc, context: Context
+    queries: Sequence[Observe], earlier: Sequence[Observe], loc: Loc, context: Context
 ) -> None:
     """Report a ``$fact.NAME`` that no earlier query provides. This also rules out cycles."""
-    for index, ask in enumerate(asks):
-        for name in facts_in([ask.http, ask.prometheus, ask.sent, ask.params, ask.command]):
-            if name not in (known := sorted(facts_of([*earlier, *asks[:index]]))):
+    for index, query in enumerate(queries):
+        for name in facts_in([query.http, query.prometheus, query.sent, query.params, query.command]):
+            if name not in (known := sorted(facts_of([*earlier, *queries[:index]]))):
                 text = (
                     f"'$fact.{name}' is not a fact of an earlier item in 'observe': add a query for it above"
                 )
@@ -141,22 +145,22 @@ def _read_one(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) ->
     collect(fields, given, loc, context)
     if fields.use is not None:
         return _of_preset(fields, raw, loc, context)
-    way = next((w for w in QUERY_KINDS if getattr(fields, w) is not None), None)
-    if way is None and fields.facts and raw.keys() <= {"facts", "layer", "units"}:
+    kind = next((k for k in QUERY_KINDS if getattr(fields, k) is not None), None)
+    if kind is None and fields.facts and raw.keys() <= {"facts", "layer", "units"}:
         return (_to_observe(fields, raw),)
-    if way is None:
+    if kind is None:
         # otherwise already reported
         if not (raw.keys() & QUERY_KINDS or misspelt("http", raw, keys_of(ObserveFields))):
             text = f"'observe' needs a preset ('use') or a query ({', '.join(QUERY_KINDS)}) with 'facts'"
             context.report.add(loc, text)
         return None
-    check(fields, way, raw, loc, ports, context)
-    ask = _to_observe(fields, raw)
-    if way == "command":
-        _record_program(ask, loc, context)
-    elif way != "log" and not ask.ports:
-        ask = replace(ask, ports=dict(ports))
-    return (ask,)
+    check(fields, kind, raw, loc, ports, context)
+    query = _to_observe(fields, raw)
+    if kind == "command":
+        _record_program(query, loc, context)
+    elif kind != "log" and not query.ports:
+        query = replace(query, ports=dict(ports))
+    return (query,)
 
 
 def _record_program(ask: Observe, loc: Loc, context: Context) -> None:
@@ -236,14 +240,14 @@ def _of_preset(fields: ObserveFields, raw: Any, loc: Loc, context: Context) -> t
         text = f"'{key}' cannot be added to a preset: make 'observe' a list and add your own query"
         context.report.add((*loc, key), text, key=True)
     check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
-    use, where = str(fields.use), (*loc, "use") if isinstance(raw, dict) else loc
-    asks = _preset_queries(use, where, context)
-    if asks is None:
+    use, use_loc = str(fields.use), (*loc, "use") if isinstance(raw, dict) else loc
+    queries = _preset_queries(use, use_loc, context)
+    if queries is None:
         return None
-    for ask in (ask for ask in asks if ask.command):
-        _record_program(ask, loc, context)
-    given = _to_observe(fields, {})
-    return tuple(replace(apply_overrides(ask, asks, given), preset=use) for ask in asks)
+    for query in (query for query in queries if query.command):
+        _record_program(query, loc, context)
+    overrides = _to_observe(fields, {})
+    return tuple(replace(apply_overrides(query, queries, overrides), preset=use) for query in queries)
 
 
 def _preset_queries(use: str, loc: Loc, context: Context) -> tuple[Observe, ...] | None:
@@ -306,10 +310,12 @@ def preset(name: str) -> Preset:
 
 def parse_preset(file: PresetFile) -> Preset | None:
     """Parse the ``observe`` section of a preset file, which collects any problems."""
-    asks = read_observe(file.data["observe"], ("observe",), {}, file.context) if file.has("observe") else None
-    if not asks:
+    queries = (
+        read_observe(file.data["observe"], ("observe",), {}, file.context) if file.has("observe") else None
+    )
+    if not queries:
         return None
-    return Preset(file.name, file.about, file.source, file.tried, asks, file.text, file.ran_against)
+    return Preset(file.name, file.about, file.source, file.tried, queries, file.text, file.ran_against)
 
 
 def all_presets() -> dict[str, Preset]:

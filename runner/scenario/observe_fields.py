@@ -234,13 +234,13 @@ def check(
     def bad(message: str, *keys: str, key: bool = True) -> None:
         context.report.add((*loc, *keys), message, key=key)
 
-    others = [w for w in QUERY_KINDS if w in raw and w != way and not (way == "rpc" and w == "http")]
+    others = [k for k in QUERY_KINDS if k in raw and k != way and not (way == "rpc" and k == "http")]
     remedy = "make 'observe' a list of two items" if needs_facts else "make two steps"
     for other in others:
         bad(f"'{way}' and '{other}' cannot be combined in one query: {remedy}", other)
-    for key, ways in _KINDS_BY_KEY.items():
-        if key in raw and way not in ways and key not in others:
-            bad(f"'{key}' cannot be used with '{way}', only with {' or '.join(ways)}", key)
+    for key, kinds in _KINDS_BY_KEY.items():
+        if key in raw and way not in kinds and key not in others:
+            bad(f"'{key}' cannot be used with '{way}', only with {' or '.join(kinds)}", key)
     _check_graphs(fields, way, bad)
     for fact in (fact for fact in fields.units or () if way != "log" and fact not in (fields.facts or ())):
         bad(f"'{fact}' is not a fact of this query: declare its unit beside its definition", "units", fact)
@@ -257,8 +257,8 @@ def check(
         _check_grpc(fields, bad)
     if way == "prometheus":
         _check_series(fields.facts or {}, bad)
-    asked = [fields.http, fields.post, fields.params, fields.command]
-    if QUERIED_HEIGHT in json.dumps(asked, default=str) and not points_of(facts_of(fields, raw)):
+    request_parts = [fields.http, fields.post, fields.params, fields.command]
+    if QUERIED_HEIGHT in json.dumps(request_parts, default=str) and not points_of(facts_of(fields, raw)):
         bad(
             f"'{QUERIED_HEIGHT}' queries a block, so one fact must be its "
             f"height and hash, such as head: [{QUERIED_HEIGHT}, "
@@ -275,13 +275,13 @@ def _check_grpc(fields: ObserveFields, bad: Callable[..., None]) -> None:
         bad("'params' of a gRPC query must be a mapping of request fields, such as {height: 1}", "params")
 
 
-def _check_graphs(fields: ObserveFields, way: str, bad: Callable[..., None]) -> None:
-    for key in ("graphs", "id") if way in ("log", "prometheus") else ():
+def _check_graphs(fields: ObserveFields, kind: str, report: Callable[..., None]) -> None:
+    for key in ("graphs", "id") if kind in ("log", "prometheus") else ():
         if getattr(fields, key):
-            bad(f"'{key}' cannot be used with '{way}': move it to a query that returns JSON", key)
+            report(f"'{key}' cannot be used with '{kind}': move it to a query that returns JSON", key)
     for name in fields.graphs or ():
         if name in OBSERVED_GRAPHS:
-            bad(f"'{name}' is a built-in graph: choose another name, such as 'peers'", "graphs", name)
+            report(f"'{name}' is a built-in graph: choose another name, such as 'peers'", "graphs", name)
 
 
 class Credentials(Protocol):

@@ -149,26 +149,26 @@ def value_of(text: str, place: str) -> Document:
     return inner
 
 
-def _override(whole: Assembly, text: str) -> None:
+def _override(assembly: Assembly, text: str) -> None:
     """Apply one ``PATH=VALUE`` override."""
     path, equals, value = text.partition("=")
-    place = f"--set {path.strip()}"
+    source = f"--set {path.strip()}"
     if not equals or not path.strip():
-        whole.problem(Position(f"--set {text}"), "write PATH=VALUE, such as network.nodes.count=20")
+        assembly.problem(Position(f"--set {text}"), "write PATH=VALUE, such as network.nodes.count=20")
         return
-    inner = value_of(value, place)
-    whole.document.problems.extend(inner.problems)
-    if inner.problems:
+    parsed = value_of(value, source)
+    assembly.document.problems.extend(parsed.problems)
+    if parsed.problems:
         return
     parts = path.strip().split(".")
     if len(parts) > 1 and parts[0] == "network":
-        _named_network(whole)
-    for way in _expand_path(whole.document.data, parts):
-        loc = _resolve_path(whole, way, Position(place))
+        _named_network(assembly)
+    for expanded in _expand_path(assembly.document.data, parts):
+        loc = _resolve_path(assembly, expanded, Position(source))
         if loc is not None:
-            _graft(whole.document, loc, inner)
-            whole.document.keys[loc] = Position(place)
-            whole.overridden.append(loc)
+            _graft(assembly.document, loc, parsed)
+            assembly.document.keys[loc] = Position(source)
+            assembly.overridden.append(loc)
 
 
 def _expand_path(data: Any, parts: list[str]) -> list[list[str]]:

@@ -46,8 +46,8 @@ def _takes_facts(loc: Loc) -> bool:
 
 def is_payload(loc: Loc) -> bool:
     """Return whether ``loc`` is in a JSON payload, where numbers keep their type and null is valid."""
-    asks = "observe" in loc or "workload" in loc[:1] or _in_request(loc)
-    return asks and not {"post", "params"}.isdisjoint(loc)
+    in_query = "observe" in loc or "workload" in loc[:1] or _in_request(loc)
+    return in_query and not {"post", "params"}.isdisjoint(loc)
 
 
 @dataclass

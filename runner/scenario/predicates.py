@@ -102,19 +102,19 @@ def _defined(name: str, loc: Loc, context: Context) -> That | None:
     """Resolve a reference to ``define``. Each definition is parsed once, at its own position."""
     context.used_definitions.add(name)
     if name in context.open_definitions:
-        way = " → ".join([*context.open_definitions[context.open_definitions.index(name) :], name])
-        context.report.add(loc, f"'{name}' has a circular definition: {way}")
+        cycle = " → ".join([*context.open_definitions[context.open_definitions.index(name) :], name])
+        context.report.add(loc, f"'{name}' has a circular definition: {cycle}")
         return None
     if name not in context.definitions:
         if len(context.open_definitions) >= MAX_LEVELS:
             context.report.add(loc, f"definitions are nested more than {MAX_LEVELS} levels deep")
             return None
-        before, step = context.open_definitions, context.step
-        context.open_definitions, context.step = (*before, name), -1
+        outer, step = context.open_definitions, context.step
+        context.open_definitions, context.step = (*outer, name), -1
         context.definitions[name] = _bounded_definition(
             name, read_condition(context.defined[name], ("define", name), context), context
         )
-        context.open_definitions, context.step = before, step
+        context.open_definitions, context.step = outer, step
     return context.definitions[name]
 
 

@@ -71,7 +71,7 @@ class Report:
 
     def found_within(self, loc: Loc) -> bool:
         """Return whether a problem was reported at or below ``loc``."""
-        return any(said[: len(loc)] == loc for said in self.ways)
+        return any(reported[: len(loc)] == loc for reported in self.ways)
 
     def found_at(self, loc: Loc) -> bool:
         """Return whether a problem was reported for the key or the value at ``loc``."""
@@ -125,11 +125,11 @@ def typo_hint_at(data: Any, loc: Loc) -> str:
     """Return the ``typo_hint`` hint for the value at ``loc``, or for its key."""
     value = data
     for part in loc:
-        there = isinstance(value, dict) and part in value
-        there = there or (isinstance(value, list) and isinstance(part, int) and part < len(value))
-        value = value[part] if there else None
+        exists = isinstance(value, dict) and part in value
+        exists = exists or (isinstance(value, list) and isinstance(part, int) and part < len(value))
+        value = value[part] if exists else None
     return next(
-        (said for text in (value, *loc[-1:]) if isinstance(text, str) and (said := typo_hint(text))), ""
+        (hint for text in (value, *loc[-1:]) if isinstance(text, str) and (hint := typo_hint(text))), ""
     )
 
 

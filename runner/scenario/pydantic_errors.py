@@ -45,21 +45,21 @@ def validate_model(cls: type[Model], raw: Any, loc: Loc, report: Report, *, what
     checks. Returns None if the remainder is invalid too, as when a required key was dropped.
     """
     try:
-        made = cls.model_validate(raw)
+        model = cls.model_validate(raw)
     except ValidationError as error:
-        if own := _own_key(cls, raw):
-            report.add(loc, f"{format_value(raw)} is not valid as the short form: write {{{own}: …}}")
+        if own_key := _own_key(cls, raw):
+            report.add(loc, f"{format_value(raw)} is not valid as the short form: write {{{own_key}: …}}")
             return None
-        wrong = _report_errors(cls, error, raw, loc, report, what)
+        invalid_keys = _report_errors(cls, error, raw, loc, report, what)
         if not isinstance(raw, dict):
             return None
         try:
-            return cls.model_validate({k: v for k, v in raw.items() if k not in wrong})
+            return cls.model_validate({k: v for k, v in raw.items() if k not in invalid_keys})
         except ValidationError:
             return None
-    for where, said in _coercion_errors(made, raw, loc):
-        report.add(where, said)
-    return made
+    for error_loc, message in _coercion_errors(model, raw, loc):
+        report.add(error_loc, message)
+    return model
 
 
 def _own_key(cls: type[BaseModel], raw: Any) -> str | None:
@@ -74,36 +74,36 @@ def _own_key(cls: type[BaseModel], raw: Any) -> str | None:
 def _report_errors(
     cls: type[BaseModel], error: ValidationError, raw: Any, loc: Loc, report: Report, what: str
 ) -> set[str]:
-    wrong: set[str] = set()
-    by_place: dict[tuple[Loc, bool], list[str]] = {}
-    lacking: set[Loc] = set()
+    invalid_keys: set[str] = set()
+    by_loc: dict[tuple[Loc, bool], list[str]] = {}
+    incomplete: set[Loc] = set()
     for e in error.errors(include_url=False):
         if e["loc"] and isinstance(e["loc"][0], str):
-            wrong.add(e["loc"][0])
-        within = _document_path(raw, e["loc"])
+            invalid_keys.add(e["loc"][0])
+        path = _document_path(raw, e["loc"])
         key = False
         if e["type"] == "extra_forbidden":
-            said, key = _unknown_key(str(e["loc"][-1]), _allowed(cls, e["loc"][:-1]), what), True
+            message, key = _unknown_key(str(e["loc"][-1]), _allowed(cls, e["loc"][:-1]), what), True
         elif e["type"] == "missing":
-            there = _at(raw, within)
-            if isinstance(there, dict) and misspelt(str(e["loc"][-1]), there, _allowed(cls, e["loc"][:-1])):
+            parent = _at(raw, path)
+            if isinstance(parent, dict) and misspelt(str(e["loc"][-1]), parent, _allowed(cls, e["loc"][:-1])):
                 continue
-            said = _missing(cls, e["loc"], what)
-            lacking.add(loc + within)
+            message = _missing(cls, e["loc"], what)
+            incomplete.add(loc + path)
         elif e["type"] == "union_tag_not_found":
-            within, key, said = _untagged(cls, e["loc"], within, _at(raw, within))
+            path, key, message = _untagged(cls, e["loc"], path, _at(raw, path))
         else:
-            said = _format_error(e)
-            inner = _at(raw, within)
-            if isinstance(inner, dict) and e["type"] in inner:
-                within, key = (*within, e["type"]), True
+            message = _format_error(e)
+            value = _at(raw, path)
+            if isinstance(value, dict) and e["type"] in value:
+                path, key = (*path, e["type"]), True
             elif e["type"] == "union_tag_invalid":
-                within = (*within, "type")
-        by_place.setdefault((loc + within, key), []).append(said)
-    for (where, key), messages in by_place.items():
-        joined = "; " if where in lacking else "; or "
-        report.add(where, joined.join(dict.fromkeys(messages)), key=key)
-    return wrong
+                path = (*path, "type")
+        by_loc.setdefault((loc + path, key), []).append(message)
+    for (error_loc, key), messages in by_loc.items():
+        separator = "; " if error_loc in incomplete else "; or "
+        report.add(error_loc, separator.join(dict.fromkeys(messages)), key=key)
+    return invalid_keys
 
 
 def _unknown_key(name: str, known: list[str], what: str) -> str:

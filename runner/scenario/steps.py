@@ -133,17 +133,15 @@ def _is_field(kind: str, key: str, context: Context) -> bool:
 def _parse_conditions(raw: Mapping[str, Any], loc: Loc, context: Context) -> dict[str, Any]:
     """Return the step's raw fields with its conditions parsed."""
 
-    def that(written: Any, *way: str) -> That | None:
-        return (
-            None if written is None else read_condition(written, (*loc, *way), context) or INVALID_CONDITION
-        )
+    def that(value: Any, *path: str) -> That | None:
+        return None if value is None else read_condition(value, (*loc, *path), context) or INVALID_CONDITION
 
-    given = {k: v for k, v in raw.items() if k in STEP_KEYS}
-    for key in given.keys() & {"when", "until"}:
-        given[key] = that(given[key], key)
-    if isinstance(roll := given.get("roll"), dict) and "next" in roll:
-        given["roll"] = {**roll, "next": that(roll["next"], "roll", "next")}
-    return given
+    fields = {k: v for k, v in raw.items() if k in STEP_KEYS}
+    for key in fields.keys() & {"when", "until"}:
+        fields[key] = that(fields[key], key)
+    if isinstance(roll := fields.get("roll"), dict) and "next" in roll:
+        fields["roll"] = {**roll, "next": that(roll["next"], "roll", "next")}
+    return fields
 
 
 def _check_step(

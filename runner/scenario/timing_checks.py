@@ -64,8 +64,8 @@ class _TimeResolver:
         return other if other is not draft else None
 
     def _report_cycle(self, names: list[str], first: ParsedStep, last: ParsedStep) -> None:
-        way = " → ".join([*names[names.index(first.name) :], first.name])
-        self.context.report.add((*last.loc, "at"), f"steps wait for each other in a cycle: {way}")
+        cycle = " → ".join([*names[names.index(first.name) :], first.name])
+        self.context.report.add((*last.loc, "at"), f"steps wait for each other in a cycle: {cycle}")
         self.known.update(dict.fromkeys(names[names.index(first.name) :]))
 
     def _times(self, draft: ParsedStep, step: Step) -> Times | None:
@@ -120,22 +120,22 @@ class _TimeResolver:
 
     def _of_step(
         self,
-        moment: Moment,
-        trial: int | None,
+        time_spec: Moment,
+        occurrence: int | None,
         other: ParsedStep,
         times: Times,
-        plus: float,
+        plus_s: float,
         draft: ParsedStep,
     ) -> tuple[float, bool] | None:
-        offset = 0.0
+        offset_s = 0.0
         step = other.step
-        if trial is not None and step is not None and step.repeat is not None:
-            offset = (trial - 1) * (self.seconds(step.repeat.every) or 0.0)
-        if moment.anchor == "start":
-            return times.start + offset + plus, times.exact_start
-        if step is not None and step.fault.beside and moment.sign < 0:
+        if occurrence is not None and step is not None and step.repeat is not None:
+            offset_s = (occurrence - 1) * (self.seconds(step.repeat.every) or 0.0)
+        if time_spec.anchor == "start":
+            return times.start + offset_s + plus_s, times.exact_start
+        if step is not None and step.fault.beside and time_spec.sign < 0:
             text = (
-                f"'{moment}': the end of '{moment.name}' ({other.kind}) is not known in advance: use a "
+                f"'{time_spec}': the end of '{time_spec.name}' ({other.kind}) is not known in advance: use a "
                 "positive offset"
             )
             self.context.report.add((*draft.loc, "at"), text)
@@ -143,13 +143,13 @@ class _TimeResolver:
         if times.end is None:
             self.context.report.add(
                 (*draft.loc, "at"),
-                f"'{moment.name}' lasts to the end of the run ('for: rest'): no step can start after it",
+                f"'{time_spec.name}' lasts to the end of the run ('for: rest'): no step can start after it",
             )
             return None
-        if trial is not None and step is not None and step.repeat is not None:
-            whole = (step.repeat.times - 1) * (self.seconds(step.repeat.every) or 0.0)
-            return times.end - whole + offset + plus, times.exact_end
-        return times.end + plus, times.exact_end
+        if occurrence is not None and step is not None and step.repeat is not None:
+            repeats_s = (step.repeat.times - 1) * (self.seconds(step.repeat.every) or 0.0)
+            return times.end - repeats_s + offset_s + plus_s, times.exact_end
+        return times.end + plus_s, times.exact_end
 
 
 def check_times(

@@ -93,18 +93,18 @@ def _awaited_conditions(
 ) -> Iterator[tuple[Loc, That]]:
     for draft in drafts:
         if draft.step is not None:
-            at = ("timeline", draft.index)
+            loc = ("timeline", draft.index)
             roll = draft.step.roll.next if draft.step.roll else None
-            for way, that in (
+            for path, condition in (
                 (("when",), draft.step.when),
                 (("until",), draft.step.until),
                 (("roll", "next"), roll),
             ):
-                if that is not None:
-                    yield (*at, *way), that
-    for one in expected:
-        if one.phase == "before" and one.made is not None:
-            yield (*one.loc, "that"), one.made.that
+                if condition is not None:
+                    yield (*loc, *path), condition
+    for expectation in expected:
+        if expectation.phase == "before" and expectation.made is not None:
+            yield (*expectation.loc, "that"), expectation.made.that
     for index, abort in enumerate(aborts):
         yield ("abort", index, "when"), abort.when
 

@@ -304,8 +304,8 @@ def _syntax(error: yaml.YAMLError, lines: list[str], file: str) -> Problem:
         reason = getattr(error, "reason", None) or str(error).splitlines()[0]
         return _unreadable(reason, lines, file)
     line = lines[mark.line] if mark.line < len(lines) else ""
-    said = str(getattr(error, "problem", "") or error)
-    message = next((plain for part, plain in _SYNTAX_MESSAGES if part in said), said)
+    detail = str(getattr(error, "problem", "") or error)
+    message = next((plain for part, plain in _SYNTAX_MESSAGES if part in detail), detail)
     if "\t" in line[: len(line) - len(line.lstrip())]:
         message = "tabs are not allowed for indentation: use spaces"
     elif line.startswith("```"):
@@ -313,13 +313,13 @@ def _syntax(error: yaml.YAMLError, lines: list[str], file: str) -> Problem:
     elif "${" in line:
         message = "write $name, not ${name}: braces begin a mapping (put Chaos Toolkit variables in quotes)"
     else:
-        first = getattr(error, "context_mark", None)
-        begun = first.line if first else mark.line
-        around = lines[begun : mark.line + 1]
-        for number, one in enumerate(around, begun + 1):
-            if odd := _LOOKALIKES.search(one):
-                return Problem(file, number, odd.start(1) + 1, f"invalid YAML{typo_hint(odd[1])}")
-        if any(re.search(r"\s#", one) for one in around):
+        context_mark = getattr(error, "context_mark", None)
+        first_line = context_mark.line if context_mark else mark.line
+        context_lines = lines[first_line : mark.line + 1]
+        for number, text in enumerate(context_lines, first_line + 1):
+            if lookalike := _LOOKALIKES.search(text):
+                return Problem(file, number, lookalike.start(1) + 1, f"invalid YAML{typo_hint(lookalike[1])}")
+        if any(re.search(r"\s#", text) for text in context_lines):
             message += " (a ' #' begins a comment: put text that has one in quotes)"
     return Problem(file, mark.line + 1, mark.column + 1, f"invalid YAML: {message}")
 

@@ -31,21 +31,21 @@ def run_time(index: JournalIndex, at: str | float) -> float:
     if isinstance(at, int | float) and isfinite(at):
         return index.start + at
     try:
-        moment = parse_moment(at)
-        offset_s = moment.sign * moment.plus.seconds(index.header.get("units") or {})
+        time_spec = parse_moment(at)
+        offset_s = time_spec.sign * time_spec.plus.seconds(index.header.get("units") or {})
     except (PydanticCustomError, KeyError):
         raise SelectionError(f"invalid time '{at}': {TIME_FORMS}") from None
-    return _anchor(index, moment) + offset_s
+    return _anchor(index, time_spec) + offset_s
 
 
-def _anchor(index: JournalIndex, moment: Moment) -> float:
-    if moment.anchor == "steady":
+def _anchor(index: JournalIndex, time_spec: Moment) -> float:
+    if time_spec.anchor == "steady":
         return index.start
-    if moment.anchor not in ("start", "end"):
-        raise SelectionError(f"invalid time '{moment}' for a stored run: {TIME_FORMS}")
-    trials = index.trials.values()
-    require_known("step", [moment.name], dict.fromkeys(n for t in trials for n in (t.step, t.name)))
-    named = [t for t in trials if moment.name in (t.step, t.name)]
-    if moment.anchor == "start":
-        return min(t.start for t in named)
-    return max(index.healing if t.end is None else t.end for t in named)
+    if time_spec.anchor not in ("start", "end"):
+        raise SelectionError(f"invalid time '{time_spec}' for a stored run: {TIME_FORMS}")
+    occurrences = index.trials.values()
+    require_known("step", [time_spec.name], dict.fromkeys(n for o in occurrences for n in (o.step, o.name)))
+    named = [o for o in occurrences if time_spec.name in (o.step, o.name)]
+    if time_spec.anchor == "start":
+        return min(o.start for o in named)
+    return max(index.healing if o.end is None else o.end for o in named)

@@ -316,8 +316,8 @@ class WorkloadHistory:
         """Return the mean CPU pressure in an interval, or 0 if none was reported."""
         first = bisect_left(self.busy, (start, 0.0))
         last = bisect_right(self.busy, (end, 1.0))
-        told = [share for _, share in self.busy[first : last + 1]]
-        return sum(told) / len(told) if told else 0.0
+        pressures = [pressure for _, pressure in self.busy[first : last + 1]]
+        return sum(pressures) / len(pressures) if pressures else 0.0
 
     def known_until(self, nodes: Iterable[str]) -> float:
         """Return the time up to which all outcomes are recorded; infinite for a whole journal."""

@@ -26,8 +26,12 @@ def inclusion(load: WorkloadHistory, within_s: float) -> Inclusion:
 
 
 def _add(load: WorkloadHistory, stream: Stream, within_s: float, columns: list[list[int]]) -> None:
-    came, after = (kept.get(stream.number, array("I")) for kept in (load.came, load.came_after))
-    came, after = (ms + array("I", bytes(4 * max(stream.sent - len(ms), 0))) for ms in (came, after))
+    found_ms, earliest_ms = (
+        by_stream.get(stream.number, array("I")) for by_stream in (load.came, load.came_after)
+    )
+    found_ms, earliest_ms = (
+        ms + array("I", bytes(4 * max(stream.sent - len(ms), 0))) for ms in (found_ms, earliest_ms)
+    )
     searched = any(result is True for result in (load.sought or {}).values())
     # Another node may have delayed the end of the read-back beyond its deadline.
     until = min(load.until, load.stopped + load.within + SEEN_S) if load.audits else load.until
@@ -36,13 +40,13 @@ def _add(load: WorkloadHistory, stream: Stream, within_s: float, columns: list[l
         b = min(stream.from_(load.at + second + 1), stream.sent)
         if a >= b:
             continue
-        unheard = stream.told.count(UNRECORDED, a, b)
-        told, found = stream.told[a:b].translate(_ACKNOWLEDGED), came[a:b]
-        limit, each = (stream.due(a) - load.at + within_s) * 1000, stream.every * 1000
-        open_ = sum(compress(map((0).__eq__, found), told))
-        surely = sum(compress(map(le, found, count(limit, each)), told)) - open_
-        maybe = sum(compress(map(le, after[a:b], count(limit, each)), told))
+        unrecorded = stream.told.count(UNRECORDED, a, b)
+        acked, found = stream.told[a:b].translate(_ACKNOWLEDGED), found_ms[a:b]
+        limit_ms, interval_ms = (stream.due(a) - load.at + within_s) * 1000, stream.every * 1000
+        not_found = sum(compress(map((0).__eq__, found), acked))
+        certain = sum(compress(map(le, found, count(limit_ms, interval_ms)), acked)) - not_found
+        possible = sum(compress(map(le, earliest_ms[a:b], count(limit_ms, interval_ms)), acked))
         if searched and stream.due(b - 1) + within_s + SEEN_S < until:
-            maybe -= open_  # The read-back lasted long enough to have found these writes.
-        for column, counted in zip(columns, (sum(told), surely, maybe, unheard), strict=True):
+            possible -= not_found  # The read-back lasted long enough to have found these writes.
+        for column, counted in zip(columns, (sum(acked), certain, possible, unrecorded), strict=True):
             column[second + 1] += counted

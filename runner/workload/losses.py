@@ -42,20 +42,24 @@ def _missing(load: WorkloadHistory) -> MissingWrites:
     return MissingWrites(lost, coming, unread, wrong)
 
 
-def _pending_writes(load: WorkloadHistory, reading: NodeReadBack, stream: Stream, lacks: Bitset) -> Bitset:
+def _pending_writes(load: WorkloadHistory, reading: NodeReadBack, stream: Stream, missing: Bitset) -> Bitset:
     """Return the missing writes that a node's chain has not had enough blocks or time to include."""
-    late = _too_late(lacks, stream, reading.passed(_inclusion_blocks(load)), load.timeout)
+    late = _too_late(missing, stream, reading.passed(_inclusion_blocks(load)), load.timeout)
     if not load.audits:
         return late
     late -= reading.before_audit.get(stream.number, Bitset())
     # A block that was confirmed elsewhere when the read-back began had all of 'find.within' to arrive.
-    began = load.until - load.within
-    came = load.came.get(stream.number, ())
+    audit_start = load.until - load.within
+    found_ms = load.came.get(stream.number, ())
     for other in load.read.values():
-        if late and other.heights and other.height(began) > (reading.audited_height or 0):
-            there = late & other.found.get(stream.number, Bitset())
-            late -= Bitset((n, n) for n in there if n < len(came) and 0 < came[n] < 1000 * (began - load.at))
-    return late | lacks & reading.unconfirmed.get(stream.number, Bitset())
+        if late and other.heights and other.height(audit_start) > (reading.audited_height or 0):
+            found_elsewhere = late & other.found.get(stream.number, Bitset())
+            late -= Bitset(
+                (n, n)
+                for n in found_elsewhere
+                if n < len(found_ms) and 0 < found_ms[n] < 1000 * (audit_start - load.at)
+            )
+    return late | missing & reading.unconfirmed.get(stream.number, Bitset())
 
 
 def _inclusion_blocks(load: WorkloadHistory) -> int:
@@ -103,11 +107,11 @@ class AffectedWrite:
 
 def affected_writes(load: WorkloadHistory, of: Mapping[str, WritesByStream]) -> Iterator[AffectedWrite]:
     """Yield the writes in ``of``, merging the streams by acknowledgement time."""
-    which = union(of)
-    streams = [s for s in load.streams.values() if s.number in which]
-    told = merge(*(_acknowledged(stream, which[stream.number]) for stream in streams))
-    for at, stream, number in told:
-        readers = (reader for reader, has in of.items() if number in has.get(stream, ()))
+    affected = union(of)
+    streams = [s for s in load.streams.values() if s.number in affected]
+    merged = merge(*(_acknowledged(stream, affected[stream.number]) for stream in streams))
+    for at, stream, number in merged:
+        readers = (reader for reader, writes in of.items() if number in writes.get(stream, ()))
         yield AffectedWrite(load.key(stream, number), load.nodes[stream], at, tuple(readers))
 
 

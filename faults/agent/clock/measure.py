@@ -50,18 +50,18 @@ class Mirror:
     """
 
     def __init__(self) -> None:
-        ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        parent_sock, child_sock = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         vdso.own_vdso()
         self.pid = os.fork()
         if self.pid == 0:
             try:
-                close_other_fds(theirs.fileno())
-                _serve_mirror(theirs)
+                close_other_fds(child_sock.fileno())
+                _serve_mirror(child_sock)
             finally:
                 os._exit(0)
-        theirs.close()
-        ours.settimeout(2)
-        self._socket = ours
+        child_sock.close()
+        parent_sock.settimeout(2)
+        self._socket = parent_sock
 
     def read(self, image: bytes) -> Reading:
         """Measure the clock offset that a process with this vDSO image sees now.

@@ -108,11 +108,11 @@ class TracerService:
 
     def measure(self, node: str, inode: int, pids: Iterable[int] | None = None) -> list[dict[str, Any]]:
         """Measure the current clock offset of each process of the node."""
-        known = self._nodes.get(node, ClockedNode())
-        follower = known.follower
-        asked = ClockedNode(inode or known.inode, frozenset(pids) if pids is not None else known.pids)
-        found = sorted({*self._processes(asked), *(follower.processes if follower else ())})
-        return self._measure_with_retry(found, follower.line if follower else None)
+        tracked = self._nodes.get(node, ClockedNode())
+        follower = tracked.follower
+        selection = ClockedNode(inode or tracked.inode, frozenset(pids) if pids is not None else tracked.pids)
+        node_pids = sorted({*self._processes(selection), *(follower.processes if follower else ())})
+        return self._measure_with_retry(node_pids, follower.line if follower else None)
 
     def close(self) -> dict[str, Any]:
         """Restore the clocks of all nodes."""
@@ -202,11 +202,11 @@ class TracerService:
         A process in the middle of an exec or fork is not patched until its ptrace stop is handled. Retries
         are limited per process (``_TRIES``) and in total (``_LOOKS``).
         """
-        rows, looks = [], _LOOKS
+        rows, total_retries = [], _LOOKS
         for pid in pids:
-            row, tries = self._measure(pid, line), _TRIES
-            while row and line and not offset_matches(row) and tries and looks:
-                tries, looks = tries - 1, looks - 1
+            row, retries = self._measure(pid, line), _TRIES
+            while row and line and not offset_matches(row) and retries and total_retries:
+                retries, total_retries = retries - 1, total_retries - 1
                 time.sleep(_LOOK_AGAIN_S)
                 self.pump()
                 row = self._measure(pid, line)
@@ -353,23 +353,23 @@ def run(requests: socket.socket, parent: int) -> None:
         service.end()
 
 
-def _serve(service: TracerService, row: bytes) -> dict[str, Any]:
+def _serve(service: TracerService, raw_request: bytes) -> dict[str, Any]:
     try:
-        asked = json.loads(row)
-        line = Line.read(asked["line"]) if asked.get("line") is not None else None
-        node, inode = asked.get("node", ""), asked.get("inode", 0)
+        request = json.loads(raw_request)
+        line = Line.read(request["line"]) if request.get("line") is not None else None
+        node, inode = request.get("node", ""), request.get("inode", 0)
         start = time.monotonic()
-        do = asked["do"]
-        if do == "set":
-            result: Any = service.set(node, inode, line, asked.get("pids"))
-        elif do == "adopt":
-            result = service.adopt(node, asked["pid"], line or Line())
-        elif do == "measure":
-            result = service.measure(node, inode, asked.get("pids"))
-        elif do == "close":
+        action = request["do"]
+        if action == "set":
+            result: Any = service.set(node, inode, line, request.get("pids"))
+        elif action == "adopt":
+            result = service.adopt(node, request["pid"], line or Line())
+        elif action == "measure":
+            result = service.measure(node, inode, request.get("pids"))
+        elif action == "close":
             result = service.close()
         else:
-            raise Refusal(f"unknown clock tracer request {do!r}")
+            raise Refusal(f"unknown clock tracer request {action!r}")
         if isinstance(result, dict):
             result["took_s"] = time.monotonic() - start
         return {"ok": result}

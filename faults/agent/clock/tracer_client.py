@@ -28,22 +28,22 @@ class Keeper:
     """
 
     def __init__(self) -> None:
-        ours, theirs = socket.socketpair()
-        parent = syscalls.pidfd_open(os.getpid())
+        parent_sock, child_sock = socket.socketpair()
+        parent_pidfd = syscalls.pidfd_open(os.getpid())
         self.pid = os.fork()
         if self.pid == 0:
-            code = 1
+            exit_code = 1
             try:
                 from faults.agent.clock.tracer import run
 
-                run(theirs, parent)
-                code = 0
+                run(child_sock, parent_pidfd)
+                exit_code = 0
             finally:
-                os._exit(code)
-        theirs.close()
-        os.close(parent)
-        self._socket: socket.socket | None = ours
-        self._answers = ours.makefile("rb")
+                os._exit(exit_code)
+        child_sock.close()
+        os.close(parent_pidfd)
+        self._socket: socket.socket | None = parent_sock
+        self._answers = parent_sock.makefile("rb")
         self._turn = threading.Lock()
 
     def set(

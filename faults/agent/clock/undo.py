@@ -31,45 +31,47 @@ def undo(record: Mapping[str, Any]) -> str | None:
     The work runs in a forked process, because other code that waits for children would consume the ptrace
     stops.
     """
-    told, tell = os.pipe2(os.O_CLOEXEC)
+    read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
     pid = os.fork()
     if pid == 0:
         try:
-            _restore(tell, record)
+            _restore(write_fd, record)
         except BaseException:
             traceback.print_exc()
         finally:
             os._exit(0)
-    os.close(tell)
+    os.close(write_fd)
     poll = select.poll()
-    poll.register(told, select.POLLIN)
+    poll.register(read_fd, select.POLLIN)
     if not poll.poll(_PATIENCE_S * 1000):
         os.kill(pid, signal.SIGKILL)
-    with open(told, "rb") as said:
-        answer = said.read()
+    with open(read_fd, "rb") as pipe:
+        output = pipe.read()
     os.waitpid(pid, 0)
-    if not answer:
+    if not output:
         return f"the clock of {record['node']} was not restored: the cleanup process exited early"
-    return "; ".join(json.loads(answer)) or None
+    return "; ".join(json.loads(output)) or None
 
 
 def _restore(tell: int, record: Mapping[str, Any]) -> None:
     from faults.agent.clock.tracer import TracerService
 
     signal.set_wakeup_fd(-1)
-    for number in (signal.SIGTERM, signal.SIGCHLD):
-        signal.signal(number, signal.SIG_DFL)
+    for signum in (signal.SIGTERM, signal.SIGCHLD):
+        signal.signal(signum, signal.SIG_DFL)
     close_other_fds(tell)
     service = TracerService()
     problems = [] if service.able else [service.why]
     for _ in range(_ROUNDS if service.able else 0):
-        bent = _patched_processes(int(record["inode"]))
-        ours = {p: t for p, t in bent.items() if not t or t == record["keeper"]}
-        free = [p for p, tracer in ours.items() if not tracer]
-        problems = [f"process {p} is still traced by the clock tracer ({t})" for p, t in ours.items() if t]
-        if not free:
+        patched = _patched_processes(int(record["inode"]))
+        restorable = {p: t for p, t in patched.items() if not t or t == record["keeper"]}
+        untraced = [p for p, tracer in restorable.items() if not tracer]
+        problems = [
+            f"process {p} is still traced by the clock tracer ({t})" for p, t in restorable.items() if t
+        ]
+        if not untraced:
             break
-        problems += service.set(str(record["node"]), int(record["inode"]), None, free)["problems"]
+        problems += service.set(str(record["node"]), int(record["inode"]), None, untraced)["problems"]
     service.end()
     os.write(tell, json.dumps(problems).encode())
 

@@ -177,19 +177,19 @@ class Target:
 
     def check(self) -> bool:
         """Return whether the vDSO is patched. Raises Refusal if it has any other modification."""
-        want = patch_plan()
+        plan = patch_plan()
         image = self.image()
-        if image == want.image:
+        if image == plan.image:
             return False
-        ours = image[want.cave : want.cave + len(MAGIC)] == MAGIC
-        if ours:
+        is_patched = image[plan.cave : plan.cave + len(MAGIC)] == MAGIC
+        if is_patched:
             image = self._undone(image)
-        if image != want.image:
-            at = next(i for i, (a, b) in enumerate(zip(image, want.image)) if a != b)
+        if image != plan.image:
+            at = next(i for i, (a, b) in enumerate(zip(image, plan.image)) if a != b)
             raise Refusal(
                 f"its vDSO differs from the kernel's at {at:#x}: a debugger or another tool has modified it"
             )
-        return ours
+        return is_patched
 
     def _header(self, image: bytes) -> tuple[int, list[tuple[int, bytes]]]:
         """Return the injected code's length and the original words that the jumps overwrote.

@@ -197,8 +197,8 @@ class AttachedNodes:
         for name, members in (self._nodes.members(nodes) if len(nodes) > 1 else {}).items():
             for member in members:
                 if member.pid in owner:
-                    who = f"{owner[member.pid]} and {name} have process {member.pid} ({member.comm})"
-                    raise ValueError(f"{who} in common: find each by a process or cgroup of its own")
+                    conflict = f"{owner[member.pid]} and {name} have process {member.pid} ({member.comm})"
+                    raise ValueError(f"{conflict} in common: find each by a process or cgroup of its own")
                 owner[member.pid] = name
 
 

@@ -47,8 +47,8 @@ def cgroup_path(way: str, name: str) -> str | None:
     return None
 
 
-def _shape(way: str, name: str) -> re.Pattern[str]:
-    if way == CONTAINER:
+def _shape(method: str, name: str) -> re.Pattern[str]:
+    if method == CONTAINER:
         return re.compile(rf"(.*[-:])?{re.escape(name)}(\.scope)?")
     return re.compile(rf"(.*-)?pod({re.escape(name)}|{re.escape(name.replace('-', '_'))})(\.slice)?")
 

@@ -37,25 +37,27 @@ def is_name(text: str) -> bool:
 
 def look_up(name: str) -> ContainerInfo:
     """Inspect the container that now has this name. Raises LookupError with the engines' errors."""
-    said = []
+    errors = []
     for engine in ENGINES:
         client = [engine, *_endpoint(engine)]
         try:
-            done = subprocess.run(
+            result = subprocess.run(
                 [*client, "container", "inspect", name],
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 timeout=_WITHIN_S,
                 check=False,
             )
-            if done.returncode == 0:
-                return _read(json.loads(done.stdout)[0], client)
-            said.append(f"{engine}: {_last(done.stderr)}")
+            if result.returncode == 0:
+                return _read(json.loads(result.stdout)[0], client)
+            errors.append(f"{engine}: {_last(result.stderr)}")
         except FileNotFoundError:
             continue
         except (OSError, subprocess.TimeoutExpired, ValueError, LookupError) as problem:
-            said.append(f"{engine}: {problem}")
-    raise LookupError(f"no container {name}: {'; '.join(said) or 'there is neither Docker nor Podman here'}")
+            errors.append(f"{engine}: {problem}")
+    raise LookupError(
+        f"no container {name}: {'; '.join(errors) or 'there is neither Docker nor Podman here'}"
+    )
 
 
 def stop_start_commands(container: ContainerInfo, name: str) -> dict[str, list[str]]:
@@ -87,5 +89,5 @@ def _read(raw: Mapping[str, Any], client: Sequence[str]) -> ContainerInfo:
     return ContainerInfo(str(raw["Id"]), client, log or None, bool(config.get("AutoRemove")))
 
 
-def _last(said: bytes) -> str:
-    return (said.decode(errors="replace").strip().splitlines() or ["no output"])[-1]
+def _last(output: bytes) -> str:
+    return (output.decode(errors="replace").strip().splitlines() or ["no output"])[-1]

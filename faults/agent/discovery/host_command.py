@@ -42,9 +42,9 @@ class CommandRun:
         os.close(self.pidfd)
         error = result_of(self._child.status)
         os.close(self._child.status)
-        said = os.pread(self._said, _MOST_SAID, 0).decode(errors="replace").strip().splitlines()
+        lines = os.pread(self._said, _MOST_SAID, 0).decode(errors="replace").strip().splitlines()
         os.close(self._said)
-        self.last_line = said[-1] if said else ""
+        self.last_line = lines[-1] if lines else ""
         if error or not code:
             return error
         return f"{' '.join(self._argv)}: {self.last_line or f'it ended with code {code}'}"
@@ -65,11 +65,11 @@ def host_ancestor() -> int | None:
 
     Returns None if there is none, which means that the agent runs directly on the host.
     """
-    ours = os.stat("/proc/self/ns/mnt").st_ino
+    own_namespace = os.stat("/proc/self/ns/mnt").st_ino
     pid = os.getppid()
     while pid > 0:
         try:
-            if os.stat(f"/proc/{pid}/ns/mnt").st_ino != ours:
+            if os.stat(f"/proc/{pid}/ns/mnt").st_ino != own_namespace:
                 return pid
             with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
                 pid = int(file.read(1024).rpartition(b")")[2].split()[1])

@@ -61,15 +61,15 @@ def read_description(raw: Mapping[str, Any]) -> Description:
         raise ValueError(
             f"node discovery needs exactly one of {', '.join(METHODS)}; got {sorted(raw) or 'nothing'}"
         )
-    way, value = next(iter(raw.items()))
+    method, value = next(iter(raw.items()))
     if not isinstance(value, str) or not value or "\0" in value:
-        raise ValueError(f"{way}: {value!r} is not a valid value for node discovery")
-    if way == "command":
+        raise ValueError(f"{method}: {value!r} is not a valid value for node discovery")
+    if method == "command":
         try:
             re.compile(value)
         except re.error as problem:
             raise ValueError(f"command: {value!r} is not a valid regular expression: {problem}") from None
-    return Description(way, value)
+    return Description(method, value)
 
 
 def find(what: Description, foreign: ExcludedProcesses) -> FoundProcesses:
@@ -101,26 +101,26 @@ def _process(pid: int, foreign: ExcludedProcesses, named_by: str) -> FoundProces
     return FoundProcesses(member, f"/proc/{pid}/ns/net")
 
 
-def _command(pattern: str, foreign: ExcludedProcesses) -> FoundProcesses:
-    known = all_processes(foreign)
-    wanted = re.compile(pattern)
-    lines = {pid: line for pid in known if (line := command_line(pid))}
+def _command(pattern: str, excluded: ExcludedProcesses) -> FoundProcesses:
+    processes = all_processes(excluded)
+    regex = re.compile(pattern)
+    lines = {pid: line for pid in processes if (line := command_line(pid))}
     try:
         with _cpu_time_limit(_SEARCH_S):
-            fits = {pid for pid, line in lines.items() if wanted.search(line)}
+            matches = {pid for pid, line in lines.items() if regex.search(line)}
     except TimeoutError:
         raise ValueError(
             f"command: matching {pattern!r} takes more than {_SEARCH_S:g} s; simplify the pattern"
         ) from None
-    roots = sorted(pid for pid in fits if not _has_ancestor(pid, fits, known))
+    roots = sorted(pid for pid in matches if not _has_ancestor(pid, matches, processes))
     if not roots:
         raise NotFound(f"no process has a command line that matches {pattern!r}")
     if len(roots) > 1:
-        who = ", ".join(f"{pid} ({known[pid].comm})" for pid in roots[:8])
+        listing = ", ".join(f"{pid} ({processes[pid].comm})" for pid in roots[:8])
         raise ValueError(
-            f"{pattern!r} matches {len(roots)} processes: {who}; make the pattern match only one"
+            f"{pattern!r} matches {len(roots)} processes: {listing}; make the pattern match only one"
         )
-    return FoundProcesses(known[roots[0]], f"/proc/{roots[0]}/ns/net")
+    return FoundProcesses(processes[roots[0]], f"/proc/{roots[0]}/ns/net")
 
 
 @contextlib.contextmanager
@@ -199,17 +199,17 @@ def _group_folder(name: str) -> str | None:
     return None
 
 
-def _container_or_pod(way: str, name: str, foreign: ExcludedProcesses) -> FoundProcesses:
-    one = name
-    if way == CONTAINER and container_engines.is_name(name):
+def _container_or_pod(method: str, name: str, excluded: ExcludedProcesses) -> FoundProcesses:
+    identifier = name
+    if method == CONTAINER and container_engines.is_name(name):
         try:
-            one = container_engines.look_up(name).id
+            identifier = container_engines.look_up(name).id
         except LookupError as problem:
             raise NotFound(str(problem)) from None
-    folder = cgroup_path(way, one)
+    folder = cgroup_path(method, identifier)
     if folder is None:
-        raise NotFound(f"no {way} {name} runs on this host")
-    return find_in(way, folder, foreign)
+        raise NotFound(f"no {method} {name} runs on this host")
+    return find_in(method, folder, excluded)
 
 
 def find_in(way: str, folder: str, foreign: ExcludedProcesses) -> FoundProcesses:
@@ -218,15 +218,15 @@ def find_in(way: str, folder: str, foreign: ExcludedProcesses) -> FoundProcesses
     if not members and not sandbox:
         raise NotFound(f"no process runs in the {way} of {folder}")
     main = members[0] if members else None
-    keeper = sandbox or members[0]
-    return FoundProcesses(main, f"/proc/{keeper.pid}/ns/net", folder, sandbox)
+    netns_holder = sandbox or members[0]
+    return FoundProcesses(main, f"/proc/{netns_holder.pid}/ns/net", folder, sandbox)
 
 
-def _unit(name: str, foreign: ExcludedProcesses) -> FoundProcesses:
+def _unit(name: str, excluded: ExcludedProcesses) -> FoundProcesses:
     if not os.path.isdir(_SYSTEMD):
         raise NotFound(f"the unit {name} cannot be looked up: systemd is not running on this host")
     try:
-        said = subprocess.run(
+        result = subprocess.run(
             ["systemctl", "show", "--property=ControlGroup", "--value", "--", name],
             capture_output=True,
             text=True,
@@ -235,10 +235,12 @@ def _unit(name: str, foreign: ExcludedProcesses) -> FoundProcesses:
         )
     except (OSError, subprocess.TimeoutExpired) as problem:
         raise NotFound(f"the unit {name} cannot be looked up: {problem}") from None
-    group = said.stdout.strip()
+    group = result.stdout.strip()
     if not group:
-        raise NotFound(f"the systemd unit {name} is not running: {said.stderr.strip() or 'it has no cgroup'}")
-    return _cgroup(group, foreign)
+        raise NotFound(
+            f"the systemd unit {name} is not running: {result.stderr.strip() or 'it has no cgroup'}"
+        )
+    return _cgroup(group, excluded)
 
 
 _FINDERS: Mapping[str, Callable[[str, ExcludedProcesses], FoundProcesses]] = {

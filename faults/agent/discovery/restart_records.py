@@ -44,13 +44,13 @@ class RestartRecord:
     def record_undo(self) -> None:
         """Write the undo record before the node is killed. Raises OSError."""
         if self._number is None:
-            who = self.identity._asdict() if self.identity else None
-            place = {
+            identity = self.identity._asdict() if self.identity else None
+            location = {
                 "inode": self._place.inode,
                 "shared": self._place.shared,
                 "find": list(self._place.what),
             }
-            fields: dict[str, Any] = {**self._how, **place, "identity": who}
+            fields: dict[str, Any] = {**self._how, **location, "identity": identity}
             self._number = self._undo.record_undo("down", node=self._place.name, **fields)
 
     def follow(self) -> None:
@@ -114,14 +114,14 @@ def undo_kill(record: Mapping[str, Any]) -> str | None:
             return None
         if not record["shared"] and members([inode], ExcludedProcesses())[inode]:
             return None
-        who = record.get("identity")
+        identity = record.get("identity")
         child = spawn(
             record["argv"],
             env=record["env"],
             cwd=record["cwd"],
             stdio=Stdio(None, record["log"], record["log"]),
             namespace=namespace,
-            identity=Identity(**who) if who else None,
+            identity=Identity(**identity) if identity else None,
         )
     finally:
         os.close(namespace)

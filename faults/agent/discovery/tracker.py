@@ -243,30 +243,30 @@ class NodeTracker:
             if node.revival and not node.unwanted:
                 node.revival.capture_identity(main)
 
-    def _detect_supervisor(self, node: Node, strangers: list[Member], members: list[Member]) -> None:
+    def _detect_supervisor(self, node: Node, new_members: list[Member], members: list[Member]) -> None:
         """Detect a supervisor that restarts a killed node, even one that the agent also restarts."""
-        if not strangers or not node.forked:
+        if not new_members or not node.forked:
             return
-        began = min(map(start_time, strangers))
+        started_at = min(map(start_time, new_members))
         if node.unwanted or node.ended_at is not None:
-            node.supervisor_s = max(0.0, began - (node.ended_at or began))
-        elif any(m.parent == node.supervisor and command_line(m.pid) == node.command for m in strangers):
+            node.supervisor_s = max(0.0, started_at - (node.ended_at or started_at))
+        elif any(m.parent == node.supervisor and command_line(m.pid) == node.command for m in new_members):
             # The supervisor restarted the node after the agent did. Two instances would harm the node and the
             # supervisor would keep retrying, so kill the agent's instance. The command line is compared
             # because the supervisor may also run unrelated programs.
             node.supervisor_s = _SLOW_S
-            for ours in (m.pid for m in members if (m.pid, m.parent) == (node.pid, self._us)):
+            for own_pid in (m.pid for m in members if (m.pid, m.parent) == (node.pid, self._us)):
                 node.expected, node.released_at = True, now()
                 with contextlib.suppress(ProcessLookupError):
-                    os.killpg(ours, signal.SIGKILL)
+                    os.killpg(own_pid, signal.SIGKILL)
 
-    def _apply(self, node: Node, strangers: list[Member], why: str, *, moved: bool, held: bool) -> None:
+    def _apply(self, node: Node, new_members: list[Member], why: str, *, moved: bool, held: bool) -> None:
         """Apply the active faults to new processes or namespaces, then emit a ``place`` event."""
-        looked = self._looked_at.get(node.name)
-        born = [start_time(m) for m in strangers]
-        since = min(born, default=looked or now())
-        if moved and looked:  # without an earlier poll, the leak counts from the start of the process
-            since = max(looked, since)
+        polled_at = self._looked_at.get(node.name)
+        start_times = [start_time(m) for m in new_members]
+        since = min(start_times, default=polled_at or now())
+        if moved and polled_at:  # without an earlier poll, the leak counts from the start of the process
+            since = max(polled_at, since)
         left = 1
 
         def done(_: object = None) -> None:
@@ -275,13 +275,13 @@ class NodeTracker:
             if not left:
                 self._emit_location(node, why, max(0.0, now() - since) if held else 0.0)
 
-        if node.want.status in (DOWN, PAUSED) and strangers and node.task is None and not node.starting:
+        if node.want.status in (DOWN, PAUSED) and new_members and node.task is None and not node.starting:
             left += 1
             self._nodes.reapply_status(node, since, done)
-        if self._clocks.holds(node.name) and strangers:
+        if self._clocks.holds(node.name) and new_members:
             left += 1
             self._clocks.follow(node, done)
-        if moved or strangers:
+        if moved or new_members:
             self._timeline.follow(node.name)
         done()
 

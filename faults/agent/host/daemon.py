@@ -57,23 +57,23 @@ def start(folder: StateFolder, run: str, owner: str) -> str:
 
     Returns ``up``, ``held`` (another process has locked the folder) or an error message. Raises OSError.
     """
-    told, tell = os.pipe2(os.O_CLOEXEC)
+    read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
     pid = os.fork()
     if pid == 0:
         try:
-            os.close(told)
+            os.close(read_fd)
             os.setsid()
             if os.fork() == 0:
-                _run_daemon(folder, run, owner, tell)
+                _run_daemon(folder, run, owner, write_fd)
         except BaseException:
             traceback.print_exc()
         finally:
             os._exit(0)
-    os.close(tell)
+    os.close(write_fd)
     os.waitpid(pid, 0)
-    with open(told, "rb") as said:
+    with open(read_fd, "rb") as pipe:
         return (
-            said.read(4096).decode(errors="replace").strip() or f"the agent exited; see {folder.name}/{LOG}"
+            pipe.read(4096).decode(errors="replace").strip() or f"the agent exited; see {folder.name}/{LOG}"
         )
 
 
@@ -122,8 +122,8 @@ class Daemon:
         self._watcher = watchdog.start(folder, run)
         self._undo = UndoLog(folder.path)
         self._left = watchdog.undo_open(folder, self._undo, "agent", _UNDO_WITHIN_S)
-        keeper, no_keeper = start_clock_tracer()
-        eye, no_eye = start_monitor()
+        tracer, tracer_error = start_clock_tracer()
+        monitor_fd, monitor_error = start_monitor()
         raise_limits()
         from faults.agent.server import Server
 
@@ -137,10 +137,10 @@ class Daemon:
             self._channel,
             rootless=False,
             undo=self._undo,
-            keeper=keeper,
-            no_keeper=no_keeper,
-            eye=eye,
-            no_eye=no_eye,
+            keeper=tracer,
+            no_keeper=tracer_error,
+            eye=monitor_fd,
+            no_eye=monitor_error,
             run=run,
             claims=Claims(folder, self._claim),
         )
@@ -197,9 +197,9 @@ class Daemon:
         return listener
 
     def _greeting(self, hello: Mapping[str, Any]) -> Mapping[str, Any]:
-        above = self._server.foreign.serve(self._channel.peer)
-        said = hello.get("process")
-        self._runner = next((p for p in above.items() if list(p) == said), self._runner)
+        ancestors = self._server.foreign.serve(self._channel.peer)
+        runner_process = hello.get("process")
+        self._runner = next((p for p in ancestors.items() if list(p) == runner_process), self._runner)
         if hello.get("owner"):
             self._holder["owner"] = str(hello["owner"])
             self._claim(self._nodes)

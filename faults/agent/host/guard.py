@@ -34,21 +34,21 @@ def daemon(folder: str) -> int:
 
 def guard(folder: str, patience_s: float, first_s: float) -> None:
     """Block until the container may exit."""
-    ending = {signal.SIGTERM, signal.SIGINT}
-    signal.pthread_sigmask(signal.SIG_BLOCK, ending)
+    stop_signals = {signal.SIGTERM, signal.SIGINT}
+    signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # as PID 1, reap orphans automatically
-    until = time.monotonic() + first_s
-    while not signal.sigtimedwait(ending, min(POLL_S, patience_s / 4)):
+    deadline = time.monotonic() + first_s
+    while not signal.sigtimedwait(stop_signals, min(POLL_S, patience_s / 4)):
         if daemon(folder):
-            until = time.monotonic() + patience_s
-        elif time.monotonic() > until:
+            deadline = time.monotonic() + patience_s
+        elif time.monotonic() > deadline:
             return
-    until = time.monotonic() + HEAL_WITHIN_S
-    told = 0
-    while (pid := daemon(folder)) and time.monotonic() < until:
-        if pid != told:
+    deadline = time.monotonic() + HEAL_WITHIN_S
+    signalled_pid = 0
+    while (pid := daemon(folder)) and time.monotonic() < deadline:
+        if pid != signalled_pid:
             os.kill(pid, signal.SIGTERM)
-        told = pid
+        signalled_pid = pid
         time.sleep(0.05)
 
 

@@ -45,21 +45,21 @@ def heal(path: str, within: str | None = None) -> dict[str, Any]:
     that directory. Raises FolderError, TimeoutError or OSError.
     """
     result: dict[str, Any] = {"undone": [], "left": [], "holder": None}
-    held: list[Record] = []
+    open_records: list[Record] = []
     try:
         folder = StateFolder(path, make=False)
         if within is not None and not was_used_within(folder, within):
             return result
-        lock = _acquire_lock(folder, held)
+        lock = _acquire_lock(folder, open_records)
     except FileNotFoundError:  # also raised if the holder exits meanwhile and removes the folder
-        return {**result, "undone": held}
+        return {**result, "undone": open_records}
     if not isinstance(lock, Lock):
         return {**result, "holder": lock}
     undo = UndoLog(folder.path)
     result["left"] = undo_open(folder, undo, "heal")
-    told = folder.rows(UNDONE)
-    known = {record.get("n") for record in (*told, *result["left"])}
-    result["undone"] = [*(record for record in held if record["n"] not in known), *told]
+    undone = folder.rows(UNDONE)
+    reported = {record.get("n") for record in (*undone, *result["left"])}
+    result["undone"] = [*(record for record in open_records if record["n"] not in reported), *undone]
     for name in (UNDONE, EVENTS, SOCKET):  # this discards events that no client collected
         folder.remove(name)
     if not undo.open():

@@ -39,13 +39,13 @@ class Claims:
 
         Claims are published before checking, so two concurrent daemons cannot both miss a conflict.
         """
-        before, rows = self._told, [_row(p) for p in places]
+        previous, rows = self._told, [_row(p) for p in places]
         self._publish(rows)
         for holder in self._others():
-            for mine in rows:
-                if any(_conflicts(mine, theirs) for theirs in holder["nodes"]):
-                    self._publish(before)
-                    raise ClaimConflict(f"{mine['name']} is in use by another run: {lock_message(holder)}")
+            for claim in rows:
+                if any(_conflicts(claim, other) for other in holder["nodes"]):
+                    self._publish(previous)
+                    raise ClaimConflict(f"{claim['name']} is in use by another run: {lock_message(holder)}")
 
     def follow(self, places: Iterable[NodeLocation]) -> None:
         """Update this run's exclusive claims on nodes after those nodes have moved."""

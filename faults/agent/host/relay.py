@@ -26,13 +26,13 @@ class RelayError(Exception):
 
 def relay(folder: StateFolder, run: str, owner: str) -> None:
     """Relay until either side ends. Raises RelayError."""
-    until = time.monotonic() + _PATIENCE_S
-    said = b""
+    deadline = time.monotonic() + _PATIENCE_S
+    pending = b""
     while True:
-        with _connect_or_start(folder, run, owner, until) as sock:
-            said, answered = _pump(sock, said)
+        with _connect_or_start(folder, run, owner, deadline) as sock:
+            pending, finished = _pump(sock, pending)
         # An exiting daemon may accept the connection and never reply; then resend to a new daemon.
-        if answered or time.monotonic() > until:
+        if finished or time.monotonic() > deadline:
             return
 
 
@@ -73,36 +73,38 @@ def connect(folder: StateFolder) -> socket.socket | None:
     return sock
 
 
-def _pump(sock: socket.socket, said: bytes) -> tuple[bytes, bool]:
+def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
     """Relay one connection. Return the input to resend if no reply came, and whether to stop."""
-    answered, open_input, until = False, True, None
+    replied, stdin_open, deadline = False, True, None
     poll = select.poll()
     poll.register(0, select.POLLIN)
     poll.register(sock, select.POLLIN)
     try:
-        sock.sendall(said)
+        sock.sendall(pending)
         while True:
-            ready = dict(poll.poll(None if until is None else max(0.0, until - time.monotonic()) * 1000))
-            if not ready and until is not None:
+            ready = dict(
+                poll.poll(None if deadline is None else max(0.0, deadline - time.monotonic()) * 1000)
+            )
+            if not ready and deadline is not None:
                 return b"", True
             if sock.fileno() in ready:
-                block = sock.recv(_BLOCK)
-                if not block:
-                    return said, answered or not open_input or len(said) > _MOST_SAID
-                answered, said = True, b""
-                _write(block)
+                chunk = sock.recv(_BLOCK)
+                if not chunk:
+                    return pending, replied or not stdin_open or len(pending) > _MOST_SAID
+                replied, pending = True, b""
+                _write(chunk)
             elif 0 in ready:
-                block = os.read(0, _BLOCK)
-                if not block:
-                    open_input, until = False, time.monotonic() + _LAST_WORDS_S
+                chunk = os.read(0, _BLOCK)
+                if not chunk:
+                    stdin_open, deadline = False, time.monotonic() + _LAST_WORDS_S
                     poll.unregister(0)
                     sock.shutdown(socket.SHUT_WR)
                     continue
-                if not answered:
-                    said += block
-                sock.sendall(block)
+                if not replied:
+                    pending += chunk
+                sock.sendall(chunk)
     except ConnectionError:  # from the socket; ``_write`` exits if the client closed stdout
-        return said, answered or not open_input or len(said) > _MOST_SAID
+        return pending, replied or not stdin_open or len(pending) > _MOST_SAID
 
 
 def _write(block: bytes) -> None:

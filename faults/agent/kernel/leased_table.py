@@ -47,8 +47,8 @@ class LeasedTable:
 
     def foreign_owner(self) -> str | None:
         """Return the owner of a conflicting table with the same name, or None if there is none."""
-        whose = self.nft.table_comment(self._name, family=FAMILY)
-        return None if whose in (None, self._note) else whose or "unknown owner"
+        owner = self.nft.table_comment(self._name, family=FAMILY)
+        return None if owner in (None, self._note) else owner or "unknown owner"
 
     def make(self, commands: Sequence[bytes], left_s: float) -> None:
         """Recreate the table from these commands, with ``left_s`` seconds of lease remaining."""

@@ -159,8 +159,8 @@ def error_of(body: bytes) -> OSError | None:
     code = -struct.unpack_from("=i", body)[0]
     if not code:
         return None
-    said = attributes(body[20:]).get(1, b"").rstrip(b"\0").decode(errors="replace")
-    return OSError(code, os.strerror(code) + (f" ({said})" if said else ""))
+    detail = attributes(body[20:]).get(1, b"").rstrip(b"\0").decode(errors="replace")
+    return OSError(code, os.strerror(code) + (f" ({detail})" if detail else ""))
 
 
 def _link_header(index: int = 0, flags: int = 0, change: int = 0) -> bytes:

@@ -253,16 +253,16 @@ def elements(
 ) -> list[bytes]:
     """Add elements to a set or pairs to a map. They expire after ``timeout_ms`` unless it is 0."""
     items: list[bytes] = []
-    life = attr(4, _be64(timeout_ms)) if timeout_ms else b""
+    timeout_attr = attr(4, _be64(timeout_ms)) if timeout_ms else b""
     if isinstance(what, Mapping):
         for key, value in what.items():
-            items.append(nest(1, nest(1, attr(1, key)), nest(2, attr(1, value)), life))
+            items.append(nest(1, nest(1, attr(1, key)), nest(2, attr(1, value)), timeout_attr))
     else:
-        items.extend(nest(1, nest(1, attr(1, key)), life) for key in what)
-    head = attr(1, text(of)) + attr(2, text(name))
+        items.extend(nest(1, nest(1, attr(1, key)), timeout_attr) for key in what)
+    header = attr(1, text(of)) + attr(2, text(name))
     step = _ELEMENTS_PER_MESSAGE
     return [
-        _command(_NEWSETELEM, CREATE, head + nest(3, *items[i : i + step]), family)
+        _command(_NEWSETELEM, CREATE, header + nest(3, *items[i : i + step]), family)
         for i in range(0, len(items), step)
     ]
 

@@ -28,12 +28,12 @@ def serve(connection: socket.socket, parent: int | None = None) -> None:
     inherited the socket and so prevent EOF.
     """
     loop = MonitorLoop()
-    eye = Monitor(loop, connection)
+    monitor = Monitor(loop, connection)
     if parent is not None:
         loop.watch(parent, select.EPOLLIN, lambda _: loop.stop())
     try:
         loop.run()
     finally:
-        eye.close()
+        monitor.close()
         connection.close()
         loop.close()

@@ -146,8 +146,8 @@ class Monitor:
 
     def _do_processes(self, request: Request) -> None:
         at = monotonic()
-        seen = summarize_processes(self._nodes.select(request.fields.get("nodes")), self._nodes.home)
-        request.ok({"at": at, "nodes": {n: look.state for n, look in seen.items()}})
+        summaries = summarize_processes(self._nodes.select(request.fields.get("nodes")), self._nodes.home)
+        request.ok({"at": at, "nodes": {n: summary.state for n, summary in summaries.items()}})
 
     def _do_survey(self, request: Request) -> None:
         arrived = self._survey.step(request.fields["pairs"])
@@ -260,10 +260,12 @@ class Monitor:
 
     def _do_logs(self, request: Request) -> None:
         limit_s = float(request.fields.get("limit_s", "inf"))
-        asked = monotonic()
+        requested_at = monotonic()
 
         def reply(at: float) -> None:
-            excerpts = {"excerpts": self._tail.excerpts(asked)} if request.fields.get("excerpts") else {}
+            excerpts = (
+                {"excerpts": self._tail.excerpts(requested_at)} if request.fields.get("excerpts") else {}
+            )
             request.ok({"at": at, **excerpts})
 
         self._loop.task(self._tail.read(limit_s), reply, request.failed)

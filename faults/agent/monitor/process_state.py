@@ -128,35 +128,35 @@ def _of_listed(node: WatchedNode) -> ProcessSummary:
 
 
 def _in_group(node: WatchedNode) -> ProcessSummary:
-    look = _NOBODY
+    summary = _NOBODY
     for pid in pids_in(node.group):
         if pid != node.sandbox:
             with contextlib.suppress(OSError):
-                look = _add_process(look, str(pid))
-    return look
+                summary = _add_process(summary, str(pid))
+    return summary
 
 
-def _add_process(look: ProcessSummary, pid: str) -> ProcessSummary:
+def _add_process(summary: ProcessSummary, pid: str) -> ProcessSummary:
     """Add a process to a summary, unless it is excluded. Raises OSError if it has exited."""
     if os.getsid(int(pid)) == os.getsid(0):
-        return look
-    file = os.open(f"/proc/{pid}/stat", _READ)  # in half the time of a file object
+        return summary
+    fd = os.open(f"/proc/{pid}/stat", _READ)  # in half the time of a file object
     try:
-        stat = os.read(file, _MOST_STAT)
+        stat = os.read(fd, _MOST_STAT)
     finally:
-        os.close(file)
-    now, started = _add_stat(look, stat)
-    return look if now != look and _is_auxiliary(pid, started) else now
+        os.close(fd)
+    updated, started = _add_stat(summary, stat)
+    return summary if updated != summary and _is_auxiliary(pid, started) else updated
 
 
-def _add_stat(look: ProcessSummary, stat: bytes) -> tuple[ProcessSummary, int]:
+def _add_stat(summary: ProcessSummary, stat: bytes) -> tuple[ProcessSummary, int]:
     """Add a ``/proc/PID/stat`` line to a summary. Also return the process's start time."""
     fields = stat[stat.rindex(b")") + 2 :].split(None, 20)
     letter, started = fields[0], int(fields[19])
     if letter in b"ZX" or _MAKING in stat:
-        return look, started
-    state = STOPPED if letter in b"Tt" and look.state != RUNNING else RUNNING
-    return ProcessSummary(state, started if look.oldest is None else min(started, look.oldest)), started
+        return summary, started
+    state = STOPPED if letter in b"Tt" and summary.state != RUNNING else RUNNING
+    return ProcessSummary(state, started if summary.oldest is None else min(started, summary.oldest)), started
 
 
 def _close_cached(pid: str) -> None:

@@ -80,14 +80,14 @@ class _Target:
         entry = self.entry
         if self.exchange is not None or now < self.next - every / 2:
             return None
-        question = entry.question
+        query = entry.question
         if entry.by_height:
             if self.told is None or self.outcome is not None:
                 return None
-            (self.height, question), self.told = self.told, None
+            (self.height, query), self.told = self.told, None
         if entry.every is not None:
             self.next = max(self.next, now - entry.every) + entry.every
-        return question
+        return query
 
 
 class RoundObserver:
@@ -158,14 +158,14 @@ class RoundObserver:
         Raises Refused, in which case nothing changes.
         """
         targets = {t.key: t for t in self._targets if t.entry.by_height}
-        asked = {
+        queries = {
             key: (height, targets[key].entry.of(height, (calls or {}).get(key)))
             for key, height in of.items()
             if key in targets
         }
-        for key, told in asked.items():
-            targets[key].told = told
-        return [key for key in of if key not in asked]
+        for key, height_query in queries.items():
+            targets[key].told = height_query
+        return [key for key in of if key not in queries]
 
     def amend(self, of: Mapping[str, Mapping[str, Any]]) -> None:
         """Replace fields of the queries with these keys. Raises Refused, in which case nothing changes."""
@@ -242,21 +242,21 @@ class RoundObserver:
 
         self._sweeper.scan(None, lambda _: end(None), lambda error: end(str(error)))
 
-    def _query(self, this: int) -> None:
-        wanted = self._wanted
-        assert wanted is not None
+    def _query(self, round_id: int) -> None:
+        config = self._wanted
+        assert config is not None
         for target in self._targets:
-            question = target.due(self._due, wanted.every)
-            if question is not None:
+            query = target.due(self._due, config.every)
+            if query is not None:
                 self._left += 1
-                timeout = target.entry.timeout or wanted.timeout
+                timeout = target.entry.timeout or config.timeout
                 target.sent = self._began
-                exchange = self._asker.ask(question, timeout, self._settled(this, target))
+                exchange = self._asker.ask(query, timeout, self._settled(round_id, target))
                 target.exchange = exchange if exchange.done is not None else None  # may fail immediately
             elif target.exchange is not None and not target.entry.seldom:
                 self._left += 1
-                target.exchange.done = self._settled(this, target)
-        self._in(this)
+                target.exchange.done = self._settled(round_id, target)
+        self._in(round_id)
 
     def _settled(self, this: int, target: _Target) -> Callable[[QueryResult], None]:
         def settle(outcome: QueryResult) -> None:
@@ -306,38 +306,38 @@ class RoundObserver:
         """Collect the query outcomes since the last sample."""
         answers: dict[str, bool | str] = {}
         bodies: dict[str, str] = {}
-        stamps: dict[str, float] = {}
-        asked: dict[str, int | str] = {}
-        sent: dict[str, float] = {}
+        timestamps: dict[str, float] = {}
+        heights: dict[str, int | str] = {}
+        sent_at: dict[str, float] = {}
         for target in self._targets:
             outcome, target.outcome = target.outcome, None
             if outcome is None:
                 continue
             answers[target.key] = _answers(outcome)
             if target.outcome_sent < self._began:
-                sent[target.key] = target.outcome_sent
+                sent_at[target.key] = target.outcome_sent
             if target.height is not None:
-                asked[target.key] = target.height
+                heights[target.key] = target.height
                 target.body = None
             body = target.entry.filter_lines(outcome.body)
             if outcome.status and body != target.body:
                 target.body = body
                 bodies[target.key] = body.decode("utf-8", "replace")
-                stamps[target.key] = outcome.at
-        told = {"answers": answers, "bodies": bodies, "stamps": stamps}
-        return {**told, **({"asked": asked} if asked else {}), **({"sent": sent} if sent else {})}
+                timestamps[target.key] = outcome.at
+        fields = {"answers": answers, "bodies": bodies, "stamps": timestamps}
+        return {**fields, **({"asked": heights} if heights else {}), **({"sent": sent_at} if sent_at else {})}
 
     def _changed_processes(self) -> dict[str, Any]:
-        before, self._processes = self._processes, self._seen
-        changed = {n: look for n, look in self._seen.items() if before.get(n) != look}
+        previous, self._processes = self._processes, self._seen
+        changed = {n: summary for n, summary in self._seen.items() if previous.get(n) != summary}
         if changed:
             self.mark_changed()
             for target in self._targets:  # responses from before a restart are void
-                if target.entry.node in changed and target.entry.node in before:
+                if target.entry.node in changed and target.entry.node in previous:
                     target.next = self._due
         return {
-            "processes": {n: look.state for n, look in changed.items()},
-            "born": {n: look.start_time() for n, look in changed.items()},
+            "processes": {n: summary.state for n, summary in changed.items()},
+            "born": {n: summary.start_time() for n, summary in changed.items()},
         }
 
     def _is_unread(self) -> bool:

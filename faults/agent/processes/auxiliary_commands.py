@@ -46,13 +46,13 @@ class Command:
         """Start the program asynchronously. Raises OSError if opening the log or forking fails."""
         if log:
             self._log = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
-        self._pipe, theirs = os.pipe2(os.O_CLOEXEC)
+        self._pipe, write_fd = os.pipe2(os.O_CLOEXEC)
         null = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC)
         try:
-            outputs = (theirs, self._log if self._log >= 0 else null)
+            outputs = (write_fd, self._log if self._log >= 0 else null)
             child = spawn(argv, env={**env, **_BESIDE}, cwd=cwd, stdio=outputs, namespace=namespace)
         finally:
-            os.close(theirs)
+            os.close(write_fd)
             os.close(null)
         self._foreign.sessions.add(child.pid)
         os.set_blocking(self._pipe, False)
@@ -77,9 +77,9 @@ class Command:
     def _on_timeout(self, child: Child, argv: Sequence[str], timeout: float) -> None:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(child.pid, signal.SIGKILL)
-        said = f"{argv[0]} did not exit within {timeout:g} s"
-        answer, self._answer = self._answer, lambda *_: None
-        answer(None, said)
+        error = f"{argv[0]} did not exit within {timeout:g} s"
+        reply, self._answer = self._answer, lambda *_: None
+        reply(None, error)
 
     def _ended(self, child: Child) -> None:
         code = _reap(self._loop, self._foreign, child)

@@ -72,18 +72,20 @@ def spawn(
     ``identity`` sets its user and cgroups, which default to the agent's. ``host`` is a PID whose namespaces
     it enters. ``first`` and then ``intercept`` run in the child before the identity changes.
     """
-    told, tell = os.pipe2(os.O_CLOEXEC)
-    waits, gate = os.pipe2(os.O_CLOEXEC) if held else (None, None)
+    read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
+    wait_fd, gate_fd = os.pipe2(os.O_CLOEXEC) if held else (None, None)
     pid = os.fork()
     if pid == 0:
-        os.close(told)
-        if gate is not None:
-            os.close(gate)
-        _exec_child(argv, env, cwd, stdio, namespace, waits, keep, identity, host, first, intercept, tell)
-    os.close(tell)
-    if waits is not None:
-        os.close(waits)
-    return Child(pid, syscalls.pidfd_open(pid), told, gate)
+        os.close(read_fd)
+        if gate_fd is not None:
+            os.close(gate_fd)
+        _exec_child(
+            argv, env, cwd, stdio, namespace, wait_fd, keep, identity, host, first, intercept, write_fd
+        )
+    os.close(write_fd)
+    if wait_fd is not None:
+        os.close(wait_fd)
+    return Child(pid, syscalls.pidfd_open(pid), read_fd, gate_fd)
 
 
 def _exec_child(
@@ -186,7 +188,7 @@ def _open(stdio: Stdio | tuple[int, int]) -> None:
 
 def result_of(status: int) -> str | None:
     """Read a child's status pipe to EOF. Return the error message, or None if exec succeeded."""
-    said = b""
-    while block := os.read(status, 4096):
-        said += block
-    return said.decode(errors="replace") or None
+    output = b""
+    while chunk := os.read(status, 4096):
+        output += chunk
+    return output.decode(errors="replace") or None

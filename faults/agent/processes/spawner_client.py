@@ -43,27 +43,27 @@ class Spawner:
 
     def start(self, argv: Sequence[str], env: Mapping[str, str], cwd: str | None, log: str | None) -> None:
         """Start the program; raises OSError with the reason where it cannot be run."""
-        ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM)
-        with theirs:
-            number = theirs.fileno()
+        parent_sock, child_sock = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM)
+        with child_sock:
+            child_fd = child_sock.fileno()
             child = spawn(
                 argv,
-                env={**env, FD_NAME: str(number)},
+                env={**env, FD_NAME: str(child_fd)},
                 cwd=cwd,
                 stdio=Stdio(None, log, log),
                 namespace=None,
-                keep=number,
+                keep=child_fd,
             )
         error = result_of(child.status)
         os.close(child.status)
         if error:
-            ours.close()
+            parent_sock.close()
             os.waitpid(child.pid, 0)
             os.close(child.pidfd)
             raise OSError(error)
         self.pid = child.pid
-        self._socket = ours
-        LineReader(self._loop, ours.fileno(), self._line, self._end)
+        self._socket = parent_sock
+        LineReader(self._loop, parent_sock.fileno(), self._line, self._end)
         self._loop.when_readable(child.pidfd, lambda: self._reap(child.pid, child.pidfd))
 
     def ask(self, node: Node, forked: Forked) -> None:
@@ -71,7 +71,7 @@ class Spawner:
         if self._socket is None:
             forked(0, None, f"{node.name}: the spawner {self._name} has exited (see its log)")
             return
-        gate, ours = os.pipe2(os.O_CLOEXEC)
+        read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
         spec = node.spec
         request = {
             "name": node.name,
@@ -80,8 +80,8 @@ class Spawner:
             "address": node.place.address,
             "config": node.program().config,
         }
-        self._waiting[node.name] = (ours, forked)
-        self._unsent.append((json.dumps(request).encode() + b"\n", node.place.namespace, gate))
+        self._waiting[node.name] = (write_fd, forked)
+        self._unsent.append((json.dumps(request).encode() + b"\n", node.place.namespace, read_fd))
         self._send()
 
     def _send(self) -> None:
@@ -106,21 +106,21 @@ class Spawner:
 
     def _line(self, line: bytes) -> None:
         try:
-            said = json.loads(line)
-            name, pid = str(said["name"]), int(said.get("pid") or 0)
+            message = json.loads(line)
+            name, pid = str(message["name"]), int(message.get("pid") or 0)
         except (ValueError, KeyError, TypeError):
             self._emit("problem", text=f"the spawner {self._name} sent an invalid protocol message")
             return
-        if "exit" in said:
-            self._exited(name, pid, said["exit"])
+        if "exit" in message:
+            self._exited(name, pid, message["exit"])
         elif name in self._waiting:
-            gate, forked = self._waiting.pop(name)
-            error = said.get("error")
+            gate_fd, on_forked = self._waiting.pop(name)
+            error = message.get("error")
             if error:
-                os.close(gate)
-                forked(0, None, f"{name}: {error}")
+                os.close(gate_fd)
+                on_forked(0, None, f"{name}: {error}")
             else:
-                forked(pid, gate, None)
+                on_forked(pid, gate_fd, None)
 
     def _end(self) -> None:
         if self._socket is None:

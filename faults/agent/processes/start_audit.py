@@ -161,9 +161,9 @@ class StartAudit:
         node, lineage = restart.node, _lineage(restart.node.pid)
         is_supervised = not (node.spec.back or os.getpid() in lineage or node.started_at > node.released_at)
         supervisor = next((pid for pid in lineage[1:] if pid in restart.lineage), None)
-        started = restart.children.get(lineage[lineage.index(supervisor) - 1]) if supervisor else None
-        commands = {restart.command, *(started.commands if started else ())}
-        doubts: list[int | None] = []
+        launcher = restart.children.get(lineage[lineage.index(supervisor) - 1]) if supervisor else None
+        commands = {restart.command, *(launcher.commands if launcher else ())}
+        suspect_codes: list[int | None] = []
         for pid, child in restart.children.items():
             if child.code is None or pid in self._explained or (is_supervised and child.parent != supervisor):
                 continue
@@ -172,13 +172,13 @@ class StartAudit:
                 self._report(node, child.code, certain=True)
                 return
             if restart.command in child.commands or (is_supervised and _may_be_node(child)):
-                doubts.append(child.code)
+                suspect_codes.append(child.code)
         is_complete = self._events is not None and self._events.overflows == restart.overflows
-        if is_supervised and lineage and restart.lineage and not (started and is_complete):
+        if is_supervised and lineage and restart.lineage and not (launcher and is_complete):
             self._emit("problem", text=_UNOBSERVED.format(node.name), node=node.name)
-            doubts.append(None)
-        if doubts:
-            self._report(node, doubts[0], certain=False)
+            suspect_codes.append(None)
+        if suspect_codes:
+            self._report(node, suspect_codes[0], certain=False)
 
 
 def _lineage(pid: int | None) -> list[int]:

@@ -84,14 +84,14 @@ class DiskOperations:
         return self._volumes.keep()
 
     def _begin(self, node: Node, operation: Operation) -> None:
-        what = operation["do"]
+        action = operation["do"]
         try:
-            doubt = misplaced_data(node) if what == POWER_LOSS else None
+            warning = misplaced_data(node) if action == POWER_LOSS else None
             pid, pipe = _in_child(partial(self._execute, node, operation))
         except OSError as problem:
-            self._emit("storage", node=node.name, what=what, verified=False, why=str(problem))
+            self._emit("storage", node=node.name, what=action, verified=False, why=str(problem))
             return
-        self._jobs[node.name] = _Job(pid, pipe, what, doubt, [])
+        self._jobs[node.name] = _Job(pid, pipe, action, warning, [])
         self._loop.when_readable(pipe, partial(self._finish, node.name))
 
     def _execute(self, node: Node, operation: Operation) -> dict[str, Any]:

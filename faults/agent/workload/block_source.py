@@ -79,19 +79,19 @@ class BlockSource:
             self._request(self._hash, height, self._hash_judge, by_hash)
 
     def _request(
-        self, entry: Entry, about: int | str, judge: ResponseClassifier, done: Callable[[Reply], None]
+        self, entry: Entry, about: int | str, classifier: ResponseClassifier, done: Callable[[Reply], None]
     ) -> None:
-        question, sent = entry.of(about), monotonic()
-        if isinstance(question, HttpQuery):
-            question = replace(question, most=_MOST_BYTES)
+        query, sent_at = entry.of(about), monotonic()
+        if isinstance(query, HttpQuery):
+            query = replace(query, most=_MOST_BYTES)
 
-        def responded(got: QueryResult) -> None:
+        def responded(result: QueryResult) -> None:
             self._exchange = None
             if self._timer is not None:
                 self._timer.cancel()
-            self._timer = self._loop.at(0.0, lambda: done(_reply(got, judge, sent)))
+            self._timer = self._loop.at(0.0, lambda: done(_reply(result, classifier, sent_at)))
 
-        exchange = self._asker.ask(question, self._timeout, responded)
+        exchange = self._asker.ask(query, self._timeout, responded)
         if exchange.done is not None:
             self._exchange = exchange
             self._timer = self._loop.at(monotonic() + self._timeout, exchange.expire)

@@ -46,14 +46,16 @@ class CommandTransport:
 
     def _start(self) -> None:
         while self._waiting and self._running < _MOST:
-            asked, command, until = self._waiting.popleft()
+            key, command, deadline = self._waiting.popleft()
             self._running += 1
-            self._commands.ask(command, max(0.01, until - monotonic()), self._ended(asked))
+            self._commands.ask(command, max(0.01, deadline - monotonic()), self._ended(key))
 
-    def _ended(self, asked: Key) -> Callable[[QueryResult], None]:
-        def ended(got: QueryResult) -> None:
+    def _ended(self, key: Key) -> Callable[[QueryResult], None]:
+        def ended(result: QueryResult) -> None:
             self._running -= 1
-            self._done(asked, got.at, self._compare(asked, got.body) if got.code == 0 else _failure(got))
+            self._done(
+                key, result.at, self._compare(key, result.body) if result.code == 0 else _failure(result)
+            )
             self._start()
 
         return ended

@@ -65,11 +65,11 @@ class FoundKeys:
             return None
         new, notes = self._new, self._notes
         self._new, self._notes, self._told = {}, {}, self.height
-        told: dict[str, Any] = {
+        fields: dict[str, Any] = {
             "node": self.node,
             "of": {
                 str(stream): number_ranges.format_ranges(sorted(numbers)) for stream, numbers in new.items()
             },
         }
-        told |= {result: number_ranges.by_stream(keys) for result, keys in notes.items()}
-        return told if self.height is None else {**told, "height": self.height}
+        fields |= {result: number_ranges.by_stream(keys) for result, keys in notes.items()}
+        return fields if self.height is None else {**fields, "height": self.height}

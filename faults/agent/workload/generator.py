@@ -106,30 +106,30 @@ class Workload:
             return KeyFinder(self._prefix, coded)
         return KeyFinder(self._prefix, coded, lambda key: self._means.fill(key, value.text).encode())
 
-    def _stream(self, described: Mapping[str, Any], at: float, every: float) -> Stream:
-        node, place, phase = str(described["node"]), described["stream"], described.get("phase", 0.0)
-        if isinstance(place, bool) or not isinstance(place, int) or not 0 <= place <= 9999:
+    def _stream(self, spec: Mapping[str, Any], at: float, every: float) -> Stream:
+        node, stream_id, phase = str(spec["node"]), spec["stream"], spec.get("phase", 0.0)
+        if isinstance(stream_id, bool) or not isinstance(stream_id, int) or not 0 <= stream_id <= 9999:
             raise Refused(
-                f"node {node}: a request stream's 'place' must be an index up to 9999, not {place!r:.50}"
+                f"node {node}: a request stream's 'place' must be an index up to 9999, not {stream_id!r:.50}"
             )
         if any(stream.node == node for stream in self._streams):
             raise Refused(f"node {node} has two request streams in one workload")
-        number = described.get("number", 0)
+        number = spec.get("number", 0)
         if isinstance(number, bool) or not isinstance(number, int) or number < 0:
             raise Refused(f"node {node}: a stream must start at a valid request number, not {number!r:.50}")
-        times = {"first": at + float(phase), "every": every, "timeout": self._timeout}
-        stream = Stream(node, place, self._prefix, number=number, **times)
+        timing = {"first": at + float(phase), "every": every, "timeout": self._timeout}
+        stream = Stream(node, stream_id, self._prefix, number=number, **timing)
         done, readers, controls = stream.done, self._reads.readers, self._controls
 
-        def responded(asked: Key, at: float, said: Outcome) -> None:
-            done(asked, at, said)
-            if said is DONE and (readers or controls):
-                self._look_up(asked, node, self._fanout)
+        def responded(key: Key, at: float, outcome: Outcome) -> None:
+            done(key, at, outcome)
+            if outcome is DONE and (readers or controls):
+                self._look_up(key, node, self._fanout)
 
-        if described.get("register") is None:
-            stream.way = self._means.create(described, responded)
+        if spec.get("register") is None:
+            stream.way = self._means.create(spec, responded)
         else:
-            stream.way = RegisterClient(self._means, described, self._seed, done)
+            stream.way = RegisterClient(self._means, spec, self._seed, done)
         return stream
 
     def _look_up(self, key: Key, writer: str, fanout: int) -> None:
@@ -183,21 +183,21 @@ class Workload:
     def report(self) -> None:
         """Emit events for the results since the last report."""
         at = monotonic()
-        told = {stream.node: news for stream in self._streams if (news := stream.report()) is not None}
+        by_node = {stream.node: update for stream in self._streams if (update := stream.report()) is not None}
         for stream in self._streams:
             if isinstance(stream.way, RegisterClient) and (operations := stream.way.report()):
-                told[stream.node]["operations"] = operations
-        if told:
-            about = {"load": self.name, "late_s": round(self._turns.max_lag(self.name), 4), "nodes": told}
+                by_node[stream.node]["operations"] = operations
+        if by_node:
+            fields = {"load": self.name, "late_s": round(self._turns.max_lag(self.name), 4), "nodes": by_node}
             busy = self._pressure.fraction()
             if busy is not None:
-                about["busy"] = round(busy, 3)
-            self._emit({"event": "load", "at": at, **about})
+                fields["busy"] = round(busy, 3)
+            self._emit({"event": "load", "at": at, **fields})
         for reader in self._reads.readers:
             if read := reader.report():
                 self._emit({"event": "read", "at": at, "load": self.name, **read})
-        for finds in self._finds:
-            if found := finds.report():
+        for found_keys in self._finds:
+            if found := found_keys.report():
                 self._emit({"event": "found", "at": at, "load": self.name, **found})
         for walk in self._walks:
             for found in walk.report(at):

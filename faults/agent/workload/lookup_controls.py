@@ -26,9 +26,9 @@ class Lookup:
     def open_transport(self, described: Mapping[str, Any], done: Done) -> Transport:
         """Open the lookup at one node. Raises Refused."""
 
-        def interpreted(key: Key, at: float, said: Outcome) -> None:
-            is_missing = said[0] == UNKNOWN and signature(said[1]) in self.not_found
-            done(key, at, (REFUSED, said[1]) if is_missing else said)
+        def interpreted(key: Key, at: float, outcome: Outcome) -> None:
+            is_missing = outcome[0] == UNKNOWN and signature(outcome[1]) in self.not_found
+            done(key, at, (REFUSED, outcome[1]) if is_missing else outcome)
 
         return self._means.create(described, interpreted, finding=True)
 
@@ -77,26 +77,26 @@ class Control:
         self._waiting = True
         self.way.ask(key, key_text(self._prefix, key), now + self._timeout)
 
-    def _responded(self, key: Key, at: float, said: Outcome) -> None:
+    def _responded(self, key: Key, at: float, outcome: Outcome) -> None:
         before = self._found, self._rejects, bool(self._why)
         if key == _NEVER_SENT:
-            self._take_unsent(said)
-        elif said[0] in (ACKED, TWICE):
+            self._take_unsent(outcome)
+        elif outcome[0] in (ACKED, TWICE):
             self._found, self._just_found, self._why = key, True, ""
         else:
-            self._just_found, self._why, self._errors = False, said[1], []
+            self._just_found, self._why, self._errors = False, outcome[1], []
             self._next_at = at + min(_SLOWEST_S, _RETRY_S * self._attempts)
         self._waiting, self._unsent_next = False, key != _NEVER_SENT and self._rejects is None
         if before != (self._found, self._rejects, bool(self._why)):
             results = {"finds_written": self._found is not None, "rejects_unsent": self._rejects}
             self._report({"request": self._lookup.name, "node": self.node, **results, "why": self._why})
 
-    def _take_unsent(self, said: Outcome) -> None:
-        kind, why = said
+    def _take_unsent(self, outcome: Outcome) -> None:
+        kind, reason = outcome
         if kind not in (UNKNOWN, UNSENT):
             self._rejects = kind in (REFUSED, WRONG)
         elif kind == UNKNOWN and self._just_found:
-            self._errors.append(signature(why))
+            self._errors.append(signature(reason))
             if len(self._errors) == _ROUNDS:
                 self._rejects = True
                 if len(set(self._errors)) == 1 and self._errors[0]:

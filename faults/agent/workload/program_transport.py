@@ -83,15 +83,15 @@ class ProgramTransport:
 
     def _start(self) -> None:
         self._timer = None
-        ends = [os.pipe2(os.O_CLOEXEC) for _ in range(3)]
-        (stdin, self._in), (out, stdout), (errors, stderr) = ends
+        pipes = [os.pipe2(os.O_CLOEXEC) for _ in range(3)]
+        (stdin, self._in), (out_fd, stdout), (err_fd, stderr) = pipes
         try:
             self._child = spawn(self._nodes, self._command, stdin, stdout, stderr)
         except (OSError, Refused) as error:
-            for fd in (self._in, out, errors):
+            for fd in (self._in, out_fd, err_fd):
                 os.close(fd)
-            said = getattr(error, "strerror", None) or error
-            self._why = ClientFailure(f"{self._command.words[0]} cannot be run: {said}")
+            reason = getattr(error, "strerror", None) or error
+            self._why = ClientFailure(f"{self._command.words[0]} cannot be run: {reason}")
             self._schedule_restart()
             return
         finally:
@@ -100,11 +100,11 @@ class ProgramTransport:
         self._began = monotonic()
         self._pidfd = syscalls.pidfd_open(self._child.pid)
         self._loop.watch(self._pidfd, select.EPOLLIN, self._ended)
-        self._pipes = {out: bytearray(), errors: bytearray()}
-        for fd in (self._in, out, errors):
+        self._pipes = {out_fd: bytearray(), err_fd: bytearray()}
+        for fd in (self._in, out_fd, err_fd):
             os.set_blocking(fd, False)
-        self._loop.watch(out, select.EPOLLIN, partial(self._on_readable, out))
-        self._loop.watch(errors, select.EPOLLIN, partial(self._on_readable, errors))
+        self._loop.watch(out_fd, select.EPOLLIN, partial(self._on_readable, out_fd))
+        self._loop.watch(err_fd, select.EPOLLIN, partial(self._on_readable, err_fd))
         self._loop.watch(self._in, select.EPOLLOUT, self._write_requests)
 
     def _schedule_restart(self) -> None:
@@ -129,7 +129,7 @@ class ProgramTransport:
             self._child.kill()
             return
         while waiting:
-            asked, key, line, until = waiting[0]
+            request_key, wire_key, line, deadline = waiting[0]
             try:
                 os.write(self._in, line)  # writes below PIPE_BUF are atomic
             except BlockingIOError:
@@ -138,8 +138,8 @@ class ProgramTransport:
             except OSError:  # broken pipe: EPOLLERR follows
                 return
             waiting.popleft()
-            self._owed[key] = asked
-            self._untils.append((until, key))
+            self._owed[wire_key] = request_key
+            self._untils.append((deadline, wire_key))
         self._loop.change(self._in, 0)
 
     def _on_readable(self, fd: int, _: int) -> None:
@@ -167,18 +167,18 @@ class ProgramTransport:
         return True
 
     def _handle_response(self, line: bytes, now: float) -> None:
-        words = line.split(None, 1)
-        if not words:
+        parts = line.split(None, 1)
+        if not parts:
             return
-        key, said = words[0], words[1] if len(words) > 1 else b""
-        if key not in self._owed:
-            if key[-10:-9] == b"n" and key[-9:].isdigit():
+        wire_key, response = parts[0], parts[1] if len(parts) > 1 else b""
+        if wire_key not in self._owed:
+            if wire_key[-10:-9] == b"n" and wire_key[-9:].isdigit():
                 return  # the request timed out long ago
-            key, said = next(iter(self._owed), b""), line
-        asked = self._owed.pop(key, None)
-        if asked is None:
+            wire_key, response = next(iter(self._owed), b""), line
+        request_key = self._owed.pop(wire_key, None)
+        if request_key is None:
             return
-        self._done(asked, now, self._outcome(asked, said))
+        self._done(request_key, now, self._outcome(request_key, response))
 
     def _outcome(self, asked: Key, reply: bytes) -> Outcome:
         word, _, why = reply.strip().partition(b" ")
@@ -199,15 +199,15 @@ class ProgramTransport:
             while self._read(fd):
                 pass
         code = self._child.wait()
-        errors = bytes(list(self._pipes.values())[1])
+        stderr = bytes(list(self._pipes.values())[1])
         self._release()
-        self._why = ClientFailure(f"the program has ended: {describe_exit(code, errors)}")
+        self._why = ClientFailure(f"the program has ended: {describe_exit(code, stderr)}")
         now = monotonic()
-        owed, self._owed = self._owed, {}
+        pending, self._owed = self._owed, {}
         self._untils.clear()
-        for asked in owed.values():
-            if asked is not None:
-                self._done(asked, now, (UNKNOWN, self._why))
+        for request_key in pending.values():
+            if request_key is not None:
+                self._done(request_key, now, (UNKNOWN, self._why))
         if now - self._began > _AGAIN_S:
             self._start()
         else:
@@ -224,11 +224,11 @@ class ProgramTransport:
         while self._waiting and self._waiting[0][3] <= now:
             self._done(self._waiting.popleft()[0], now, (UNSENT, self._why))
         while self._untils and self._untils[0][0] <= now:
-            _, key = self._untils.popleft()
-            asked = self._owed.get(key)
-            if asked is not None:
-                self._owed[key] = None
-                self._done(asked, now, (UNKNOWN, "timeout"))
+            _, wire_key = self._untils.popleft()
+            request_key = self._owed.get(wire_key)
+            if request_key is not None:
+                self._owed[wire_key] = None
+                self._done(request_key, now, (UNKNOWN, "timeout"))
         while len(self._owed) > _MOST_OWED and next(iter(self._owed.values())) is None:
             del self._owed[next(iter(self._owed))]
 

@@ -26,12 +26,12 @@ class Reader:
         self._results: dict[str, list[Key]] = {}
         self._why = ""
 
-    def _responded(self, key: Key, _: float, said: Outcome) -> None:
+    def _responded(self, key: Key, _: float, outcome: Outcome) -> None:
         self.in_flight -= 1
-        if said[0] in _RESULTS:
-            self._results.setdefault(_RESULTS[said[0]], []).append(key)
+        if outcome[0] in _RESULTS:
+            self._results.setdefault(_RESULTS[outcome[0]], []).append(key)
         else:
-            self._why = said[1]
+            self._why = outcome[1]
 
     def report(self) -> dict[str, Any] | None:
         """Return the fields of a ``read`` event, or None if nothing is new."""

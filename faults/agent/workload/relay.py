@@ -75,14 +75,14 @@ class LoadRelay:
         self._stream.send({**fields, "id": self._number})
 
     def _start(self) -> None:
-        ours, its = socket.socketpair()
+        parent_sock, child_sock = socket.socketpair()
         with contextlib.ExitStack() as stack:
             # a PID namespace needs privileges; without one, client programs must exit by themselves
             with contextlib.suppress(OSError):
                 stack.enter_context(new_pid_namespace())
-            self._pid = fork(its, "seatrial-load", serve)
-        self._socket = ours
-        self._stream = AgentStream(self._loop, ours, self._take, self._ended)
+            self._pid = fork(child_sock, "seatrial-load", serve)
+        self._socket = parent_sock
+        self._stream = AgentStream(self._loop, parent_sock, self._take, self._ended)
         self.follow([])
 
     def _take(self, line: bytes) -> None:
@@ -101,8 +101,8 @@ class LoadRelay:
         self.close()
         text = "the load generator has exited"
         self._link.send({"event": "problem", "at": monotonic(), "text": text})
-        asked, self._asked = self._asked, {}
-        for request in asked.values():
+        pending, self._asked = self._asked, {}
+        for request in pending.values():
             if request is not None:
                 request.failed(Refused(text, "failed"))
 

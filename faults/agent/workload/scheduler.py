@@ -65,10 +65,10 @@ class RequestScheduler:
         now, heap = monotonic(), self._heap
         if not heap:
             return
-        late = now - min(self._armed, heap[0][0])
-        for who, before in self._late.items():
-            if late > before:
-                self._late[who] = late
+        lag_s = now - min(self._armed, heap[0][0])
+        for workload, max_lag_s in self._late.items():
+            if lag_s > max_lag_s:
+                self._late[workload] = lag_s
         while heap[0][0] <= now:
             _, order, send = heap[0]
             due = send(now)  # requests that are still overdue wait for the next tick

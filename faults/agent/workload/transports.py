@@ -75,13 +75,13 @@ class HttpTransport:
     ) -> None:
         node = str(described["node"])
         template = Template(node, described, len(key_text(means.prefix, (0, 0))), means.words)
-        judge, fill = ResponseClassifier(described, finding).judge, means.fill
+        classify, fill = ResponseClassifier(described, finding).judge, means.fill
 
-        def answered(asked: Key, at: float, status: int, body: bytes) -> None:
-            done(asked, at, judge(status, body, partial(fill, asked)))
+        def answered(key: Key, at: float, status: int, body: bytes) -> None:
+            done(key, at, classify(status, body, partial(fill, key)))
 
-        def failed(asked: Key, begun: bool, why: str) -> None:
-            done(asked, monotonic(), (UNKNOWN if begun else UNSENT, why))
+        def failed(key: Key, was_sent: bool, reason: str) -> None:
+            done(key, monotonic(), (UNKNOWN if was_sent else UNSENT, reason))
 
         self._pool = Pool(means.loop, means.nodes, template.question, means.most, answered, failed)
         self._request, self._ask = template.request, self._pool.ask

@@ -112,31 +112,33 @@ class FolderContent:
 
 def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
     """Hash the files that a manifest covers, by the schema of ``known`` if given. Raises ManifestError."""
-    found = FolderContent(path)
+    content = FolderContent(path)
     if not path.is_dir():
         raise ManifestError(f"{path}: there is no such folder")
     is_gate = any(os.path.lexists(path / name) for name in (gates.FILE, gates.TRIALS))
-    found.runs = tuple(_runs(path)) if is_gate else (".",)
-    heads: list[dict[str, Any]] = []
+    content.runs = tuple(_runs(path)) if is_gate else (".",)
+    metadata: list[dict[str, Any]] = []
     for name, is_file in _entries(path, ""):
         if name.endswith(_PACKED) and not os.path.lexists(path / name.removesuffix(".xz")):
             name = name.removesuffix(".xz")
         is_covered = is_file and (known is None or known.schema_ > 0) and "/." not in f"/{name}"
         if is_covered or _is_core(name) or (known is not None and name in known.files):
-            _add(found, name, heads)
+            _add(content, name, metadata)
         else:
-            found.uncovered.append(name if is_file or not (path / name).is_dir() else f"{name}/")
-    if not any(map(_is_core, found.files)):
+            content.uncovered.append(name if is_file or not (path / name).is_dir() else f"{name}/")
+    if not any(map(_is_core, content.files)):
         raise ManifestError(f"{path}: not a gate folder or run folder")
-    said = _content(path / (gates.FILE if is_gate else "verdict.json"))
-    found.told = {
-        "answer": _text(said.get("answer" if is_gate else "verdict")),
-        "gate": {"file": _text(said.get("file")), "sha256": _text(said.get("sha256"))} if is_gate else None,
-        "scenarios": _count_runs(heads, "scenarios"),
-        "programs": _count_runs(heads, "programs"),
-        "machines": _count_runs(heads, "machines"),
+    result = _content(path / (gates.FILE if is_gate else "verdict.json"))
+    content.told = {
+        "answer": _text(result.get("answer" if is_gate else "verdict")),
+        "gate": {"file": _text(result.get("file")), "sha256": _text(result.get("sha256"))}
+        if is_gate
+        else None,
+        "scenarios": _count_runs(metadata, "scenarios"),
+        "programs": _count_runs(metadata, "programs"),
+        "machines": _count_runs(metadata, "machines"),
     }
-    return found
+    return content
 
 
 def write_manifest(path: Path, key: Path | None = None) -> None:
@@ -291,7 +293,7 @@ def _sha256(content: IO[bytes]) -> str:
 
 def _journal_metadata(journal: IO[bytes]) -> dict[str, Any]:
     """Extract a journal's scenario, machine and programs, keyed as in ``Manifest``."""
-    out: dict[str, Any] = {"scenarios": [], "programs": [], "machines": []}
+    metadata: dict[str, Any] = {"scenarios": [], "programs": [], "machines": []}
     while line := journal.readline(MAX_BYTES):
         name = next((n for n in ("run", "programs") if f'"event":"{n}"'.encode() in line[:120]), None)
         if name is None:
@@ -299,14 +301,14 @@ def _journal_metadata(journal: IO[bytes]) -> dict[str, Any]:
         with suppress(ValueError, RecursionError, TypeError, KeyError, AttributeError):
             event = json.loads(line)
             if name == "programs":
-                out["programs"] = [_input_entry(p["program"], p["sha256"]) for p in event["programs"]]
+                metadata["programs"] = [_input_entry(p["program"], p["sha256"]) for p in event["programs"]]
                 break
-            out["scenarios"] = [_input_entry(event["scenario"]["name"], event["scenario"]["sha256"])]
+            metadata["scenarios"] = [_input_entry(event["scenario"]["name"], event["scenario"]["sha256"])]
             if machine := event.get("machine"):
-                kind = machine.get("processor") or machine["architecture"]
-                told = {"name": machine["name"], "kernel": machine["kernel"], "processor": kind}
-                out["machines"] = [{k: str(v) for k, v in told.items()}]
-    return out
+                cpu = machine.get("processor") or machine["architecture"]
+                fields = {"name": machine["name"], "kernel": machine["kernel"], "processor": cpu}
+                metadata["machines"] = [{k: str(v) for k, v in fields.items()}]
+    return metadata
 
 
 def _input_entry(name: Any, sha256: Any) -> dict[str, Any]:

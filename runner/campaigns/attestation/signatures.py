@@ -35,13 +35,13 @@ def sign(data: bytes, key: Path) -> bytes:
     """Sign data with a key file, or through ssh-agent. Raises SignatureError."""
     if not key.is_file():
         raise SignatureError(f"{key}: signing key not found")
-    done = _run_ssh_keygen("sign", "-f", str(key), data=data)
-    if done.returncode:
-        said = _last_line(done.stderr)
-        if "passphrase" in said:
-            said = f"the key has a passphrase: load it into ssh-agent with 'ssh-add {key}'"
-        raise SignatureError(f"{key}: cannot sign with this key: {said}")
-    return done.stdout
+    result = _run_ssh_keygen("sign", "-f", str(key), data=data)
+    if result.returncode:
+        error = _last_line(result.stderr)
+        if "passphrase" in error:
+            error = f"the key has a passphrase: load it into ssh-agent with 'ssh-add {key}'"
+        raise SignatureError(f"{key}: cannot sign with this key: {error}")
+    return result.stdout
 
 
 def check(data: bytes, signature: bytes, signers: Path | None = None) -> Signer:
@@ -97,5 +97,5 @@ def _run_ssh_keygen(do: str, *words: str, data: bytes = b"") -> subprocess.Compl
         raise SignatureError(f"ssh-keygen timed out after {TIMEOUT_S:g} s") from None
 
 
-def _last_line(said: bytes) -> str:
-    return (said.decode(errors="replace").strip().splitlines() or ["no error output"])[-1].strip()
+def _last_line(output: bytes) -> str:
+    return (output.decode(errors="replace").strip().splitlines() or ["no error output"])[-1].strip()

@@ -67,21 +67,24 @@ def omitted_files(evidence: Manifest, found: FolderContent) -> set[str]:
 def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]:
     """Yield changed, missing and added files; a whole missing or added run is one finding."""
     omitted = omitted_files(evidence, found)
-    before, now = {name: one for name, one in evidence.files.items() if name not in omitted}, found.files
-    for name, sha256 in before.items():
-        if name in now and now[name] != sha256:
+    listed, actual = (
+        {name: digest for name, digest in evidence.files.items() if name not in omitted},
+        found.files,
+    )
+    for name, sha256 in listed.items():
+        if name in actual and actual[name] != sha256:
             yield Finding(
-                name, "changed", "changed" if now[name] else "changed: damaged or not a regular file"
+                name, "changed", "changed" if actual[name] else "changed: damaged or not a regular file"
             )
-    for name in _collapse_to_runs(before.keys() - now.keys(), now):
+    for name in _collapse_to_runs(listed.keys() - actual.keys(), actual):
         yield Finding(name, "missing", "missing")
-    for name in _collapse_to_runs(now.keys() - before.keys(), before):
+    for name in _collapse_to_runs(actual.keys() - listed.keys(), listed):
         yield Finding(name, "added", "added: not listed in the manifest")
-    if before != now:
+    if listed != actual:
         return
-    said = evidence.model_dump()
-    for key, told in found.told.items():
-        if said[key] != told:
+    fields = evidence.model_dump()
+    for key, value in found.told.items():
+        if fields[key] != value:
             yield Finding(FILE, "untrue", f"the manifest's '{key}' field does not match the files")
 
 
@@ -145,8 +148,8 @@ def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
 
 def _comparable_results(verdict: Verdict) -> dict[str, Any]:
     """Return the result of each expectation and fault, without reasons, which vary by version."""
-    said: dict[str, Any] = {e.name: (e.verdict, _rounded(e.recovery_s)) for e in verdict.expectations}
-    return said | {f"fault {f.name}": (f.effective, f.healed) for f in verdict.faults}
+    results: dict[str, Any] = {e.name: (e.verdict, _rounded(e.recovery_s)) for e in verdict.expectations}
+    return results | {f"fault {f.name}": (f.effective, f.healed) for f in verdict.faults}
 
 
 def _rounded(seconds: float | None) -> float | None:

@@ -105,19 +105,19 @@ def _run() -> int:
     argv = _command(_trial())
     child = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     PID.write_text(str(child.pid))
-    for number in (signal.SIGINT, signal.SIGTERM):  # the Job is deleted: heal first
-        signal.signal(number, lambda number, frame: child.send_signal(signal.SIGINT))
+    for signum in (signal.SIGINT, signal.SIGTERM):  # the Job is deleted: heal first
+        signal.signal(signum, lambda signum, frame: child.send_signal(signal.SIGINT))
     assert child.stdout is not None
-    with open(OUTPUT, "wb") as said:
+    with open(OUTPUT, "wb") as log:
         for line in child.stdout:
-            said.write(line)
+            log.write(line)
             sys.stdout.buffer.write(line)
             sys.stdout.buffer.flush()
     code = child.wait()
     _write_exit_code(code)
-    signal.signal(signal.SIGTERM, lambda number, frame: DOWNLOADED.touch())
-    until = time.monotonic() + KEPT_S
-    while not DOWNLOADED.exists() and time.monotonic() < until:
+    signal.signal(signal.SIGTERM, lambda signum, frame: DOWNLOADED.touch())
+    deadline = time.monotonic() + KEPT_S
+    while not DOWNLOADED.exists() and time.monotonic() < deadline:
         time.sleep(POLL_S)
     return code
 
@@ -166,19 +166,19 @@ def _run_from_stdin() -> None:
     trial = _decode_trial(line)
     _extract_files(trial)
     argv = _command(trial)
-    with open(OUTPUT, "wb") as file:
+    with open(OUTPUT, "wb") as log:
         environment = {**os.environ, LEADER: str(os.getpid())}
-        child = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=environment)
+        child = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
     PID.write_text(str(child.pid))
     if cancelled:
         child.send_signal(signal.SIGTERM)
-    look, over = select.poll(), syscalls.pidfd_open(child.pid)
-    look.register(over, select.POLLIN)
-    look.register(0, select.POLLIN)
-    while over not in (ready := dict(look.poll(HEARTBEAT_S * 1000))):
+    poll, pidfd = select.poll(), syscalls.pidfd_open(child.pid)
+    poll.register(pidfd, select.POLLIN)
+    poll.register(0, select.POLLIN)
+    while pidfd not in (ready := dict(poll.poll(HEARTBEAT_S * 1000))):
         if 0 in ready:
             if not os.read(0, 4096):
-                look.unregister(0)
+                poll.unregister(0)
             child.send_signal(signal.SIGTERM)
             continue
         with contextlib.suppress(OSError):  # a disconnect also causes EOF on stdin

@@ -278,45 +278,47 @@ class PodPool(TrialProcesses):
             self._tasks.put(task)
             raise
         try:
-            code, said, directory = unpack(self._exchange(stream, trial), task.out, task.run)
+            code, output, directory = unpack(self._exchange(stream, trial), task.out, task.run)
             run = json.dumps({"run": directory.name}) if directory else ""
             if directory and self._heard:
-                now = {"wall": datetime.now(UTC).isoformat(), RUN_KEY: directory.name}
+                common = {"wall": datetime.now(UTC).isoformat(), RUN_KEY: directory.name}
                 if verdict := read_verdict(directory):
-                    self._heard({**verdict, "event": "verdict", **now})
-                self._heard({"event": "exit", "code": code, **now})
-            self._over.put(ProcessExit(task.trial, code, run, said))
+                    self._heard({**verdict, "event": "verdict", **common})
+                self._heard({"event": "exit", "code": code, **common})
+            self._over.put(ProcessExit(task.trial, code, run, output))
         except Exception as error:  # the gate waits for a result, whatever went wrong
-            why = f"the trial returned no result: {error}"
-            self._over.put(ProcessExit(task.trial, -signal.SIGKILL, "", why))  # treat it as killed
+            reason = f"the trial returned no result: {error}"
+            self._over.put(ProcessExit(task.trial, -signal.SIGKILL, "", reason))  # treat it as killed
 
     def _exchange(self, stream: ExecStream, trial: str) -> bytes:
         """Send a trial and return its result archive. Raises NetworkError or OSError on disconnect."""
-        said, told, heard = bytearray(), 0, time.monotonic()
+        archive, stops_sent, last_data_at = bytearray(), 0, time.monotonic()
         try:
-            with open(stream.read_fd, "rb", buffering=0) as out, open(stream.write_fd, "wb") as to:
-                to.write(trial.encode() + b"\n")
-                to.flush()
+            with open(stream.read_fd, "rb", buffering=0) as reader, open(stream.write_fd, "wb") as writer:
+                writer.write(trial.encode() + b"\n")
+                writer.flush()
                 while True:
-                    if told < self._asked:
-                        told = self._asked
-                        to.write(b"end\n")
-                        to.flush()
-                    if select.select([out], [], [], POLL_INTERVAL_S)[0]:
-                        data = os.read(out.fileno(), 1 << 16)
+                    if stops_sent < self._asked:
+                        stops_sent = self._asked
+                        writer.write(b"end\n")
+                        writer.flush()
+                    if select.select([reader], [], [], POLL_INTERVAL_S)[0]:
+                        data = os.read(reader.fileno(), 1 << 16)
                         if not data:
                             break
-                        said += data
-                        heard = time.monotonic()
-                    elif time.monotonic() > heard + SILENT_S:
+                        archive += data
+                        last_data_at = time.monotonic()
+                    elif time.monotonic() > last_data_at + SILENT_S:
                         raise NetworkError("the worker pod stopped responding")
             stream.wait(1)
         finally:
             stream.end()
         if stream.status is None or stream.status.get("status") != "Success":
-            last = stream.said.decode(errors="replace").strip().splitlines()[-1:]
-            raise NetworkError(f"the connection to the worker pod was lost{f' ({last[0]})' if last else ''}")
-        return bytes(said).lstrip(b"\n")
+            last_line = stream.said.decode(errors="replace").strip().splitlines()[-1:]
+            raise NetworkError(
+                f"the connection to the worker pod was lost{f' ({last_line[0]})' if last_line else ''}"
+            )
+        return bytes(archive).lstrip(b"\n")
 
 
 def _serialize_task(task: _Task) -> str:

@@ -96,15 +96,15 @@ def stream_events(errand: RunnerJob) -> Iterator[dict[str, Any]]:
     from runner.networks.base import NetworkError
     from runner.networks.kubernetes.job import JobEnded
 
-    seen, heard = 0, time.monotonic()
+    event_count, last_event_at = 0, time.monotonic()
     while True:
         try:
-            for line in errand.lines([*ENTRYPOINT, "follow", str(seen)]):
-                seen, heard = seen + 1, time.monotonic()
+            for line in errand.lines([*ENTRYPOINT, "follow", str(event_count)]):
+                event_count, last_event_at = event_count + 1, time.monotonic()
                 yield json.loads(line)
             return
         except NetworkError as error:
-            if isinstance(error, JobEnded) or time.monotonic() - heard > RETRY_WITHIN_S:
+            if isinstance(error, JobEnded) or time.monotonic() - last_event_at > RETRY_WITHIN_S:
                 raise
             time.sleep(PAUSE_S)
 

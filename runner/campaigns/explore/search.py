@@ -307,29 +307,29 @@ class Search(TrialRunner):
 
     # -- simulation
 
-    def _simulated_failures(self, most: int) -> Iterator[Schedule | None]:
+    def _simulated_failures(self, limit: int) -> Iterator[Schedule | None]:
         """Yield shrunk schedules that break the simulation, as candidates for live trials.
 
         Yield None after every other simulation, so that the caller can attend to running trials.
         """
-        rng, told, spent_s = random.Random(self.seed), set[Schedule](), 0.0
+        rng, yielded, spent_s = random.Random(self.seed), set[Schedule](), 0.0
         postponed = hazardous_defaults(self.space, HAZARDS_FROM)
-        for number in range(1, most + 1):
+        for number in range(1, limit + 1):
             if spent_s > SIMULATION_BUDGET_S:
                 return
             began_s = self._clock.now()
             schedule: Schedule | None = self.space.generate(rng, postponed)
             if schedule and self._breaks_simulation(schedule):
                 schedule = shrink_schedule(
-                    schedule, lambda some: next(filter(self._breaks_simulation, some), None)
+                    schedule, lambda candidates: next(filter(self._breaks_simulation, candidates), None)
                 )
             else:
                 schedule = None
             spent_s += self._clock.now() - began_s
-            if schedule is None or schedule in told:
+            if schedule is None or schedule in yielded:
                 yield None
                 continue
-            told.add(schedule)
+            yielded.add(schedule)
             self.note(f"simulated {number} fault schedules and found a failing one; trying it on live nodes")
             yield schedule
 

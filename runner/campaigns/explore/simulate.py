@@ -150,16 +150,16 @@ class _Observer:
     def sample_until(self, until: float) -> list[Mapping[str, Any]]:
         """Advance to ``until`` while sampling; return each node's last facts, empty if unresponsive."""
         simulation = self._simulation
-        told: list[Mapping[str, Any]] = []
+        facts: list[Mapping[str, Any]] = []
         while simulation.t < until:
             simulation.run(min(until, simulation.t + SAMPLE_INTERVAL_S))
-            told = [simulation.facts_or_empty(name) for name in simulation.names]
-            heights = {n: int(t["finalized"][0]) for n, t in zip(simulation.names, told, strict=True) if t}
-            below = {name for name, height in heights.items() if height < self._highest.get(name, 0)}
-            self._has_lost = self._has_lost or bool(below & self._below)
-            self._below = below
-            self._highest.update({n: h for n, h in heights.items() if n not in below})
-        return told
+            facts = [simulation.facts_or_empty(name) for name in simulation.names]
+            heights = {n: int(f["finalized"][0]) for n, f in zip(simulation.names, facts, strict=True) if f}
+            regressed = {name for name, height in heights.items() if height < self._highest.get(name, 0)}
+            self._has_lost = self._has_lost or bool(regressed & self._below)
+            self._below = regressed
+            self._highest.update({n: h for n, h in heights.items() if n not in regressed})
+        return facts
 
     def forget(self, names: Sequence[str]) -> None:
         """Reset the highest finalized height of wiped nodes."""
@@ -173,11 +173,11 @@ class _Observer:
     def stays_healthy(self) -> bool:
         """Run for ``HEALTHY_S``; return whether all nodes respond, connect, agree and finalize blocks."""
         simulation = self._simulation
-        final, end, agreed = min(self._highest.values(), default=0), simulation.t + HEALTHY_S, False
+        start_height, end, agreed = min(self._highest.values(), default=0), simulation.t + HEALTHY_S, False
         while simulation.t < end:
-            told = self.sample_until(simulation.t + SAMPLE_INTERVAL_S)
-            if not all(told):
+            facts = self.sample_until(simulation.t + SAMPLE_INTERVAL_S)
+            if not all(facts):
                 return False
-            agreed = agreed or len({(tuple(t["head"]), t["state"]) for t in told}) == 1
-        joined = {name for edge in simulation.edges() for name in edge}
-        return agreed and joined == set(simulation.names) and min(self._highest.values()) > final
+            agreed = agreed or len({(tuple(f["head"]), f["state"]) for f in facts}) == 1
+        connected = {name for edge in simulation.edges() for name in edge}
+        return agreed and connected == set(simulation.names) and min(self._highest.values()) > start_height

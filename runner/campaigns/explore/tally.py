@@ -57,11 +57,11 @@ def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -
     survived = sum(
         survived_most_faults(stored_verdict(folder / TRIALS / r.run), speculative) for r in complete
     )
-    doubt = gap
+    warning = gap
     if history.problems:
-        doubt = history.problems[0]
+        warning = history.problems[0]
     elif outcomes["inconclusive"] - survived > outcomes["held"] + survived:
-        doubt = f"most trials were inconclusive: {reasons.most_common(1)[0][0]}"
+        warning = f"most trials were inconclusive: {reasons.most_common(1)[0][0]}"
     elif not outcomes["held"] + survived:
-        doubt = "no trial finished; raise --budget"
-    return SearchTally({**outcomes, "cancelled": len(history.interrupted)}, doubt)
+        warning = "no trial finished; raise --budget"
+    return SearchTally({**outcomes, "cancelled": len(history.interrupted)}, warning)

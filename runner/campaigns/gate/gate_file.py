@@ -226,16 +226,16 @@ def read_gate(
     fields = validate_model(GateFields, document.data, (), report, what="a gate")
     if fields is None or report.found:
         return LoadedGate(None, sort_problems(report.found, str(path)))
-    swapped = str(network.absolute()) if network else ""
-    reader = _Reader(path.parent, fields, document, report, survey, swapped, allow_exec=allow_exec)
+    network_path = str(network.absolute()) if network else ""
+    reader = _Reader(path.parent, fields, document, report, survey, network_path, allow_exec=allow_exec)
     series = reader.series()
-    told = tuple(dict.fromkeys(report.told))
+    notes = tuple(dict.fromkeys(report.told))
     _check_never(fields.rules.never, reader.scenarios, report)
     for index, name in enumerate(fields.rules.covers):
         if name not in DEFECTS:
             report.add(("pass", "covers", index), f"unknown defect '{name}'{nearest_or_all(name, DEFECTS)}")
     if report.found:
-        return LoadedGate(None, sort_problems(report.found, str(path)), told=told)
+        return LoadedGate(None, sort_problems(report.found, str(path)), told=notes)
     limits, rules = fields.limits, fields.rules
     gate = Gate(
         name=fields.gate,
@@ -248,13 +248,13 @@ def read_gate(
         reset=_reset(fields.reset) if fields.reset else None,
         time_s=limits.time.seconds() if limits.time else None,
         parallel=limits.parallel,
-        network=swapped,
+        network=network_path,
         file=str(path.absolute()),
         sha256=hashlib.sha256(raw).hexdigest(),
         folder=str(path.parent.absolute()),
     )
-    doubts = list(warnings(gate, reader.scenarios, has_network=bool(fields.network)))
-    return LoadedGate(gate, (), doubts, reader.scenarios, _missing(gate, report), told)
+    gate_warnings = list(warnings(gate, reader.scenarios, has_network=bool(fields.network)))
+    return LoadedGate(gate, (), gate_warnings, reader.scenarios, _missing(gate, report), notes)
 
 
 def _path(folder: Path, name: str) -> str:

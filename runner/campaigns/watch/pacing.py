@@ -48,8 +48,8 @@ class Pace:
     def _pause(self, last: HistoryEntry) -> timedelta:
         if last.result.unwell:
             return timedelta(seconds=min(self.every_s, HEALTH_CHECK_INTERVAL_S))
-        chance = random.Random(last.began.isoformat()).uniform(-JITTER, JITTER)
-        return timedelta(seconds=self.every_s * (1 + chance))
+        jitter = random.Random(last.began.isoformat()).uniform(-JITTER, JITTER)
+        return timedelta(seconds=self.every_s * (1 + jitter))
 
 
 def estimated_duration_s(past: Sequence[HistoryEntry], series: str) -> float:

@@ -50,17 +50,17 @@ class QuietHours:
             return TrialWindow(moment)
         return next((o for o in self._windows(moment) if o.left_s(o.begins) >= lasting_s), None)
 
-    def _windows(self, moment: datetime) -> Iterator[TrialWindow]:
+    def _windows(self, start: datetime) -> Iterator[TrialWindow]:
         """Yield the allowed windows. Scanning minute by minute in UTC handles DST without special cases."""
-        at = moment.astimezone(UTC)
-        until, begins = at + SEARCH_HORIZON, None
-        while at < until:
+        at = start.astimezone(UTC)
+        horizon, opens_at = at + SEARCH_HORIZON, None
+        while at < horizon:
             if self.is_quiet(at):
-                if begins is not None:
-                    yield TrialWindow(begins, at)
-                begins = None
-            elif begins is None:
-                begins = at
+                if opens_at is not None:
+                    yield TrialWindow(opens_at, at)
+                opens_at = None
+            elif opens_at is None:
+                opens_at = at
             at = at.replace(second=0, microsecond=0) + MINUTE
-        if begins is not None:
-            yield TrialWindow(begins, at)
+        if opens_at is not None:
+            yield TrialWindow(opens_at, at)

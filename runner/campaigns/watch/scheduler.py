@@ -146,36 +146,38 @@ class WatchScheduler:
         while not processes.stopped and (left := (until - self._now()).total_seconds()) > 0:
             processes.wait(min(left, SIGNAL_POLL_S))
 
-    def _run_trial(self, trial: GateTrial, opening: TrialWindow, pool: TrialPool) -> None:
+    def _run_trial(self, trial: GateTrial, window: TrialWindow, pool: TrialPool) -> None:
         """Run one trial, with a timeout that ends it before quiet hours. Raises HistoryError."""
         self._refuse_full_disk()
         began, series = self._now(), self._series[trial.series]
-        lasts = opening.left_s(began) - HEAL_S
-        is_cut = lasts < self._limits.get(trial.series, float("inf"))
-        options = replace(self._options, timeout_s=lasts if is_cut else None)
+        available_s = window.left_s(began) - HEAL_S
+        is_shortened = available_s < self._limits.get(trial.series, float("inf"))
+        options = replace(self._options, timeout_s=available_s if is_shortened else None)
         earlier = self._history.unlisted()
         pool.offer(trial, request_for(series, self._history.trials, options), series.network_key)
-        found: list[ProcessExit[GateTrial]] = []
+        exits: list[ProcessExit[GateTrial]] = []
         while pool.is_busy:
-            found = pool.wait()
-        if not found:
+            exits = pool.wait()
+        if not exits:
             return  # a signal came first
         ended = self._now()
-        result = self._result(trial, found[0], earlier)
+        result = self._result(trial, exits[0], earlier)
         self.left_fault = result.exit_code == NOT_HEALED
         if self.left_fault:
             self.ended_by = f"{trial} left a fault behind; run 'seatrial heal' to remove it"
         elif pool.processes.stopped and not result.counts:
             return  # cancelled: the trial runs again on resume
-        if is_cut and result.outcome == "inconclusive" and result.took_s >= lasts:
+        if is_shortened and result.outcome == "inconclusive" and result.took_s >= available_s:
             result = replace(result, unwell=False)
             self._note(f"{trial} was stopped because quiet hours are about to begin")
-        elif found[0].code == BAD_INPUT or (found[0].code > 0 and not result.run):
+        elif exits[0].code == BAD_INPUT or (exits[0].code > 0 and not result.run):
             self._refuse_full_disk()
             # The files were valid at the start, so the set of nodes has changed. The second-last line has
             # details.
-            said = found[0].err.strip().splitlines()[-2:]
-            result = replace(result, unwell=True, reasons=("; ".join(said),) if said else result.reasons)
+            last_lines = exits[0].err.strip().splitlines()[-2:]
+            result = replace(
+                result, unwell=True, reasons=("; ".join(last_lines),) if last_lines else result.reasons
+            )
         self._record_trial(HistoryEntry(began, ended, result))
 
     def _record_trial(self, one: HistoryEntry) -> None:

@@ -181,9 +181,10 @@ class ActivityServer:
 
     def _start_fork_server(self, modules: tuple[str, ...]) -> None:
         if modules not in self._copies:
-            world = self._world
+            context = self._world
             self._copies[modules] = start_fork_server(
-                modules, lambda asks, tells: ActivityServer(asks, tells, world).serve()
+                modules,
+                lambda request_fd, response_fd: ActivityServer(request_fd, response_fd, context).serve(),
             )
 
     def _read_fork_server(self, modules: tuple[str, ...], one: ForkServer) -> None:
@@ -261,13 +262,13 @@ def _killed() -> dict[str, Any]:
 
 def main() -> None:
     """Serve on private duplicates of stdin and stdout, so activities cannot corrupt the protocol."""
-    asks, tells = os.dup(0), os.dup(1)
-    nothing = os.open(os.devnull, os.O_RDONLY)
-    os.dup2(nothing, 0)
+    request_fd, response_fd = os.dup(0), os.dup(1)
+    null_fd = os.open(os.devnull, os.O_RDONLY)
+    os.dup2(null_fd, 0)
     os.dup2(2, 1)
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent handles Ctrl-C and decides when to stop
     become_subreaper()
-    ActivityServer(asks, tells, chaoslib_adapter.ActivityContext()).serve()
+    ActivityServer(request_fd, response_fd, chaoslib_adapter.ActivityContext()).serve()
 
 
 if __name__ == "__main__":

@@ -103,10 +103,10 @@ def import_modules(place: Mapping[str, Any]) -> None:
         try:
             importlib.import_module(module)
         except Exception as error:
-            why = str(error) if isinstance(error, ImportError) else format_error(error)
-            sought = isinstance(error, ModuleNotFoundError) and error.name == module.partition(".")[0]
-            where = f" (searched {os.getcwd()} and the installed packages)" if sought else ""
-            text = f"the module '{module}' cannot be imported: {why}{where}"
+            reason = str(error) if isinstance(error, ImportError) else format_error(error)
+            is_missing = isinstance(error, ModuleNotFoundError) and error.name == module.partition(".")[0]
+            hint = f" (searched {os.getcwd()} and the installed packages)" if is_missing else ""
+            text = f"the module '{module}' cannot be imported: {reason}{hint}"
             raise ActivityError(text, str(place.get("name", ""))) from None
 
 
@@ -159,21 +159,21 @@ def run(activity: dict[str, Any], world: ActivityContext) -> dict[str, Any]:
     experiment = {"title": world.title, "controls": list(world.controls), "method": [activity]}
     initialize_controls(experiment, configuration, secrets)
     try:
-        done = execute_activity(experiment, activity, configuration, secrets, dry=None)
+        result = execute_activity(experiment, activity, configuration, secrets, dry=None)
     finally:
         cleanup_controls(experiment)
-    if done["status"] != "succeeded":
-        said = world.hide("".join(done.get("exception", ()))).partition("ActivityFailed: ")[2]
-        why = root_cause(" ".join(said.split())) or "the activity failed without an error message"
-        return {"status": "failed", "why": why[:MAX_REASON_CHARS]}
-    output = format_output(done["output"], world.hide)
-    refused = _status_error(activity, done["output"], world.hide)
-    if refused and (activity["type"] == "action" or _was_not_run(activity, done["output"])):
-        return {"status": "failed", "output": output, "why": refused[:MAX_REASON_CHARS]}
-    met, why = _check_tolerance(
-        activity, done["output"], ActivityContext(world.title, configuration, secrets, hide=world.hide)
+    if result["status"] != "succeeded":
+        message = world.hide("".join(result.get("exception", ()))).partition("ActivityFailed: ")[2]
+        reason = root_cause(" ".join(message.split())) or "the activity failed without an error message"
+        return {"status": "failed", "why": reason[:MAX_REASON_CHARS]}
+    output = format_output(result["output"], world.hide)
+    status_error = _status_error(activity, result["output"], world.hide)
+    if status_error and (activity["type"] == "action" or _was_not_run(activity, result["output"])):
+        return {"status": "failed", "output": output, "why": status_error[:MAX_REASON_CHARS]}
+    met, reason = _check_tolerance(
+        activity, result["output"], ActivityContext(world.title, configuration, secrets, hide=world.hide)
     )
-    return {"status": "succeeded", "output": output, "met": met, "why": why[:MAX_REASON_CHARS]}
+    return {"status": "succeeded", "output": output, "met": met, "why": reason[:MAX_REASON_CHARS]}
 
 
 def _status_error(activity: Mapping[str, Any], output: Any, hide: Callable[[str], str]) -> str:
@@ -183,8 +183,8 @@ def _status_error(activity: Mapping[str, Any], output: Any, hide: Callable[[str]
         return ""
     if kind == "http":
         return f"the response has HTTP status {output['status']}"
-    said = " ".join(hide(str(output["stderr"])).split())[-200:]
-    return f"its program ended with status {output['status']}{': ' if said else ''}{said}"
+    stderr = " ".join(hide(str(output["stderr"])).split())[-200:]
+    return f"its program ended with status {output['status']}{': ' if stderr else ''}{stderr}"
 
 
 def is_error(kind: str, status: int) -> bool:
@@ -219,7 +219,7 @@ def _check_tolerance(
     return (None, "Chaos Toolkit does not support this tolerance") if met is None else (bool(met), "")
 
 
-def _check_probe_tolerance(judge: dict[str, Any], output: Any, world: ActivityContext) -> bool:
+def _check_probe_tolerance(probe: dict[str, Any], output: Any, context: ActivityContext) -> bool:
     """Evaluate an output with a probe tolerance. Raises ActivityFailed if that probe fails.
 
     chaoslib would treat a failed probe as "not met", and a program with an error status as "met".
@@ -227,14 +227,14 @@ def _check_probe_tolerance(judge: dict[str, Any], output: Any, world: ActivityCo
     from chaoslib.activity import run_activity
     from chaoslib.exceptions import ActivityFailed
 
-    provider = judge["provider"]
+    provider = probe["provider"]
     provider = {**provider, "arguments": {**(provider.get("arguments") or {}), "value": output}}
-    said = run_activity({**judge, "provider": provider}, world.configuration, world.secrets)
-    if provider["type"] == "process" and said["status"] == 1:
+    result = run_activity({**probe, "provider": provider}, context.configuration, context.secrets)
+    if provider["type"] == "process" and result["status"] == 1:
         return False  # exit code 1 means false, as for grep, test and diff
-    if refused := _status_error(judge, said, world.hide):
-        raise ActivityFailed(refused)
-    return bool(said)
+    if error := _status_error(probe, result, context.hide):
+        raise ActivityFailed(error)
+    return bool(result)
 
 
 def format_output(output: Any, hide: Callable[[str], str]) -> Any:

@@ -76,26 +76,26 @@ class ForkServer:
 
 def start_fork_server(modules: tuple[str, ...], serve: Callable[[int, int], None]) -> ForkServer:
     """Fork a server that imports ``modules``, then calls ``serve(request_fd, response_fd)``."""
-    asked, asks = os.pipe()
-    tells, told = os.pipe()
+    request_read, request_write = os.pipe()
+    response_read, response_write = os.pipe()
     pid = os.fork()
     if pid == 0:
         try:
             set_parent_death_signal(signal.SIGKILL)
-            for name in map(int, os.listdir("/proc/self/fd")):
-                if name not in (0, 1, 2, asked, told):
+            for fd in map(int, os.listdir("/proc/self/fd")):
+                if fd not in (0, 1, 2, request_read, response_write):
                     with suppress(OSError):  # listdir's own descriptor is already closed
-                        os.close(name)
+                        os.close(fd)
             become_subreaper()
             _import(modules)
             set_parent_death_signal(signal.SIGCONT)
-            os.write(told, _READY)
-            serve(asked, told)
+            os.write(response_write, _READY)
+            serve(request_read, response_write)
         finally:
             os._exit(0)
-    os.close(asked)
-    os.close(told)
-    return ForkServer(pid, asks, tells)
+    os.close(request_read)
+    os.close(response_write)
+    return ForkServer(pid, request_write, response_read)
 
 
 def _import(modules: tuple[str, ...]) -> None:

@@ -93,23 +93,23 @@ def start(task: Task, life: int, close: tuple[int, ...]) -> RunningTask:
 
     ``close`` lists server descriptors that the guard must not keep.
     """
-    ours, theirs = os.pipe()
-    stops, stop = os.pipe()
+    result_read, result_write = os.pipe()
+    stop_read, stop_write = os.pipe()
     pid = os.fork()
     if pid == 0:
         code = 1
         try:
-            for descriptor in (ours, stop, *close):
+            for descriptor in (result_read, stop_write, *close):
                 os.close(descriptor)
-            _Guard(task, life, theirs, stops).supervise()
+            _Guard(task, life, result_write, stop_read).supervise()
             code = 0
         except BaseException:
             traceback.print_exc()
         finally:
             os._exit(code)
-    os.close(theirs)
-    os.close(stops)
-    return RunningTask(pid, ours, stop)
+    os.close(result_write)
+    os.close(stop_read)
+    return RunningTask(pid, result_read, stop_write)
 
 
 class _Guard:
@@ -147,16 +147,16 @@ class _Guard:
         self._printed.finish()
 
     def _fork(self) -> int:
-        told, tells = os.pipe()
-        read, prints = os.pipe()
+        result_read, result_write = os.pipe()
+        output_read, output_write = os.pipe()
         child = os.fork()
         if child == 0:
-            for descriptor in (told, read, self._life, self._answers, self._stops):
+            for descriptor in (result_read, output_read, self._life, self._answers, self._stops):
                 os.close(descriptor)
-            _work(self._task, tells, prints)
-        os.close(tells)
-        os.close(prints)
-        self._told, self._read = told, read
+            _work(self._task, result_write, output_write)
+        os.close(result_write)
+        os.close(output_write)
+        self._told, self._read = result_read, output_read
         return child
 
     def _wait(self, child: int, ended: int, until: float) -> Response:
@@ -219,8 +219,8 @@ def _describe_exit(child: int) -> str:
 
 
 def _memory_mb(pid: int) -> float:
-    with suppress(OSError, IndexError), open(f"/proc/{pid}/statm") as told:
-        return int(told.read().split()[1]) * os.sysconf("SC_PAGE_SIZE") / _MB
+    with suppress(OSError, IndexError), open(f"/proc/{pid}/statm") as statm:
+        return int(statm.read().split()[1]) * os.sysconf("SC_PAGE_SIZE") / _MB
     return 0.0
 
 

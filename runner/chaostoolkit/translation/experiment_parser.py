@@ -103,10 +103,10 @@ def _yaml(text: str, file: str) -> Any:
         return yaml.load(text, Loader=_Loader)
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
-        place = f"{file}:{mark.line + 1}:{mark.column + 1}" if mark else file
-        said = getattr(error, "problem", None) or str(error).splitlines()[0]
-        kind = "" if isinstance(error, yaml.constructor.ConstructorError) else "not YAML: "
-        raise ExperimentError(f"{place}: {kind}{said}") from None
+        location = f"{file}:{mark.line + 1}:{mark.column + 1}" if mark else file
+        message = getattr(error, "problem", None) or str(error).splitlines()[0]
+        prefix = "" if isinstance(error, yaml.constructor.ConstructorError) else "not YAML: "
+        raise ExperimentError(f"{location}: {prefix}{message}") from None
     except yaml_size.TooLarge as error:
         raise ExperimentError(f"{file}: {error}") from None
     except ValueError:
@@ -115,32 +115,32 @@ def _yaml(text: str, file: str) -> Any:
         ) from None
 
 
-def _plain(value: Any, file: str, way: tuple[str, ...], budget: list[int]) -> Any:
+def _plain(value: Any, file: str, path: tuple[str, ...], budget: list[int]) -> Any:
     """Convert keys and dates to strings, and reject values that a scenario cannot represent."""
     budget[0] -= 1
-    place = f"{file}: {'.'.join(way)}" if way else file
+    location = f"{file}: {'.'.join(path)}" if path else file
     if budget[0] < 0:
         raise ExperimentError(f"{file}: more than {MAX_VALUES} values")
-    if len(way) > DEPTH:
+    if len(path) > DEPTH:
         raise ExperimentError(f"{file}: nested deeper than {DEPTH} levels")
     if isinstance(value, Mapping):
-        keys = {k if isinstance(k, str) else json.dumps(k, default=str): v for k, v in value.items()}
-        if "<<" in keys:
-            raise ExperimentError(f"{place}: '<<' cannot be a key")
-        return {_text(k, place): _plain(v, file, (*way, k), budget) for k, v in keys.items()}
+        mapping = {k if isinstance(k, str) else json.dumps(k, default=str): v for k, v in value.items()}
+        if "<<" in mapping:
+            raise ExperimentError(f"{location}: '<<' cannot be a key")
+        return {_text(k, location): _plain(v, file, (*path, k), budget) for k, v in mapping.items()}
     if isinstance(value, list):
-        return [_plain(v, file, (*way, str(i)), budget) for i, v in enumerate(value)]
+        return [_plain(v, file, (*path, str(i)), budget) for i, v in enumerate(value)]
     if isinstance(value, int) and not -(10 ** (DIGITS - 1)) < value < 10**DIGITS:
-        raise ExperimentError(f"{place}: a number of more than {DIGITS} digits: put it in quotes")
+        raise ExperimentError(f"{location}: a number of more than {DIGITS} digits: put it in quotes")
     if isinstance(value, float) and (value != value or abs(value) == float("inf")):
-        raise ExperimentError(f"{place}: {value} is not a finite number")
+        raise ExperimentError(f"{location}: {value} is not a finite number")
     if isinstance(value, datetime.date):
         return value.isoformat()
     if value is None or isinstance(value, bool | int | float):
         return value
     if isinstance(value, str):
-        return _text(value, place)
-    raise ExperimentError(f"{place}: unsupported value: expected a string, number, list or mapping")
+        return _text(value, location)
+    raise ExperimentError(f"{location}: unsupported value: expected a string, number, list or mapping")
 
 
 def _text(text: str, place: str) -> str:

@@ -125,33 +125,33 @@ class _Export:
 
     def control(self) -> dict[str, Any]:
         """Build the control, which holds the resolved scenario without timeline or expectations."""
-        ours = ("timeline", "expect", "about", "chaostoolkit", "resolved")
-        carried = {k: v for k, v in self.resolved.items() if k not in ours}
+        excluded = ("timeline", "expect", "about", "chaostoolkit", "resolved")
+        embedded = {k: v for k, v in self.resolved.items() if k not in excluded}
         providers = [probe["provider"] for probe in _probes(self.scenario.resolved)]
         if self.around and providers:
-            carried["chaostoolkit"] = self.around
+            embedded["chaostoolkit"] = self.around
         folder = self.scenario.folder
-        beside = (
+        is_local = (
             _local_module_path(p["module"], folder) if "module" in p else "/" in p.get("path", "")
             for p in providers
         )
-        if _keys(carried["network"]) & _FOLDERS or any(beside):
-            carried["resolved"] = {"folder": folder}
-        provider = {"type": "python", "module": f"{MODULES}.controls", "arguments": {"scenario": carried}}
+        if _keys(embedded["network"]) & _FOLDERS or any(is_local):
+            embedded["resolved"] = {"folder": folder}
+        provider = {"type": "python", "module": f"{MODULES}.controls", "arguments": {"scenario": embedded}}
         return {"name": "seatrial", "provider": provider}
 
     def probes(self) -> Iterator[dict[str, Any]]:
         """Yield one probe per expectation."""
         raw = self.resolved.get("expect", ())
-        for expectation, said in zip(self.scenario.expect, raw, strict=True):
+        for expectation, fields in zip(self.scenario.expect, raw, strict=True):
             if expectation.of in self.foreign:
-                why = (
+                reason = (
                     f"'{expectation.of}' is run by Chaos Toolkit, "
                     "which does not report its end time to Seatrial"
                 )
-                self.omit(f"expectation '{expectation.name}'", why)
+                self.omit(f"expectation '{expectation.name}'", reason)
             else:
-                arguments = self._literal(unescape_dollars(said))
+                arguments = self._literal(unescape_dollars(fields))
                 yield seatrial_activity(
                     "probe", expectation.name, "probes.expect", arguments, tolerance=TOLERANCE
                 )
@@ -185,9 +185,9 @@ class _Export:
             return None
         if step.at is None or step.at.anchor not in ("start", "end") or step.at.name not in self.reached:
             return {}
-        other = next(s for s in self.scenario.timeline if s.name == step.at.name)
-        moment = without(step, other)
-        return None if moment is None or moment.name in self.reached else {"at": str(moment)}
+        anchor_step = next(s for s in self.scenario.timeline if s.name == step.at.name)
+        start = without(step, anchor_step)
+        return None if start is None or start.name in self.reached else {"at": str(start)}
 
     def _sequential_activity(self, step: Step, raw: Mapping[str, Any], wait_s: float) -> dict[str, Any]:
         """Build an activity that starts ``wait_s`` after the method reaches it."""

@@ -286,12 +286,12 @@ def _check(text: str, file: str, complete: bool) -> None:
     """Raise ExperimentError if the scenario is invalid; ``PLACEHOLDER_NETWORK`` fills a missing network."""
     if not complete:
         text += "\n".join(yaml_writer.lines("network", PLACEHOLDER_NETWORK)) + "\n"
-    found = load(text.encode(), file=file).problems
-    if found:
-        more = f" (and {len(found) - 1} more)" if len(found) > 1 else ""
-        where = text.splitlines()[found[0].line - 1].strip() if found[0].line else ""
-        said = re.sub(r"\s+", " ", found[0].message)
-        said += "" if complete else " (define the nodes with --network FILE)"
+    problems = load(text.encode(), file=file).problems
+    if problems:
+        more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
+        line = text.splitlines()[problems[0].line - 1].strip() if problems[0].line else ""
+        message = re.sub(r"\s+", " ", problems[0].message)
+        message += "" if complete else " (define the nodes with --network FILE)"
         raise ExperimentError(
-            f"cannot convert the experiment to a scenario: {said}{more}{f', in: {where}' if where else ''}"
+            f"cannot convert the experiment to a scenario: {message}{more}{f', in: {line}' if line else ''}"
         )

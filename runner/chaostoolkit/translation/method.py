@@ -91,27 +91,27 @@ class Method:
             self.steps.append({**timing, **step, "name": name})
             self.anchor, self.pause_s = name, after
 
-    def _wait(self, given: Mapping[str, Any], what: str, before: float, after: float) -> None:
+    def _wait(self, arguments: Mapping[str, Any], what: str, before_s: float, after_s: float) -> None:
         """Apply a ``wait`` action's time or condition to the next step."""
-        if "at" in given:
+        if "at" in arguments:
             try:
-                moment = parse_moment(given["at"])
-                plus = moment.sign * moment.plus.seconds({})
+                start = parse_moment(arguments["at"])
+                offset_s = start.sign * start.plus.seconds({})
             except (PydanticCustomError, KeyError):
                 self.left_out.append(
-                    Omission(what, f"'{given['at']}' is not a valid reference time for later steps")
+                    Omission(what, f"'{arguments['at']}' is not a valid reference time for later steps")
                 )
                 return
-            if moment.anchor == "steady" and self.anchor.startswith("end of "):
-                why = f"the next step starts at {moment}, even if that is before the {self.anchor}"
-                self.left_out.append(Omission(f"the wait for the step before {what}", why))
-            earliest = self.pause_s if moment.anchor == "steady" and not self.anchor else plus
-            anchor = "" if moment.anchor == "steady" else str(replace(moment, plus=Duration(0)))
-            self.anchor, self.pause_s = anchor, max(plus, earliest)
+            if start.anchor == "steady" and self.anchor.startswith("end of "):
+                reason = f"the next step starts at {start}, even if that is before the {self.anchor}"
+                self.left_out.append(Omission(f"the wait for the step before {what}", reason))
+            earliest_s = self.pause_s if start.anchor == "steady" and not self.anchor else offset_s
+            anchor = "" if start.anchor == "steady" else str(replace(start, plus=Duration(0)))
+            self.anchor, self.pause_s = anchor, max(offset_s, earliest_s)
         else:
-            self.pause_s += before
-        self.until = {k: v for k, v in given.items() if k in ("when", "within")}
-        self.pause_s += after
+            self.pause_s += before_s
+        self.until = {k: v for k, v in arguments.items() if k in ("when", "within")}
+        self.pause_s += after_s
 
     def next_start(self, more_s: float = 0.0) -> str:
         """Return the ``at`` value for the next activity, delayed by ``more_s``."""

@@ -230,7 +230,7 @@ class TimelineRequests:
         The scenario defines that state before the timeline starts; afterwards the request's ``expect`` does.
         """
         live = self._live
-        asked = live.clock.now()
+        requested_at = live.clock.now()
         if live.clock.zero is None:
 
             def answered() -> bool:
@@ -243,31 +243,38 @@ class TimelineRequests:
             self._defer(answered, reply)
             return
         resolved = live.scheduler.plan.scenario.resolved
-        wanted = edits.load_document(
+        scenario = edits.load_document(
             {**resolved, "abort": [], "expect": [message.get("expect")]}, "the expectation"
         )
-        self._defer(self._poll_expectation(wanted.expect[0], asked, reply), reply)
+        self._defer(self._poll_expectation(scenario.expect[0], requested_at, reply), reply)
 
-    def _poll_expectation(self, expectation: Expectation, asked: float, reply: Reply) -> Callable[[], bool]:
+    def _poll_expectation(
+        self, expectation: Expectation, requested_at: float, reply: Reply
+    ) -> Callable[[], bool]:
         """Return a poll function that replies once the expectation has held long enough or timed out."""
         live, units = self._live, self._live.scheduler.plan.scenario.network.units
-        within, hold = within_and_hold(expectation, units, live.watch.history.hold_s())
-        since: list[float] = []
+        within_s, hold_s = within_and_hold(expectation, units, live.watch.history.hold_s())
+        held_since: list[float] = []
 
         def answered() -> bool:
-            now, seen = live.clock.now(), live.watch.history.snapshot
-            found = live.watch.evaluate(expectation.that, since=live.clock.timeline(asked))
-            if found.answer is not Answer.HELD or seen is None:
-                since.clear()
-            elif not since:
-                since.append(seen.t)
-            if since and seen is not None and seen.t - since[0] >= hold:
-                reply({"verdict": "held", "reason": found.reason})
+            now, snapshot = live.clock.now(), live.watch.history.snapshot
+            result = live.watch.evaluate(expectation.that, since=live.clock.timeline(requested_at))
+            if result.answer is not Answer.HELD or snapshot is None:
+                held_since.clear()
+            elif not held_since:
+                held_since.append(snapshot.t)
+            if held_since and snapshot is not None and snapshot.t - held_since[0] >= hold_s:
+                reply({"verdict": "held", "reason": result.reason})
                 return True
-            if now > asked + within and not (since and since[0] <= asked + within):
-                verdict = "unknown" if found.answer is Answer.UNKNOWN else "violated"
+            if now > requested_at + within_s and not (
+                held_since and held_since[0] <= requested_at + within_s
+            ):
+                verdict = "unknown" if result.answer is Answer.UNKNOWN else "violated"
                 reply(
-                    {"verdict": verdict, "reason": f"condition not met within {within:g} s: {found.reason}"}
+                    {
+                        "verdict": verdict,
+                        "reason": f"condition not met within {within_s:g} s: {result.reason}",
+                    }
                 )
                 return True
             return False
@@ -287,9 +294,9 @@ class TimelineRequests:
                 return False
             if live.followed is not None:
                 self._forget()
-            whose = {k: v for k, v in message.items() if k == "whose"}
-            live.run_control.present |= {str(v): set() for v in whose.values()}
-            reply({"since_s": 0.0 if live.run_control.led else live.clock.timeline(), **whose})
+            client = {k: v for k, v in message.items() if k == "whose"}
+            live.run_control.present |= {str(v): set() for v in client.values()}
+            reply({"since_s": 0.0 if live.run_control.led else live.clock.timeline(), **client})
             return True
 
         self._defer(answered, reply)

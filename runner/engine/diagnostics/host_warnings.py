@@ -20,9 +20,14 @@ def controller_warnings(plan: Plan) -> tuple[str, ...]:
     """Return a warning for each step that this machine cannot execute."""
     if not driver_keys(plan.scenario.network.driver).here:
         return ()
-    wanted = ((whose.step, _CONTROLLERS.get(need)) for need, whose in required_capabilities(plan).items())
-    whys = ((step, missing_controller(controller)) for step, controller in wanted if controller)
-    return tuple(f"{step}: this machine cannot inject the fault: {why}" for step, why in whys if why)
+    required = (
+        (requirement.step, _CONTROLLERS.get(capability))
+        for capability, requirement in required_capabilities(plan).items()
+    )
+    reasons = ((step, missing_controller(controller)) for step, controller in required if controller)
+    return tuple(
+        f"{step}: this machine cannot inject the fault: {reason}" for step, reason in reasons if reason
+    )
 
 
 def storage_warnings(plan: Plan) -> tuple[str, ...]:

@@ -97,10 +97,12 @@ class Measurements:
 
     def _before(self, plan: Plan, trials: list[PlannedTrial]) -> None:
         now = self.timeline()
-        room = min((t for t in change_times(plan) if t > now), default=float("inf")) - now - BEFORE_END_S
+        available_s = (
+            min((t for t in change_times(plan) if t > now), default=float("inf")) - now - BEFORE_END_S
+        )
         for kind, names in self._compared.items():
-            if mine := [t for t in trials if t.fault.claims() & names]:
-                kind.before(plan, mine, room)
+            if matching := [t for t in trials if t.fault.claims() & names]:
+                kind.before(plan, matching, available_s)
 
     def on_change(self, change: PlannedChange, plan: Plan, next_s: float | None) -> None:
         """Schedule the measurements of the phase between this change and the next."""

@@ -94,13 +94,13 @@ class LogFollower:
     def fetch_excerpts(self) -> None:
         """Store the agents' excerpts in the archive. Raises LinkError."""
         if self._archive and self._keeps_excerpts:
-            asked = self._archive.now()
+            requested_at = self._archive.now()
             reply = self._driver.link.request(
                 "logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S, excerpts=True
             )
             for node, entries in reply.get("excerpts", {}).items():
                 if entries and node in self._names:
-                    self._archive.add_excerpt(node, entries, asked)
+                    self._archive.add_excerpt(node, entries, requested_at)
 
     def with_crash_line(self, event: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return a node's event; if it reports a crash, add the fatal line of the node's log as ``text``."""

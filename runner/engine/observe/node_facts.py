@@ -140,7 +140,7 @@ class QueryState:
         return outcome if outcome.startswith((INVALID_CALL, NOT_SENT)) else OWN_LIMITS.get(outcome, "")
 
     def _take_body(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
-        key, told = self.question.key, self._read[2].points if self._read else None
+        key, old_points = self.question.key, self._read[2].points if self._read else None
         try:
             reading = self._reading()
         except InvalidResponse as why:
@@ -149,12 +149,16 @@ class QueryState:
             return
         self.responded = True
         # A repeated body has the same timestamp, so its clock offset must be recomputed.
-        stamp = sample.get("stamps", {}).get(key, sample.get("at"))
-        facts = facts_at(reading, self.question.node, stamp, wall_of)
-        known, now = (of.get("clock_error") for of in (self.facts, facts))
-        if known is not None and now is not None and abs(now - known) < CLOCK_JITTER_S:
-            facts["clock_error"] = known
-        if reading.points is not told or self.asked is not None:
+        timestamp = sample.get("stamps", {}).get(key, sample.get("at"))
+        facts = facts_at(reading, self.question.node, timestamp, wall_of)
+        old_offset, new_offset = (values.get("clock_error") for values in (self.facts, facts))
+        if (
+            old_offset is not None
+            and new_offset is not None
+            and abs(new_offset - old_offset) < CLOCK_JITTER_S
+        ):
+            facts["clock_error"] = old_offset
+        if reading.points is not old_points or self.asked is not None:
             self.fresh = {name: list(points) for name, points in reading.points.items()}
         if self.asked is not None:
             self._absent = bool(_NO_BLOCK.search(reading.error)) if reading.error else outcome is True
@@ -288,12 +292,12 @@ def event_times(said: Sequence[QueryState]) -> dict[str, float]:
     return {name: at for name, at in times.items() if at < math.inf}
 
 
-def _derived(query: QueryState, facts: Mapping[str, Any], said: Sequence[QueryState]) -> dict[str, Any]:
+def _derived(query: QueryState, facts: Mapping[str, Any], queries: Sequence[QueryState]) -> dict[str, Any]:
     """Derive facts from others. The fact of a failed query is unknown, which is not the same as ``null``."""
-    failed = (one for one in said if one.question.is_polled and one.failed)
-    unknown = {name for one in failed for name in one.question.observer.facts} - facts.keys()
-    found = query.question.observer.reading(json.dumps(facts)).facts
-    return {name: v for name, v in found.items() if not inputs_of(query.question.ask.facts[name], unknown)}
+    failed = (q for q in queries if q.question.is_polled and q.failed)
+    unknown = {name for q in failed for name in q.question.observer.facts} - facts.keys()
+    derived = query.question.observer.reading(json.dumps(facts)).facts
+    return {name: v for name, v in derived.items() if not inputs_of(query.question.ask.facts[name], unknown)}
 
 
 def merge_facts(said: Sequence[QueryState]) -> dict[str, Any]:

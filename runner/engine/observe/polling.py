@@ -77,9 +77,11 @@ class Observation:
 
     def check(self) -> list[str]:
         """Return a problem for each unset environment variable and each unusable gRPC query."""
-        asks = [one.ask for of in self._asked.values() for one in of]
-        steps = grpc_problems(step_queries(self._scenario), self._folder, "request")
-        return list(dict.fromkeys([*missing_variables(asks), *grpc_problems(asks, self._folder), *steps]))
+        specs = [query.ask for queries in self._asked.values() for query in queries]
+        step_problems = grpc_problems(step_queries(self._scenario), self._folder, "request")
+        return list(
+            dict.fromkeys([*missing_variables(specs), *grpc_problems(specs, self._folder), *step_problems])
+        )
 
     def begin(self, driver: Driver, *, swept: bool) -> None:
         """Start observing, or restart after nodes have moved. Raises LinkError, NetworkError."""
@@ -157,10 +159,14 @@ class Observation:
         self._sampled = t
         self._pass_faults(t)
         answers = sample.get("answers", {})
-        refused = {key: why for key, why in answers.items() if str(why).startswith(AUTH_FAILURES)}
+        refused = {key: reason for key, reason in answers.items() if str(reason).startswith(AUTH_FAILURES)}
         self._refused = bool(refused)
-        told = {key: f"{why}: {self._unset[key]}" for key, why in refused.items() if key in self._unset}
-        return self._sampler.convert({**sample, "answers": {**answers, **told}}, t, link.wall, reach, runs)
+        explained = {
+            key: f"{reason}: {self._unset[key]}" for key, reason in refused.items() if key in self._unset
+        }
+        return self._sampler.convert(
+            {**sample, "answers": {**answers, **explained}}, t, link.wall, reach, runs
+        )
 
     def follow(self, record: Mapping[str, Any]) -> None:
         """Take a journal event, to learn when faults start and end and when nodes restart."""

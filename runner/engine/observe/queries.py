@@ -99,49 +99,53 @@ def build_queries(
     ``put_of`` substitutes a node's variables in its fact paths, once they are known.
     """
     groups = {member: group for group in scenario.network.groups for member in group.members}
-    of_group: dict[str, list[NodeQuery]] = {}
-    out = {}
+    by_group: dict[str, list[NodeQuery]] = {}
+    by_node = {}
     for name in names:
         group = with_node_ports(groups[name], name)
-        asks = queries_of(scenario.network, group)
-        if put_of is not None and any("$" in str(ask.facts) for ask in asks):
-            asks = tuple(replace(ask, facts=map_strings(ask.facts, put_of[name])) for ask in asks)
-            asked = _group_queries(asks, group, scenario.network.units, watched)
+        specs = queries_of(scenario.network, group)
+        if put_of is not None and any("$" in str(spec.facts) for spec in specs):
+            specs = tuple(replace(spec, facts=map_strings(spec.facts, put_of[name])) for spec in specs)
+            queries = _group_queries(specs, group, scenario.network.units, watched)
         elif group is not groups[name]:
-            asked = _group_queries(asks, group, scenario.network.units, watched)
-        elif group.name in of_group:
-            asked = of_group[group.name]
+            queries = _group_queries(specs, group, scenario.network.units, watched)
+        elif group.name in by_group:
+            queries = by_group[group.name]
         else:
-            asked = of_group[group.name] = _group_queries(asks, group, scenario.network.units, watched)
-        out[name] = tuple(
-            replace(one, key=f"{name}/{index}" if index else name, node=name)
-            for index, one in enumerate(asked)
+            queries = by_group[group.name] = _group_queries(specs, group, scenario.network.units, watched)
+        by_node[name] = tuple(
+            replace(query, key=f"{name}/{index}" if index else name, node=name)
+            for index, query in enumerate(queries)
         )
-    return out
+    return by_node
 
 
 def _group_queries(
-    asks: Sequence[Observe], group: Group, units: Mapping[str, float], watched: WatchedFacts
+    specs: Sequence[Observe], group: Group, units: Mapping[str, float], watched: WatchedFacts
 ) -> list[NodeQuery]:
     """Build the queries for the nodes of a group."""
-    out = []
-    for ask in asks:
-        observer = observer_of(ask, group)
-        every = ask.every.seconds(units) if ask.every else DEFAULT_EVERY_S
+    queries = []
+    for spec in specs:
+        observer = observer_of(spec, group)
+        interval_s = spec.every.seconds(units) if spec.every else DEFAULT_EVERY_S
         timeout_s = (
-            min(max(ask.timeout.seconds(units), MIN_TIMEOUT_S), MAX_TIMEOUT_S) if ask.timeout else None
+            min(max(spec.timeout.seconds(units), MIN_TIMEOUT_S), MAX_TIMEOUT_S) if spec.timeout else None
         )
-        out.append(NodeQuery("", "", observer, every, ask, *_height_fact(ask, observer), timeout_s))
+        queries.append(
+            NodeQuery("", "", observer, interval_s, spec, *_height_fact(spec, observer), timeout_s)
+        )
         for lookup in observer.by_height:
             if (fact := lookup.facts[0]) == "finalized" or fact in watched.facts:
-                out.append(
-                    replace(out[-1], observer=replace(lookup, port=observer.port), about=fact, on_demand=True)
+                queries.append(
+                    replace(
+                        queries[-1], observer=replace(lookup, port=observer.port), about=fact, on_demand=True
+                    )
                 )
     # A query has one request in flight, so watched facts get a second one: comparisons need the first.
-    polled = [one for one in out if one.about is not None and not one.on_demand]
-    out += [replace(one, on_demand=True) for one in polled if one.observer.points & watched.facts]
-    traced = [one for one in polled if one.observer.points & watched.reorgs and not one.ask.command]
-    return out + [replace(one, on_demand=True, batched=True) for one in traced[:1]] * BATCH_SIZE
+    polled = [q for q in queries if q.about is not None and not q.on_demand]
+    queries += [replace(q, on_demand=True) for q in polled if q.observer.points & watched.facts]
+    traced = [q for q in polled if q.observer.points & watched.reorgs and not q.ask.command]
+    return queries + [replace(q, on_demand=True, batched=True) for q in traced[:1]] * BATCH_SIZE
 
 
 def _height_fact(ask: Observe, observer: Observer) -> tuple[str | None, bool]:
@@ -236,7 +240,7 @@ def observer_of(ask: Observe, group: Group) -> Observer:
     return http_json.http(ask.http or "/", port or 80, ask.facts, {"post": ask.sent[0]} if ask.sent else {})
 
 
-def _port(ask: Observe, group: Group) -> int | None:
+def _port(spec: Observe, group: Group) -> int | None:
     """Return the port to query: the group's port of that name, otherwise the query's own."""
-    asked = next(iter(ask.ports), DEFAULT_PORT)
-    return group.ports.get(asked) or ask.ports.get(asked)
+    name = next(iter(spec.ports), DEFAULT_PORT)
+    return group.ports.get(name) or spec.ports.get(name)

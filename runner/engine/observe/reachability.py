@@ -120,19 +120,22 @@ class ReachabilityMonitor:
         self._warn_if_unverifiable(plan)
         models = [c.model for c in changes(plan)]
         pairs = watched_pairs(models or [NetworkModel(self._names)], self._names, self._seed)
-        coming = self._measurements.probes(plan, models)
-        probes = [*self._probed, *(p for p in coming if p not in self._probed)]
+        planned = self._measurements.probes(plan, models)
+        probes = [*self._probed, *(p for p in planned if p not in self._probed)]
         pairs += [(a, b) for a, b, _ in probes if (a, b) not in pairs]
         self._measurements.schedule_baselines(plan)
-        slow = link_tolerances([healthy_model(plan, 0.0), *models], self._names)
-        same = set(pairs) <= set(self._watched) and (probes, slow) == (self._probed, self._patience)
-        if same and not anew:
+        tolerances = link_tolerances([healthy_model(plan, 0.0), *models], self._names)
+        unchanged = set(pairs) <= set(self._watched) and (probes, tolerances) == (
+            self._probed,
+            self._patience,
+        )
+        if unchanged and not anew:
             return
-        wanted = [*self._watched, *(p for p in pairs if p not in set(self._watched))]
-        asked = [list(p) for p in wanted]
+        all_pairs = [*self._watched, *(p for p in pairs if p not in set(self._watched))]
+        rows = [list(p) for p in all_pairs]
         ports: dict[str, Any] = {"ports": [list(p) for p in probes]} if probes else {}
-        self._link.request("watch", eye=True, pairs=asked, hz=20, patience=slow, within_s=20, **ports)
-        self._watched, self._probed, self._patience = wanted, probes, slow
+        self._link.request("watch", eye=True, pairs=rows, hz=20, patience=tolerances, within_s=20, **ports)
+        self._watched, self._probed, self._patience = all_pairs, probes, tolerances
         self._is_slow = False
         self._expect_silence(resend=anew)
 
@@ -181,8 +184,8 @@ class ReachabilityMonitor:
         self.beats[pair] = event["through"]
         self.changed_at = max(self.changed_at, event["since"])
         since = self._clock.from_monotonic(event["since"])
-        told = cast("FromHost", {k: event[k] for k in ("host", "raw") if k in event})
-        emit(self._write, BeatEvent, pair=list(pair), through=event["through"], since=since, **told)
+        origin = cast("FromHost", {k: event[k] for k in ("host", "raw") if k in event})
+        emit(self._write, BeatEvent, pair=list(pair), through=event["through"], since=since, **origin)
 
     def on_change(self, change: PlannedChange, plan: Plan, until_s: float | None) -> None:
         """Schedule the measurements between this change and the next one, at ``until_s``."""

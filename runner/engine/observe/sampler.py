@@ -71,32 +71,32 @@ class Sampler:
         """
         runs = runs or {}
         self._count += 1
-        key = t - self._key_at >= KEY_FRAME_S
-        if key:
+        is_key_frame = t - self._key_at >= KEY_FRAME_S
+        if is_key_frame:
             self._key_at = t
         earlier = dict(self._born) if sample.get("born") else {}
-        born = self._process_starts(sample, t)
+        start_times = self._process_starts(sample, t)
         self._replaced = {
-            n for n, at in born.items() if abs((at or 0) - (earlier.get(n, at) or 0)) > SAME_START_S
+            n for n, at in start_times.items() if abs((at or 0) - (earlier.get(n, at) or 0)) > SAME_START_S
         }
         nodes = {}
         for name, record in self.records.items():
-            entry = record.entry(sample, t, wall_of, runs.get(name), key=key)
+            entry = record.entry(sample, t, wall_of, runs.get(name), key=is_key_frame)
             if entry:
                 nodes[name] = entry
-        out: SampleEvent = {"n": self._count, "key": key, "nodes": nodes}
-        self._add_logged_values(out)
-        self._add_unchained_heights(out)
+        event: SampleEvent = {"n": self._count, "key": is_key_frame, "nodes": nodes}
+        self._add_logged_values(event)
+        self._add_unchained_heights(event)
         changed = sample.get("processes") or {}
         self._processes.update(changed)
-        self._add_graphs(out, sample, t, reach, key)
-        swept = sample.get("swept") if reach is None else sample["at"] - KNOWN_AFTER_S
-        if swept is not None and sample["at"] - swept > SCAN_AGE_S:
-            out["swept"] = round(t - (sample["at"] - swept), 6)
-        if looked := self._processes if key else changed:
-            out["processes"] = dict(looked)
-            out["born"] = dict(self._born if key else born)
-        return out
+        self._add_graphs(event, sample, t, reach, is_key_frame)
+        scanned_at = sample.get("swept") if reach is None else sample["at"] - KNOWN_AFTER_S
+        if scanned_at is not None and sample["at"] - scanned_at > SCAN_AGE_S:
+            event["swept"] = round(t - (sample["at"] - scanned_at), 6)
+        if processes := self._processes if is_key_frame else changed:
+            event["processes"] = dict(processes)
+            event["born"] = dict(self._born if is_key_frame else start_times)
+        return event
 
     def add_log_line(
         self, node: str, pattern: str, line: str, t: float, wall_of: WallOf, *, skipped: bool = False

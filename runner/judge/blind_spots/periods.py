@@ -138,6 +138,8 @@ def lasting_nodes(index: JournalIndex) -> list[str]:
     """Return the nodes that have been started and should be running at the end of the run."""
     last = min(index.healing, max(index.samples, default=0.0))
     started = {event["node"] for event in index.life if event["event"] == "started"}
-    started |= {node for node, looks in index.looks.items() if any(look.state != "none" for look in looks)}
+    started |= {
+        node for node, samples in index.looks.items() if any(sample.state != "none" for sample in samples)
+    }
     names = [node.name for node in index.nodes if node.name in started or not index.looks]
     return [node for node in names if index.line.status(last, node) == "running"]

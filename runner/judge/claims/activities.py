@@ -17,25 +17,25 @@ def activity_claim(account: JournalIndex, trial: Occurrence, interval: Interval)
     """Verify one activity. A failed activity has an unknown effect, so it is inconclusive."""
     event = account.activities.get(trial.name)
     if event is None:
-        why = "the activity's result was not reported"
-        return ClaimResult(None, None, why=why, why_left=why)
-    status, over = str(event["status"]), float(event["t"])
-    begun = interval.start if (began := event.get("from")) is None else float(began)
-    said = describe_activity(event)
-    good = status == "succeeded"
-    if _interrupted(account, event, begun):
-        good, said = True, f"a crash point interrupted the request ({event['why']})"
-    evidence = (Evidence("activity", "ends without an error", said, over, True if good else None),)
+        reason = "the activity's result was not reported"
+        return ClaimResult(None, None, why=reason, why_left=reason)
+    status, end = str(event["status"]), float(event["t"])
+    start = interval.start if (reported := event.get("from")) is None else float(reported)
+    summary = describe_activity(event)
+    succeeded = status == "succeeded"
+    if _interrupted(account, event, start):
+        succeeded, summary = True, f"a crash point interrupted the request ({event['why']})"
+    evidence = (Evidence("activity", "ends without an error", summary, end, True if succeeded else None),)
     if status == "unfinished":
-        return ClaimResult(None, None, begun, None, evidence, said, said)
+        return ClaimResult(None, None, start, None, evidence, summary, summary)
     # Rollback is up to the activity's author, so Seatrial has nothing to heal.
-    return ClaimResult(True if good else None, True, begun, over, evidence, "" if good else said)
+    return ClaimResult(True if succeeded else None, True, start, end, evidence, "" if succeeded else summary)
 
 
-def _interrupted(account: JournalIndex, event: ActivityEvent, begun: float) -> bool:
+def _interrupted(index: JournalIndex, event: ActivityEvent, start: float) -> bool:
     """Check whether every node that left a ``may_fail`` request unanswered hit a crash point during it."""
     end, unanswered = event["t"] + TOLERANCE_S, event.get("unanswered", ())
-    crashed = {e["node"] for e in account.storage if e["what"] == "crash_point" and begun <= e["t"] <= end}
+    crashed = {e["node"] for e in index.storage if e["what"] == "crash_point" and start <= e["t"] <= end}
     return bool(unanswered) and crashed.issuperset(unanswered)
 
 

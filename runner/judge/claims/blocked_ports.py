@@ -113,42 +113,42 @@ def port_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> 
     )
 
 
-def _probes(account: JournalIndex, trial: Occurrence, middle: float) -> Iterator[PortHeartbeats]:
+def _probes(index: JournalIndex, occurrence: Occurrence, middle: float) -> Iterator[PortHeartbeats]:
     """Yield the port probes between the fault's nodes whose port is blocked at the time ``middle``."""
-    for (a, b, port, way), told in account.port_beats.items():
-        if {a, b} & trial.touched and _is_closed(account, (a, b), port, middle):
+    for (a, b, port, label), beats in index.port_beats.items():
+        if {a, b} & occurrence.touched and _is_closed(index, (a, b), port, middle):
             name = f"{a}→{b}"
-            others = Heartbeats(account, name, (a, b), account.beats.get((a, b), ()), lambda _: False)
-            drops = partial(_drops, account, (a, b), port)
-            side = way.split()[-1]
+            others = Heartbeats(index, name, (a, b), index.beats.get((a, b), ()), lambda _: False)
+            drops = partial(_drops, index, (a, b), port)
+            side = label.split()[-1]
             yield PortHeartbeats(
-                account, f"{name} at {port} ({way})", (a, b), told, drops, port, side, others
+                index, f"{name} at {port} ({label})", (a, b), beats, drops, port, side, others
             )
 
 
-def _is_closed(account: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
-    closed = PortCut.between(account.line.state(t), *pair)
+def _is_closed(index: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
+    closed = PortCut.between(index.line.state(t), *pair)
     return closed is not None and port in closed.ports
 
 
-def _drops(account: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
+def _drops(index: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
     """Check whether the model blocks the port, or the whole link, at ``t``."""
-    return account.line.is_cut(t, *pair) or _is_closed(account, pair, port, t)
+    return index.line.is_cut(t, *pair) or _is_closed(index, pair, port, t)
 
 
 def _excluded_probes(
     probed: Sequence[PortHeartbeats], usable: Sequence[PortHeartbeats], start: float, end: float
 ) -> list[Evidence]:
     """Return evidence entries that list the uninformative probes and the reasons."""
-    never = [w.name for w in probed if w not in usable]
-    hidden = [w.name for w in usable if w.is_hidden(start, end)]
+    never_open = [p.name for p in probed if p not in usable]
+    hidden = [p.name for p in usable if p.is_hidden(start, end)]
     return [
-        Evidence("excluded ports", expected, f"{why}: {names(whose, 5)}", start)
-        for whose, expected, why in (
-            (never, "open without the fault", "never open"),
+        Evidence("excluded ports", expected, f"{reason}: {names(excluded, 5)}", start)
+        for excluded, expected, reason in (
+            (never_open, "open without the fault", "never open"),
             (hidden, "other traffic passes", "no traffic passes between the nodes"),
         )
-        if whose
+        if excluded
     ]
 
 
@@ -158,8 +158,8 @@ def _describe_probes(silent: Sequence[PortHeartbeats]) -> str:
 
 
 def _unverified_port(
-    account: JournalIndex,
-    trial: Occurrence,
+    index: JournalIndex,
+    occurrence: Occurrence,
     t: float,
     probed: Sequence[PortHeartbeats],
     silent: Sequence[PortHeartbeats],
@@ -169,19 +169,19 @@ def _unverified_port(
     Each port needs a dropped probe for each pair of blocks: as both destination and source port if both sides
     have the port.
     """
-    state = account.line.state(t).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
+    state = index.line.state(t).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
     blocks = [frozenset(b) for b in state["blocks"]]
     for i, j, ports in state[PortCut.pairs]:
-        if not (blocks[i] | blocks[j]) & trial.touched:
+        if not (blocks[i] | blocks[j]) & occurrence.touched:
             continue
-        asked, shown = (
-            {(w.port, w.side) for w in some if w.pair[0] in blocks[i] and w.pair[1] in blocks[j]}
-            for some in (probed, silent)
+        tested, blocked = (
+            {(w.port, w.side) for w in probes if w.pair[0] in blocks[i] and w.pair[1] in blocks[j]}
+            for probes in (probed, silent)
         )
         for port in ports:
-            if not any(port == one for one, _ in shown) or any(one == port for one, _ in asked - shown):
-                here, there = (names(sorted(blocks[k]), 3) for k in (i, j))
-                return f"no probe confirmed that only port {port} is blocked from {here} to {there}"
+            if not any(port == p for p, _ in blocked) or any(p == port for p, _ in tested - blocked):
+                senders, receivers = (names(sorted(blocks[k]), 3) for k in (i, j))
+                return f"no probe confirmed that only port {port} is blocked from {senders} to {receivers}"
     return ""
 
 
@@ -190,14 +190,12 @@ def _unverified_probe(probe: PortHeartbeats) -> str:
 
 
 def _verify_heal(
-    account: JournalIndex, usable: Sequence[PortHeartbeats], end: float
+    index: JournalIndex, usable: Sequence[PortHeartbeats], end: float
 ) -> tuple[bool | None, float | None, str]:
     """Check the heal like ``verify_heal``, but be inconclusive if a pair has stayed unreachable."""
-    healed, healed_at, left = verify_heal(account, usable, end)
+    healed, healed_at, problem = verify_heal(index, usable, end)
     away = [
-        w.name
-        for w in usable
-        if w.state(account.last_t) is None and w.first(True, end, account.last_t) is None
+        p.name for p in usable if p.state(index.last_t) is None and p.first(True, end, index.last_t) is None
     ]
     if healed and away:
         return (
@@ -205,7 +203,7 @@ def _verify_heal(
             None,
             f"the heal cannot be verified because these nodes are unreachable on all ports: {names(away, 5)}",
         )
-    return healed, healed_at, left
+    return healed, healed_at, problem
 
 
 class PortMeasurement(StreamMeasurement):

@@ -68,29 +68,29 @@ def clock_claim(account: JournalIndex, trial: Occurrence, interval: Interval) ->
     )
 
 
-def _changes(account: JournalIndex, node: str, start: float, end: float) -> bool:
+def _changes(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the modeled clock ever differs in the interval from its previous setting."""
-    change = account.line.near(start)
+    change = index.line.near(start)
     if change is None:
         return True  # The fault never started, which is reported separately.
-    states = (account.line.state(start - 0.01), change.state)
-    before, now = (state.get("clocks", {}).get(node) or {} for state in states)
-    return ClockCondition.read(now).differs(ClockCondition.read(before), start, end)
+    states = (index.line.state(start - 0.01), change.state)
+    before, after = (state.get("clocks", {}).get(node) or {} for state in states)
+    return ClockCondition.read(after).differs(ClockCondition.read(before), start, end)
 
 
-def _is_down(account: JournalIndex, node: str, start: float, end: float) -> bool:
+def _is_down(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the model has the node down for the whole interval."""
-    return all(c.status().get(node) == "down" for c in account.line.between(start + 0.01, end - 0.01))
+    return all(c.status().get(node) == "down" for c in index.line.between(start + 0.01, end - 0.01))
 
 
 def _measurements(
-    account: JournalIndex, start: float, end: float
+    index: JournalIndex, start: float, end: float
 ) -> Iterator[tuple[float, str, Any, float | None, float | None, str]]:
     """Yield (time, node, pid, offset in ns, measurement error in ns, reason) per measurement.
 
     The offset is None if the fault does not cover the process; the reason then explains why.
     """
-    for event in account.clocks:
+    for event in index.clocks:
         t = float(event["t"])
         if not start <= t <= end - (0.01 if event["event"] == "clock" else 0):
             continue
@@ -101,92 +101,96 @@ def _measurements(
             for problem in problems:
                 yield t, event["node"], "", None, None, str(problem)
         else:
-            asked = float(event.get("asked", t))
-            for node, found in (event.get("nodes") or {}).items():
-                wanted = [s.get("clocks", {}).get(node) for s in account.line.states(asked, t)]
-                if any(w != wanted[0] for w in wanted):
+            requested_at = float(event.get("asked", t))
+            for node, rows in (event.get("nodes") or {}).items():
+                conditions = [s.get("clocks", {}).get(node) for s in index.line.states(requested_at, t)]
+                if any(c != conditions[0] for c in conditions):
                     continue  # The request spans a clock change, so the expected offset is ambiguous.
-                for one in found:
-                    covered = one.get("covered", True)
-                    measured = one.get("offset_ns") if covered else None
-                    yield t, node, one.get("pid"), measured, one.get("error_ns"), str(one.get("why") or "")
+                for row in rows:
+                    covered = row.get("covered", True)
+                    measured = row.get("offset_ns") if covered else None
+                    yield t, node, row.get("pid"), measured, row.get("error_ns"), str(row.get("why") or "")
 
 
-def _expected(account: JournalIndex, node: str, t: float) -> tuple[list[float], float]:
+def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], float]:
     """Return the clock offsets that the fault model allows at ``t``, and their drift in ``AGE_S``, in ns."""
-    data = account.line.state(t).get("clocks", {}).get(node)
+    data = index.line.state(t).get("clocks", {}).get(node)
     if not data:
         return [0.0], 0.0
     condition = ClockCondition.read(data)
-    wanted = [condition.error_at(t) * 1e9]
+    offsets = [condition.error_at(t) * 1e9]
     for _, amplitude, _ in condition.strobes:
         # Near a strobe edge, either level may have been measured.
-        wanted += [w + sign * amplitude * 1e9 for w in list(wanted) for sign in (1, -1)]
+        offsets += [o + sign * amplitude * 1e9 for o in list(offsets) for sign in (1, -1)]
     rate = 1.0 if condition.frozen_since is not None else sum(abs(ppm) for _, ppm in condition.drifts) * 1e-6
-    return wanted, rate * AGE_S * 1e9
+    return offsets, rate * AGE_S * 1e9
 
 
-def _restored(account: JournalIndex, nodes: list[str], end: float) -> tuple[bool | None, float | None, str]:
+def _restored(index: JournalIndex, nodes: list[str], end: float) -> tuple[bool | None, float | None, str]:
     """Check that the clocks are correct again, or match the faults that remain active.
 
     Return (result, time of restoration, problem).
     """
-    back: dict[str, float] = {}
-    wrong: dict[str, str] = {}
-    for event in account.clocks:
+    restored_at: dict[str, float] = {}
+    problems: dict[str, str] = {}
+    for event in index.clocks:
         t, node = float(event["t"]), event.get("node")
-        if event["event"] != "clock" or node not in nodes or t < end - 0.01 or node in back:
+        if event["event"] != "clock" or node not in nodes or t < end - 0.01 or node in restored_at:
             continue
-        if account.line.state(t).get("clocks", {}).get(node):
-            wanted, slack = _expected(account, node, t)
-            good = all(
-                min(abs(o - w) for w in wanted) <= TOLERANCE_NS + slack
+        if index.line.state(t).get("clocks", {}).get(node):
+            expected, drift_ns = _expected(index, node, t)
+            is_restored = all(
+                min(abs(o - e) for e in expected) <= TOLERANCE_NS + drift_ns
                 for _, o in event.get("offset_ns") or ()
             )
         else:
-            good = bool(event.get("restored"))
-        if good:
-            back[node] = t
-            wrong.pop(node, None)
+            is_restored = bool(event.get("restored"))
+        if is_restored:
+            restored_at[node] = t
+            problems.pop(node, None)
         else:
-            wrong[node] = "; ".join(map(str, event.get("problems") or ())) or "its clock was not restored"
-    wrong |= _remaining_skew(account, nodes, end + TOLERANCE_S)
+            problems[node] = "; ".join(map(str, event.get("problems") or ())) or "its clock was not restored"
+    problems |= _remaining_skew(index, nodes, end + TOLERANCE_S)
     # A node without processes has no clock to restore.
     for node in nodes:
-        if node not in back and node not in wrong and account.line.status(end + TOLERANCE_S, node) == "down":
-            back[node] = end
-    if wrong:
-        node, why = next(iter(wrong.items()))
-        return False, None, f"{node}: {why}"
-    late = [n for n in nodes if n not in back]
-    if late:
-        return None, None, f"the agent did not report restoring the clock of {names(late)}"
-    return True, max(back.values(), default=end), ""
+        if (
+            node not in restored_at
+            and node not in problems
+            and index.line.status(end + TOLERANCE_S, node) == "down"
+        ):
+            restored_at[node] = end
+    if problems:
+        node, problem = next(iter(problems.items()))
+        return False, None, f"{node}: {problem}"
+    unreported = [n for n in nodes if n not in restored_at]
+    if unreported:
+        return None, None, f"the agent did not report restoring the clock of {names(unreported)}"
+    return True, max(restored_at.values(), default=end), ""
 
 
-def _remaining_skew(account: JournalIndex, nodes: list[str], since: float) -> dict[str, str]:
+def _remaining_skew(index: JournalIndex, nodes: list[str], since: float) -> dict[str, str]:
     """Describe, by node, any skew measured from ``since`` on while no clock fault was active.
 
     The agent's report that a clock was restored is not sufficient.
     """
-    found: dict[str, str] = {}
-    for t, node, pid, offset, error, _ in _measurements(account, since, account.last_t):
-        if node not in nodes or node in found or offset is None:
+    problems: dict[str, str] = {}
+    for t, node, pid, offset, error, _ in _measurements(index, since, index.last_t):
+        if node not in nodes or node in problems or offset is None:
             continue
-        if abs(offset) > max(TOLERANCE_NS, error or 0.0) and not _may_be_skewed(account, node, t):
-            found[node] = (
-                f"process {pid} still had a clock offset of {_seconds(offset)} at {t - account.start:.2f} s"
+        if abs(offset) > max(TOLERANCE_NS, error or 0.0) and not _may_be_skewed(index, node, t):
+            problems[node] = (
+                f"process {pid} still had a clock offset of {_seconds(offset)} at {t - index.start:.2f} s"
             )
-    return found
+    return problems
 
 
-def _may_be_skewed(account: JournalIndex, node: str, t: float) -> bool:
+def _may_be_skewed(index: JournalIndex, node: str, t: float) -> bool:
     """Check whether a clock fault is active at ``t``, or its removal may still be in progress."""
-    begun = account.line.changes[: account.line.index(t) + 1]
+    changes = index.line.changes[: index.line.index(t) + 1]
     # Clocks are applied last, and later changes can overtake a slow one.
-    applying_s = [c.done - c.at for c in begun[-1:]] + [t - c.at for c in begun if c.done >= t]
+    applying_s = [c.done - c.at for c in changes[-1:]] + [t - c.at for c in changes if c.done >= t]
     since = t - TOLERANCE_S - max(applying_s, default=0.0)
-    return any(state.get("clocks", {}).get(node) for state in account.line.states(since, t))
+    return any(state.get("clocks", {}).get(node) for state in index.line.states(since, t))
 
 
 def _seconds(ns: float) -> str:
@@ -221,9 +225,9 @@ class ClockMeasurement(Measurement):
                 self._run.look(phase.next_s - BEFORE_END_S, measure)
 
     def _measure(self, nodes: list[str]) -> None:
-        asked = round(self._run.now(), 6)
-        seen = self._run.fleet.request("clock", nodes=nodes, within_s=20)
-        emit(self._run.write, ClockCheckEvent, nodes=seen, asked=asked)
+        requested_at = round(self._run.now(), 6)
+        response = self._run.fleet.request("clock", nodes=nodes, within_s=20)
+        emit(self._run.write, ClockCheckEvent, nodes=response, asked=requested_at)
 
 
 CLAIMS = (Claim("clock", clock_claim, of=ClockCondition.key, lapses=("clock",), measure=ClockMeasurement),)

@@ -30,42 +30,50 @@ Connection = tuple[str, str, str]
 def reset_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
     """Verify one connection reset. A reset leaves nothing to heal."""
     since, until = interval.start - TOLERANCE_S, interval.start + WITHIN_S
-    mine = [
+    resets = [
         e
         for e in account.resets
         if e["event"] == "reset" and since <= float(e["t"]) <= until and _concerns(e.get("pairs"), trial)
     ]
-    looked = [e for e in account.resets if e["event"] == "reset_check" and e.get("trial") == trial.name]
-    looked = [e for e in looked if abs(float(e["to"]) - interval.start) < WITHIN_S + TOLERANCE_S]
-    if not mine:
+    checks = [e for e in account.resets if e["event"] == "reset_check" and e.get("trial") == trial.name]
+    checks = [e for e in checks if abs(float(e["to"]) - interval.start) < WITHIN_S + TOLERANCE_S]
+    if not resets:
         return ClaimResult(None, None, why="the agent did not report resetting any connections")
-    at = float(mine[-1]["t"])
-    destroyed = sum(int(e.get("destroyed") or 0) for e in mine)
-    left = sum(int(e.get("left") or 0) for e in mine)
-    still = [f"{a}–{b}" for e in looked for a, b in e.get("left", ())]
-    seen = f"{destroyed} destroyed, {left} left" if left else f"{destroyed} destroyed"
+    at = float(resets[-1]["t"])
+    destroyed = sum(int(e.get("destroyed") or 0) for e in resets)
+    left = sum(int(e.get("left") or 0) for e in resets)
+    survivors = [f"{a}–{b}" for e in checks for a, b in e.get("left", ())]
+    summary = f"{destroyed} destroyed, {left} left" if left else f"{destroyed} destroyed"
     evidence = [
         Evidence(
-            "connections", "none left", seen, at, bool(destroyed) and not left if destroyed or left else None
+            "connections",
+            "none left",
+            summary,
+            at,
+            bool(destroyed) and not left if destroyed or left else None,
         )
     ]
-    if looked:
-        before = sum(int(e.get("before") or 0) for e in looked)
+    if checks:
+        before = sum(int(e.get("before") or 0) for e in checks)
         text = (
-            f"of {before} earlier connections, {names(still, 5)} survived"
-            if still
+            f"of {before} earlier connections, {names(survivors, 5)} survived"
+            if survivors
             else f"none of {before} earlier connections survived"
         )
         evidence.append(
-            Evidence("connections before and after the reset", "none survives", text, at, not still)
+            Evidence("connections before and after the reset", "none survives", text, at, not survivors)
         )
-    if left or still:
-        return ClaimResult(False, None, at, None, tuple(evidence), f"connections survived the reset: {seen}")
+    if left or survivors:
+        return ClaimResult(
+            False, None, at, None, tuple(evidence), f"connections survived the reset: {summary}"
+        )
     if not destroyed:
         return ClaimResult(None, None, at, None, tuple(evidence), "there was no connection to reset")
-    if not any(int(e.get("before") or 0) for e in looked):
-        why = "no connection was observed before the reset" if looked else "the connections were not sampled"
-        return ClaimResult(None, None, at, None, tuple(evidence), why)
+    if not any(int(e.get("before") or 0) for e in checks):
+        reason = (
+            "no connection was observed before the reset" if checks else "the connections were not sampled"
+        )
+        return ClaimResult(None, None, at, None, tuple(evidence), reason)
     return ClaimResult(True, True, at, at, tuple(evidence))
 
 
@@ -89,14 +97,14 @@ class ResetMeasurement(Measurement):
 
     def foresee(self, trial: PlannedTrial) -> None:
         """Schedule one measurement for each reset of the fault occurrence."""
-        for moment in trial.spans if "reset" in trial.fault.claims() else ():
-            event = event_of(trial, moment)
-            key = (trial.name, moment.start_s)
+        for span in trial.spans if "reset" in trial.fault.claims() else ():
+            event = event_of(trial, span)
+            key = (trial.name, span.start_s)
             if key not in self._foreseen and event is not None and "pairs" in event:
                 self._foreseen.add(key)
-                of = {"blocks": event["pairs"]["blocks"], "cut": event["pairs"]["pairs"]}
-                look = partial(self._before, trial.name, of, moment.start_s)
-                self._run.ahead(moment.start_s - AHEAD_S, look)
+                cuts = {"blocks": event["pairs"]["blocks"], "cut": event["pairs"]["pairs"]}
+                measure = partial(self._before, trial.name, cuts, span.start_s)
+                self._run.ahead(span.start_s - AHEAD_S, measure)
 
     def _before(self, trial: str, of: Mapping[str, Any], at_s: float) -> None:
         if self._run.timeline() < at_s:

@@ -33,10 +33,10 @@ def _restarts(trial: Occurrence, node: str) -> bool:
     return node in trial.touched and bool(trial.claims & {"down", "restarted", "started"})
 
 
-def _next_restart(account: JournalIndex, trial: Occurrence, node: str) -> float:
+def _next_restart(index: JournalIndex, occurrence: Occurrence, node: str) -> float:
     """Return the start of the next fault that restarts the node, to which any later wipe belongs."""
-    later = (one for one in account.trials.values() if trial.end is not None and one.start > trial.end)
-    return min((one.start for one in later if _restarts(one, node)), default=inf)
+    later = (o for o in index.trials.values() if occurrence.end is not None and o.start > occurrence.end)
+    return min((o.start for o in later if _restarts(o, node)), default=inf)
 
 
 def unverified_wipe(trial: Occurrence, evidence: tuple[Evidence, ...]) -> str:

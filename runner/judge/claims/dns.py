@@ -42,55 +42,55 @@ def dns_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> C
     """Verify the DNS failure in one interval of a fault occurrence."""
     end = account.closed if interval.end is None else interval.end
     evidence: list[Evidence] = []
-    unknown: list[str] = []
-    lefts: list[tuple[bool | None, str]] = []
-    wrong = False
+    gaps: list[str] = []
+    heals: list[tuple[bool | None, str]] = []
+    refuted = False
     for node in (n for n in trial.targets if interval.units is None or n in interval.units):
         hosts = account.line.state((interval.start + end) / 2).get("dns", {}).get(node, ())
         before = _last(account, node, 0.0, interval.start)
         after = _first(account, node, end, float("inf"))
-        why = _baseline_problem(before, hosts)
-        looks = list(_checks(account, node, interval.start, end + TOLERANCE_S))
-        if why or not looks:
-            unknown.append(f"{node}: {why or 'DNS was not queried during the fault'}")
+        reason = _baseline_problem(before, hosts)
+        checks = list(_checks(account, node, interval.start, end + TOLERANCE_S))
+        if reason or not checks:
+            gaps.append(f"{node}: {reason or 'DNS was not queried during the fault'}")
             continue
-        for t, answers in looks:
-            found, answered = _compare_responses(before, answers, hosts)
-            wrong = wrong or bool(answered)
-            control = all(_has_response(a) for h, a in answers.items() if h not in hosts)
-            agrees = False if answered else (True if control else None)
-            if not control and not answered:
-                unknown.append(f"{node}: the control DNS query also failed")
+        for t, responses in checks:
+            summary, resolved = _compare_responses(before, responses, hosts)
+            refuted = refuted or bool(resolved)
+            control_ok = all(_has_response(a) for h, a in responses.items() if h not in hosts)
+            agrees = False if resolved else (True if control_ok else None)
+            if not control_ok and not resolved:
+                gaps.append(f"{node}: the control DNS query also failed")
             evidence.append(
-                Evidence(f"DNS queries from {node}", f"DNS failure for {names(hosts, 3)}", found, t, agrees)
+                Evidence(f"DNS queries from {node}", f"DNS failure for {names(hosts, 3)}", summary, t, agrees)
             )
         if not trial.permanent:
-            lefts.append(_healed(account, node, hosts, before, after, end, evidence))
-    effective = False if wrong else (None if unknown or not evidence else True)
-    healed, left = all_healed(lefts)
-    why = "" if effective is not None else (unknown[0] if unknown else "no DNS query was sent from any node")
-    measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=why, why_left=left)
+            heals.append(_healed(account, node, hosts, before, after, end, evidence))
+    effective = False if refuted else (None if gaps or not evidence else True)
+    healed, heal_problem = all_healed(heals)
+    reason = "" if effective is not None else (gaps[0] if gaps else "no DNS query was sent from any node")
+    measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
     return as_commanded(account, interval, end, measured)
 
 
 Responses = Mapping[str, Mapping[str, Any]]
 
 
-def _checks(account: JournalIndex, node: str, start: float, end: float) -> Iterator[tuple[float, Responses]]:
+def _checks(index: JournalIndex, node: str, start: float, end: float) -> Iterator[tuple[float, Responses]]:
     """Yield (time, results) for the node's DNS checks that lie entirely within the time range."""
-    for event in account.lookups:
-        asked, t = float(event.get("asked", event["t"])), float(event["t"])
-        if event["node"] == node and start <= asked and t <= end:
+    for event in index.lookups:
+        requested_at, t = float(event.get("asked", event["t"])), float(event["t"])
+        if event["node"] == node and start <= requested_at and t <= end:
             yield t, event["hosts"]
 
 
-def _last(account: JournalIndex, node: str, start: float, end: float) -> Responses | None:
-    found = list(_checks(account, node, start, end))
-    return found[-1][1] if found else None
+def _last(index: JournalIndex, node: str, start: float, end: float) -> Responses | None:
+    checks = list(_checks(index, node, start, end))
+    return checks[-1][1] if checks else None
 
 
-def _first(account: JournalIndex, node: str, start: float, end: float) -> Responses | None:
-    return next((answers for _, answers in _checks(account, node, start, end)), None)
+def _first(index: JournalIndex, node: str, start: float, end: float) -> Responses | None:
+    return next((responses for _, responses in _checks(index, node, start, end)), None)
 
 
 def _has_response(answer: Mapping[str, Any]) -> bool:
@@ -123,7 +123,7 @@ def _compare_responses(before: Responses | None, answers: Responses, hosts: Any)
 
 
 def _healed(
-    account: JournalIndex,
+    index: JournalIndex,
     node: str,
     hosts: Any,
     before: Responses | None,
@@ -135,16 +135,16 @@ def _healed(
 
     Return (result, problem), and append to ``evidence``.
     """
-    held = account.line.state(end + TOLERANCE_S).get("dns", {}).get(node, ())
-    free = [h for h in hosts if h not in held]
-    if after is None or not free:
+    blocked = index.line.state(end + TOLERANCE_S).get("dns", {}).get(node, ())
+    unblocked = [h for h in hosts if h not in blocked]
+    if after is None or not unblocked:
         return None, f"DNS was not queried from {node} after the heal"
-    silent = [h for h in free if h in after and after[h] != (before or {}).get(h)]
-    others = [h for h, a in after.items() if h not in hosts and not _has_response(a)]
-    agrees = None if others else not silent
-    found, _ = _compare_responses(before, after, free)
-    evidence.append(Evidence(f"DNS queries from {node} after the heal", "answered", found, end, agrees))
-    return agrees, "" if agrees else f"DNS responses at {node} differ from those before the fault: {found}"
+    changed = [h for h in unblocked if h in after and after[h] != (before or {}).get(h)]
+    failed_controls = [h for h, a in after.items() if h not in hosts and not _has_response(a)]
+    agrees = None if failed_controls else not changed
+    summary, _ = _compare_responses(before, after, unblocked)
+    evidence.append(Evidence(f"DNS queries from {node} after the heal", "answered", summary, end, agrees))
+    return agrees, "" if agrees else f"DNS responses at {node} differ from those before the fault: {summary}"
 
 
 class DnsMeasurement(Measurement):
@@ -193,15 +193,15 @@ class DnsMeasurement(Measurement):
         unresolved = own_effect(trial, self._run.names, t).on_nodes(DnsFailure)
         return {node: one.hosts for node, one in unresolved.items()}
 
-    def _resolve(self, node: str, hosts: Iterable[str], room: float, ended: str = "") -> None:
-        """Query hostnames from a node within ``room`` seconds.
+    def _resolve(self, node: str, hosts: Iterable[str], available_s: float, ended: str = "") -> None:
+        """Query hostnames from a node within ``available_s`` seconds.
 
         ``ended`` names the occurrence whose heal this verifies, if any.
         """
         self._on.pop(ended, None)
-        asked, timeout = [*sorted(hosts), CONTROL], min(room, QUERY_TIMEOUT_S)
-        then = partial(self._resolved, node, self._run.now())
-        self._run.ask("resolve", then, eye=True, node=node, hosts=asked, timeout=timeout)
+        queried, timeout = [*sorted(hosts), CONTROL], min(available_s, QUERY_TIMEOUT_S)
+        callback = partial(self._resolved, node, self._run.now())
+        self._run.ask("resolve", callback, eye=True, node=node, hosts=queried, timeout=timeout)
 
     def _resolved(self, node: str, asked_at: float, found: Mapping[str, Any]) -> None:
         emit(self._run.write, DnsCheckEvent, node=node, hosts=found, asked=asked_at)

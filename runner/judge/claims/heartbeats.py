@@ -64,19 +64,19 @@ class Heartbeats:
 
     def passed(self, trial: str, start: float, end: float) -> Iterator[Evidence]:
         """Yield evidence of heartbeats that passed although the model drops them."""
-        account = self.account
+        index = self.account
         for cut_from, cut_to in _merge_spans(self._cut_spans(start, end)):
-            for i, (since, through) in enumerate(self.told):
-                until = self.told[i + 1][0] if i + 1 < len(self.told) else account.last_t
+            for i, (since, passing) in enumerate(self.told):
+                until = self.told[i + 1][0] if i + 1 < len(self.told) else index.last_t
                 a, b = max(since, cut_from), min(until, cut_to)
-                if through and b > a:
-                    shown = max(since, start), min(until, end)
-                    text = f"packets passed {self.name} {format_span(*shown, account.start)}"
+                if passing and b > a:
+                    span = max(since, start), min(until, end)
+                    text = f"packets passed {self.name} {format_span(*span, index.start)}"
                     yield Evidence(
                         f"heartbeats {self.name}",
                         f"none while '{trial}' is active",
                         f"{text} while '{trial}' should have been active",
-                        shown[0],
+                        span[0],
                         False,
                     )
 

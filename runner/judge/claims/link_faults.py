@@ -99,69 +99,69 @@ class _Check:
             yield (a, b), PacketStats.read(data, late, float(over))
 
 
-def _checks(account: JournalIndex, start: float, end: float, when: str = "") -> list[_Check]:
+def _checks(index: JournalIndex, start: float, end: float, when: str = "") -> list[_Check]:
     """Return the measurements that lie entirely within the time range."""
-    all_ = (_Check(e, float(e["from"]), float(e["to"]), when) for e in account.links)
-    return [c for c in all_ if start <= c.since and c.until <= end]
+    checks = (_Check(e, float(e["from"]), float(e["to"]), when) for e in index.links)
+    return [c for c in checks if start <= c.since and c.until <= end]
 
 
-def _constant(account: JournalIndex, check: _Check, pair: Pair) -> LinkCondition | None:
+def _constant(index: JournalIndex, check: _Check, pair: Pair) -> LinkCondition | None:
     """Return the pair's condition during a measurement, or None if it was cut or changed."""
-    changes = [c.at for c in account.line.changes if check.since < c.at <= check.until]
-    moments = (check.since, *changes)
-    if any(account.line.is_cut(t, *pair) for t in moments):
+    changes = [c.at for c in index.line.changes if check.since < c.at <= check.until]
+    times = (check.since, *changes)
+    if any(index.line.is_cut(t, *pair) for t in times):
         return None
-    found = {condition(account.line.state(t), *pair) for t in moments}
-    return found.pop() if len(found) == 1 else None
+    conditions = {condition(index.line.state(t), *pair) for t in times}
+    return conditions.pop() if len(conditions) == 1 else None
 
 
-def _cut(account: JournalIndex, check: _Check) -> bool:
-    return any(account.line.is_cut(check.since, *pair) for pair, _ in check.figures())
+def _cut(index: JournalIndex, check: _Check) -> bool:
+    return any(index.line.is_cut(check.since, *pair) for pair, _ in check.figures())
 
 
 def _cases(
-    account: JournalIndex, trial: Occurrence, check: _Check, interval: Interval, end: float
+    index: JournalIndex, trial: Occurrence, check: _Check, interval: Interval, end: float
 ) -> Iterator[MeasuredPair]:
     """Yield the measured node pairs whose link conditions the fault occurrence changes.
 
     If any pairs involve the nodes faulted in this interval, consider only those.
     """
-    found = []
-    for pair, figures in check.figures():
-        asked = _constant(account, check, pair)
-        if asked is not None:
-            other = _without(account, check, pair, interval.start)
-            found.append(
+    cases = []
+    for pair, stats in check.figures():
+        expected = _constant(index, check, pair)
+        if expected is not None:
+            alternative = _without(index, check, pair, interval.start)
+            cases.append(
                 MeasuredPair(
-                    pair, figures, asked, other, *_baseline(account, trial, pair, interval.start, end)
+                    pair, stats, expected, alternative, *_baseline(index, trial, pair, interval.start, end)
                 )
             )
     units = interval.units
-    touched = [c for c in found if units is None or set(c.pair) & units]
-    yield from (c for c in touched or found if c.parts)
+    touched = [c for c in cases if units is None or set(c.pair) & units]
+    yield from (c for c in touched or cases if c.parts)
 
 
-def _without(account: JournalIndex, check: _Check, pair: Pair, start: float) -> LinkCondition:
+def _without(index: JournalIndex, check: _Check, pair: Pair, start: float) -> LinkCondition:
     """Return a node pair's link condition without this fault: as journaled, else as before the fault."""
-    noted = (check.event.get("without") or {}).get(" ".join(pair))
-    if noted is not None:
-        return LinkCondition(**{k: v for k, v in noted.items() if k in SHAPES})
-    return condition(account.line.state(start - 0.01), *pair)
+    journaled = (check.event.get("without") or {}).get(" ".join(pair))
+    if journaled is not None:
+        return LinkCondition(**{k: v for k, v in journaled.items() if k in SHAPES})
+    return condition(index.line.state(start - 0.01), *pair)
 
 
 def _baseline(
-    account: JournalIndex, trial: Occurrence, pair: Pair, start: float, end: float
+    index: JournalIndex, trial: Occurrence, pair: Pair, start: float, end: float
 ) -> tuple[PacketStats | None, LinkCondition]:
     """Return the pair's baseline measurement and its condition at that time.
 
     Use the last valid measurement before the fault, otherwise the first one after it.
     """
-    for check in (*reversed(_checks(account, 0.0, start + 0.01)), *_checks(account, end, float("inf"))):
-        for one, figures in check.figures():
-            if one == pair and not figures.doubt and figures.median is not None:
-                found = _constant(account, check, pair)
-                if found is not None:
-                    return figures, found
+    for check in (*reversed(_checks(index, 0.0, start + 0.01)), *_checks(index, end, float("inf"))):
+        for measured_pair, stats in check.figures():
+            if measured_pair == pair and not stats.doubt and stats.median is not None:
+                constant = _constant(index, check, pair)
+                if constant is not None:
+                    return stats, constant
     return None, LinkCondition()
 
 
@@ -180,23 +180,25 @@ def _findings(check: _Check, cases: list[MeasuredPair], times: int = 1) -> Itera
         yield _finding(check, part, group, level)
 
 
-def _finding(check: _Check, part: str, group: list[MeasuredPair], level: float) -> ParameterResult:
-    answers = [(c, compare_parameter(part, c, level)) for c in group]
-    wrong = [(c, a) for c, a in answers if a.agrees is False]
-    good = [(c, a) for c, a in answers if a.agrees]
-    if wrong:
-        shown = tuple(_evidence(check, part, [c], a) for c, a in wrong[:SHOWN])
-        return ParameterResult(part, False, shown)
-    why = next((a.why for _, a in answers if a.agrees is None), "")
-    if good and part in PROBABILITIES and not why:
-        why = ambiguity_reason(part, [c for c, _ in good], level)
-    told = good or answers
-    answer = (
-        told[0][1] if len(told) == 1 else _summarize_pairs(part, [a for _, a in told], [c for c, _ in told])
+def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: float) -> ParameterResult:
+    matches = [(c, compare_parameter(parameter, c, level)) for c in group]
+    refuting = [(c, m) for c, m in matches if m.agrees is False]
+    agreeing = [(c, m) for c, m in matches if m.agrees]
+    if refuting:
+        shown = tuple(_evidence(check, parameter, [c], m) for c, m in refuting[:SHOWN])
+        return ParameterResult(parameter, False, shown)
+    reason = next((m.why for _, m in matches if m.agrees is None), "")
+    if agreeing and parameter in PROBABILITIES and not reason:
+        reason = ambiguity_reason(parameter, [c for c, _ in agreeing], level)
+    reported = agreeing or matches
+    match = (
+        reported[0][1]
+        if len(reported) == 1
+        else _summarize_pairs(parameter, [m for _, m in reported], [c for c, _ in reported])
     )
-    agrees = True if good and (part not in PROBABILITIES or not why) else None
-    evidence = _evidence(check, part, [c for c, _ in told], Match(agrees, answer.seen))
-    return ParameterResult(part, agrees, (evidence,), "" if agrees else why)
+    agrees = True if agreeing and (parameter not in PROBABILITIES or not reason) else None
+    evidence = _evidence(check, parameter, [c for c, _ in reported], Match(agrees, match.seen))
+    return ParameterResult(parameter, agrees, (evidence,), "" if agrees else reason)
 
 
 def _summarize_pairs(part: str, answers: list[Match], cases: list[MeasuredPair]) -> Match:
@@ -232,29 +234,29 @@ def _combine(found: list[ParameterResult]) -> tuple[bool | None, str]:
 
 
 def _verify_heal(
-    account: JournalIndex, trial: Occurrence, cases: list[MeasuredPair], end: float
+    index: JournalIndex, trial: Occurrence, cases: list[MeasuredPair], end: float
 ) -> tuple[bool | None, str, list[ParameterResult]]:
     """Check that the pairs match the model after the fault. Return (result, problem, findings)."""
     if trial.permanent:
         return None, "", []
-    left = {c.pair: c for c in cases}
-    found: list[ParameterResult] = []
-    for check in _checks(account, end, float("inf"), " after the heal"):
-        now = []
-        for pair, figures in check.figures():
-            was = left.get(pair)
-            asked = _constant(account, check, pair) if was else None
-            if was is not None and asked is not None and asked != was.asked:
-                now.append(MeasuredPair(pair, figures, asked, was.asked, was.base, was.base_condition))
-                del left[pair]
-        found += _findings(check, now)
-    agrees, why = _combine(found)
+    pending = {c.pair: c for c in cases}
+    findings: list[ParameterResult] = []
+    for check in _checks(index, end, float("inf"), " after the heal"):
+        measured = []
+        for pair, stats in check.figures():
+            old = pending.get(pair)
+            expected = _constant(index, check, pair) if old else None
+            if old is not None and expected is not None and expected != old.asked:
+                measured.append(MeasuredPair(pair, stats, expected, old.asked, old.base, old.base_condition))
+                del pending[pair]
+        findings += _findings(check, measured)
+    agrees, reason = _combine(findings)
     if agrees is False:
-        wrong = next(e for f in found for e in f.evidence if e.agrees is False)
-        return False, f"{wrong.what}: {wrong.seen}", found
-    if not found:
+        counterexample = next(e for f in findings for e in f.evidence if e.agrees is False)
+        return False, f"{counterexample.what}: {counterexample.seen}", findings
+    if not findings:
         return None, "the affected links were not measured after the heal", []
-    return agrees, why, found
+    return agrees, reason, findings
 
 
 class LinkMeasurement(Measurement):
@@ -367,40 +369,40 @@ class LinkMeasurement(Measurement):
         without: Mapping[Pair, LinkCondition],
     ) -> bool:
         """Request link measurements that take at most ``room`` seconds. Return whether all node pairs fit."""
-        asked = requests(conditions, room, self._run.fleet.host_of)
-        for one in asked:
+        batches = requests(conditions, room, self._run.fleet.host_of)
+        for request in batches:
             self._run.ask(
                 "measure",
-                partial(self._measured, trial, one, without),
+                partial(self._measured, trial, request, without),
                 otherwise=lambda: self._measured_as.update({trial: {}}),
                 eye=True,
-                within_s=one.within_s,
-                pairs=[list(p) for p in one.pairs],
-                count=one.count,
-                over=one.over_s,
-                rate=one.rate,
-                wait=one.wait_s,
+                within_s=request.within_s,
+                pairs=[list(p) for p in request.pairs],
+                count=request.count,
+                over=request.over_s,
+                rate=request.rate,
+                wait=request.wait_s,
             )
-        fit = sum(len(r.pairs) for r in asked) == len(conditions)
-        if not fit:
-            what = f"the links affected by '{trial}'" if trial else "links before the first fault"
-            self._run.missed(f"the phase is too short to measure {what}: {max(0.0, room):.1f} s")
-        return fit
+        all_fit = sum(len(r.pairs) for r in batches) == len(conditions)
+        if not all_fit:
+            subject = f"the links affected by '{trial}'" if trial else "links before the first fault"
+            self._run.missed(f"the phase is too short to measure {subject}: {max(0.0, room):.1f} s")
+        return all_fit
 
     def _measured(
-        self, trial: str, asked: Request, without: Mapping[Pair, LinkCondition], found: Mapping[str, Any]
+        self, trial: str, request: Request, without: Mapping[Pair, LinkCondition], response: Mapping[str, Any]
     ) -> None:
         emit(
             self._run.write,
             LinksCheckEvent,
             trial=trial or None,
-            pairs=found["pairs"],
-            without={" ".join(p): without[p].describe() for p in asked.pairs if p in without},
-            over=asked.over_s,
-            late_s=found.get("late_s") or 0.0,
+            pairs=response["pairs"],
+            without={" ".join(p): without[p].describe() for p in request.pairs if p in without},
+            over=request.over_s,
+            late_s=response.get("late_s") or 0.0,
             by=str(self._run.fleet.hello.get("capabilities", {}).get("links") or ""),
-            **since(self._run.journalled(found["at"])),
-            to=self._run.journalled(found["until"]),
+            **since(self._run.journalled(response["at"])),
+            to=self._run.journalled(response["until"]),
         )
 
 

@@ -31,11 +31,11 @@ def overtaken_upgrade(
 
 
 def _data_changes(
-    account: JournalIndex, node: str, version: str, span: tuple[float, float]
+    index: JournalIndex, node: str, version: str, span: tuple[float, float]
 ) -> Iterator[tuple[AppliedState, str]]:
     """Yield each change that wipes the node or switches it away from ``version``, with a description."""
     was_wiped, previous = False, None
-    for change in account.line.changes:
+    for change in index.line.changes:
         current = change.state.get("versions", {}).get(node)
         if span[0] - _SAME_INSTANT_S <= change.asked <= span[1] + _SAME_INSTANT_S:
             if node in change.wiped() and not was_wiped:

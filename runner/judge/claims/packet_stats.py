@@ -161,13 +161,13 @@ def ambiguity_reason(part: str, cases: Sequence[MeasuredPair], level: float = CO
     All pairs must have the same expected value and the same alternative.
     """
     counts = [_count(part, c) for c in cases]
-    count, of = (sum(x) for x in zip(*counts, strict=True))
-    low, high = confidence_interval(count, of, level)
+    count, total = (sum(x) for x in zip(*counts, strict=True))
+    low, high = confidence_interval(count, total, level)
     least, most = _range(part, cases[0].other, cases[0])
     if low > most or high < least:
         return ""
-    asked, other = (format_percent(getattr(c, part)) for c in (cases[0].asked, cases[0].other))
-    return f"{of} packets are too few to distinguish {LABELS.get(part, part)} of {asked} from {other}"
+    expected, other = (format_percent(getattr(c, part)) for c in (cases[0].asked, cases[0].other))
+    return f"{total} packets are too few to distinguish {LABELS.get(part, part)} of {expected} from {other}"
 
 
 def format_parameter(part: str, condition: LinkCondition) -> str:
@@ -242,31 +242,37 @@ def quantile(c: LinkCondition, q: float) -> float:
     return c.delay_s - c.jitter_s + 2 * c.jitter_s * (q - c.reorder) / (1 - c.reorder)
 
 
-def _time(part: str, case: MeasuredPair) -> Match:
-    f, base = case.figures, case.base
-    if f.median is None or f.p90 is None:
+def _time(parameter: str, case: MeasuredPair) -> Match:
+    stats, base = case.figures, case.base
+    if stats.median is None or stats.p90 is None:
         return Match(None, "nothing arrived", "no packet arrived, so the delay could not be measured")
     if base is None or base.median is None or base.p90 is None:
-        return Match(None, _ms(f.median), "no measurement without the fault to compare with")
-    if part == "delay_s":
-        seen = f.median - base.median
-        asked, other = (
+        return Match(None, _ms(stats.median), "no measurement without the fault to compare with")
+    if parameter == "delay_s":
+        measured = stats.median - base.median
+        expected, other = (
             quantile(c, 0.5) - quantile(case.base_condition, 0.5) for c in (case.asked, case.other)
         )
-        slack = max(DELAY_S, DELAY_SHARE * abs(asked)) + 3 * case.asked.jitter_s / f.sent**0.5
+        slack = max(DELAY_S, DELAY_SHARE * abs(expected)) + 3 * case.asked.jitter_s / stats.sent**0.5
     else:
-        seen = f.p90 - f.median - (base.p90 - base.median)
-        asked, other = (_spread(c) - _spread(case.base_condition) for c in (case.asked, case.other))
-        slack = max(DELAY_S, JITTER_SHARE * abs(asked))
-    slack += f.late_s
+        measured = stats.p90 - stats.median - (base.p90 - base.median)
+        expected, other = (_spread(c) - _spread(case.base_condition) for c in (case.asked, case.other))
+        slack = max(DELAY_S, JITTER_SHARE * abs(expected))
+    slack += stats.late_s
     # A bandwidth limit adds queueing delay, which does not disprove the fault.
     queue = float("inf") if case.asked.rate_bit_s else 0.0
-    text = f"{_ms(seen)} more" if part == "delay_s" else f"{_ms(seen)} more spread between p50 and p90"
-    text += f" than without the fault, ±{_ms(slack)}" if part == "delay_s" else f", ±{_ms(slack)}"
-    if not asked - slack <= seen <= asked + slack + queue:
+    text = (
+        f"{_ms(measured)} more"
+        if parameter == "delay_s"
+        else f"{_ms(measured)} more spread between p50 and p90"
+    )
+    text += f" than without the fault, ±{_ms(slack)}" if parameter == "delay_s" else f", ±{_ms(slack)}"
+    if not expected - slack <= measured <= expected + slack + queue:
         return Match(False, text)
-    if abs(seen - asked) >= abs(seen - other):
-        return Match(None, text, f"{LABELS[part]} of {_ms(asked)} cannot be distinguished from {_ms(other)}")
+    if abs(measured - expected) >= abs(measured - other):
+        return Match(
+            None, text, f"{LABELS[parameter]} of {_ms(expected)} cannot be distinguished from {_ms(other)}"
+        )
     return Match(True, text)
 
 
@@ -278,41 +284,41 @@ def _spread(c: LinkCondition) -> float:
 
 
 def _rate(case: MeasuredPair) -> Match:
-    f, asked, other = case.figures, case.asked.rate_bit_s, case.other.rate_bit_s
-    if f.rate is None:
+    stats, limit, other_limit = case.figures, case.asked.rate_bit_s, case.other.rate_bit_s
+    if stats.rate is None:
         return Match(None, "no test traffic arrived", "throughput was not measured")
-    seen = f"{_bits(f.rate)} throughput"
-    if asked is None:
-        assert other is not None
-        if f.rate > RATE_FREE * other:
-            return Match(True, seen)
-        if f.rate <= (1 + RATE_SHARE) * other:
-            return Match(False, f"only {seen}")
+    text = f"{_bits(stats.rate)} throughput"
+    if limit is None:
+        assert other_limit is not None
+        if stats.rate > RATE_FREE * other_limit:
+            return Match(True, text)
+        if stats.rate <= (1 + RATE_SHARE) * other_limit:
+            return Match(False, f"only {text}")
         return Match(
             None,
-            seen,
-            f"{seen}, too close to the former limit of {format_bit_rate(other)} to verify its removal",
+            text,
+            f"{text}, too close to the former limit of {format_bit_rate(other_limit)} to verify its removal",
         )
-    if f.rate > (1 + RATE_SHARE) * asked:
-        return Match(False, seen)
-    passes = (1 - case.asked.loss) * (1 - HEADER_FRACTION * case.asked.corrupt)
-    if f.offered is not None and f.offered * passes < RATE_FREE * asked:
+    if stats.rate > (1 + RATE_SHARE) * limit:
+        return Match(False, text)
+    delivery_ratio = (1 - case.asked.loss) * (1 - HEADER_FRACTION * case.asked.corrupt)
+    if stats.offered is not None and stats.offered * delivery_ratio < RATE_FREE * limit:
         return Match(
             None,
-            seen,
-            f"the test could send only {_bits(f.offered)}, too little to exceed the bandwidth limit",
+            text,
+            f"the test could send only {_bits(stats.offered)}, too little to exceed the bandwidth limit",
         )
-    if f.rate < (1 - RATE_SHARE) * asked * passes:
-        why = f"only {seen}: the nodes' own traffic used the rest, or the link is slower than the limit"
-        return Match(None, seen, why)
+    if stats.rate < (1 - RATE_SHARE) * limit * delivery_ratio:
+        reason = f"only {text}: the nodes' own traffic used the rest, or the link is slower than the limit"
+        return Match(None, text, reason)
     base = case.base
-    if base is not None and base.rate is not None and base.rate < (1 + RATE_SHARE) * asked:
+    if base is not None and base.rate is not None and base.rate < (1 + RATE_SHARE) * limit:
         return Match(
             None,
-            seen,
+            text,
             f"throughput was only {_bits(base.rate)} without the limit, so the limit has no effect",
         )
-    return Match(True, seen)
+    return Match(True, text)
 
 
 def _bits(rate: float) -> str:

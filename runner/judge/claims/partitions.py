@@ -96,10 +96,10 @@ def cut_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> C
     )
 
 
-def _cut_at_once(account: JournalIndex, interval: Interval, pairs: list[Heartbeats]) -> list[Heartbeats]:
+def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats]) -> list[Heartbeats]:
     """Leave out the pairs that only a later part of a gradual fault cuts."""
-    change = account.line.near(interval.start) if interval.units is not None else None
-    return [w for w in pairs if change and account.line.is_cut(change.done, *w.pair)] or pairs
+    change = index.line.near(interval.start) if interval.units is not None else None
+    return [p for p in pairs if change and index.line.is_cut(change.done, *p.pair)] or pairs
 
 
 def active_midpoint(account: JournalIndex, trial: Occurrence, interval: Interval, end: float) -> float:
@@ -110,56 +110,56 @@ def active_midpoint(account: JournalIndex, trial: Occurrence, interval: Interval
 
 
 def _pairs(
-    account: JournalIndex, trial: Occurrence, start: float, end: float, middle: float
+    index: JournalIndex, occurrence: Occurrence, start: float, end: float, middle: float
 ) -> list[Heartbeats]:
     """Return the monitored pairs that involve the fault occurrence and are cut in the model."""
     cut = [
-        Heartbeats(account, f"{p[0]}→{p[1]}", p, told, partial(_is_cut, account, p))
-        for p, told in account.beats.items()
-        if set(p) & trial.touched and account.line.is_cut(middle, *p)
+        Heartbeats(index, f"{p[0]}→{p[1]}", p, beats, partial(_is_cut, index, p))
+        for p, beats in index.beats.items()
+        if set(p) & occurrence.touched and index.line.is_cut(middle, *p)
     ]
     return cut_by(cut, start, end)
 
 
-def _is_cut(account: JournalIndex, pair: Pair, t: float) -> bool:
-    return account.line.is_cut(t, *pair)
+def _is_cut(index: JournalIndex, pair: Pair, t: float) -> bool:
+    return index.line.is_cut(t, *pair)
 
 
-def _unmonitored_link(account: JournalIndex, trial: Occurrence, t: float, seen: set[Pair]) -> str:
+def _unmonitored_link(index: JournalIndex, occurrence: Occurrence, t: float, observed: set[Pair]) -> str:
     """Describe a link cut at ``t`` that has no evidence, or return an empty string.
 
     Each ordered pair of partition blocks needs at least one observed node pair.
     """
-    for senders, receivers in _cut_links(account, trial, t):
-        if not any(a in senders and b in receivers for a, b in seen):
-            here, there = names(sorted(senders), 3), names(sorted(receivers), 3)
-            return f"no heartbeat or reachability scan confirmed that {here} could not reach {there}"
+    for senders, receivers in _cut_links(index, occurrence, t):
+        if not any(a in senders and b in receivers for a, b in observed):
+            source, target = names(sorted(senders), 3), names(sorted(receivers), 3)
+            return f"no heartbeat or reachability scan confirmed that {source} could not reach {target}"
     return ""
 
 
-def _never_reachable(account: JournalIndex, trial: Occurrence, t: float, pairs: list[Heartbeats]) -> str:
+def _never_reachable(index: JournalIndex, occurrence: Occurrence, t: float, pairs: list[Heartbeats]) -> str:
     """Describe a link cut at ``t`` whose probes never passed in the whole run, or return an empty string.
 
     A firewall may block the probes but pass the nodes' traffic, so their silence is no evidence.
     """
-    for senders, receivers in _cut_links(account, trial, t):
-        watched = [w for w in pairs if w.pair[0] in senders and w.pair[1] in receivers]
-        if watched and not any(w.passed_before(inf) for w in watched):
+    for senders, receivers in _cut_links(index, occurrence, t):
+        watched = [p for p in pairs if p.pair[0] in senders and p.pair[1] in receivers]
+        if watched and not any(p.passed_before(inf) for p in watched):
             return (
-                f"probes {names([w.name for w in watched], 3)} never passed, even without the partition; "
+                f"probes {names([p.name for p in watched], 3)} never passed, even without the partition; "
                 "check that no firewall blocks UDP ports 9 and 19"
             )
     return ""
 
 
 def _cut_links(
-    account: JournalIndex, trial: Occurrence, t: float
+    index: JournalIndex, occurrence: Occurrence, t: float
 ) -> Iterator[tuple[frozenset[str], frozenset[str]]]:
     """Yield the (senders, receivers) blocks that are cut at ``t`` and involve the fault occurrence."""
-    cuts = account.line.state(t).get("cuts") or {}
+    cuts = index.line.state(t).get("cuts") or {}
     blocks = [frozenset(b) for b in cuts.get("blocks", ())]
     for i, j in cuts.get("cut", ()):
-        if (blocks[i] | blocks[j]) & trial.touched and (i != j or len(blocks[i]) > 1):
+        if (blocks[i] | blocks[j]) & occurrence.touched and (i != j or len(blocks[i]) > 1):
             yield blocks[i], blocks[j]
 
 
@@ -178,24 +178,24 @@ def bypass_reason(account: JournalIndex, trial: Occurrence, start: float = -inf,
 
 
 def _scan_evidence(
-    account: JournalIndex, trial: Occurrence, start: float, end: float
+    index: JournalIndex, occurrence: Occurrence, start: float, end: float
 ) -> tuple[list[float], list[Evidence]]:
     """Return the times of usable reachability scans and up to three counterexamples from them."""
-    times, wrong = [], []
-    touched = trial.touched
-    order = [n.name for n in account.nodes]
-    margin = SCAN_MARGIN_S + 2 * longest_transit_s(account)
-    for t, reach in account.sweeps:
-        if not start + margin <= t <= end - margin or len(account.line.between(t - margin, t + margin)) > 1:
+    times, counterexamples = [], []
+    touched = occurrence.touched
+    order = [n.name for n in index.nodes]
+    margin = SCAN_MARGIN_S + 2 * longest_transit_s(index)
+    for t, reach in index.sweeps:
+        if not start + margin <= t <= end - margin or len(index.line.between(t - margin, t + margin)) > 1:
             continue
         block = block_of(reach)
         # Nodes that briefly escaped the partition are reported separately.
-        here = [n for n in order if n not in escaped_at(account, t)]
+        present = [n for n in order if n not in escaped_at(index, t)]
         crossing = [
             (a, b)
-            for a in here
-            for b in here
-            if (a in touched or b in touched) and account.line.is_cut(t, a, b)
+            for a in present
+            for b in present
+            if (a in touched or b in touched) and index.line.is_cut(t, a, b)
         ]
         if not crossing:
             continue
@@ -205,29 +205,31 @@ def _scan_evidence(
         ]
         if passed:
             text = names([f"{a}→{b}" for a, b in passed], 5)
-            should = f"while '{trial.name}' should have been active"
-            seen = f"at {t - account.start:.2f} s packets passed {text} {should}"
-            wrong.append(Evidence("reachability scan", "no packet crosses the partition", seen, t, False))
-    return times, wrong[:3]
+            suffix = f"while '{occurrence.name}' should have been active"
+            finding = f"at {t - index.start:.2f} s packets passed {text} {suffix}"
+            counterexamples.append(
+                Evidence("reachability scan", "no packet crosses the partition", finding, t, False)
+            )
+    return times, counterexamples[:3]
 
 
 def traffic_across(
     account: JournalIndex, trial: Occurrence, start: float, end: float
 ) -> tuple[list[Evidence], bool]:
     """Return evidence of traffic across the partition, and whether any connection was observed."""
-    wrong, looked = [], False
+    counterexamples, observed = [], False
     for event in account.streams:
         since, until = float(event["from"]), float(event["to"])
         if event.get("trial") != trial.name or since < start or until > end + TOLERANCE_S:
             continue
         moved = [f"{a}–{b}" for a, b in event.get("moved", ())]
-        looked = looked or bool(moved or event.get("idle"))
+        observed = observed or bool(moved or event.get("idle"))
         if moved:
-            seen = f"data was transferred on {names(moved, 5)} {format_span(since, until, account.start)}"
-            wrong.append(
-                Evidence("connections across the partition", "no byte is acknowledged", seen, since, False)
+            text = f"data was transferred on {names(moved, 5)} {format_span(since, until, account.start)}"
+            counterexamples.append(
+                Evidence("connections across the partition", "no byte is acknowledged", text, since, False)
             )
-    return wrong, looked
+    return counterexamples, observed
 
 
 CLAIMS = (Claim("cut", cut_claim, of=LinkCut.key, lapses=("cuts", "cut"), measure=StreamMeasurement),)

@@ -23,27 +23,27 @@ def verify_new_processes(
     ``told`` is when the start was reported; both are run-clock seconds. Return the result and an explanation.
     Processes that exited again before the next sample are assumed to have existed.
     """
-    look = first_sample_after(account, node, told)
-    if look is None:
+    sample = first_sample_after(account, node, told)
+    if sample is None:
         return None, f"the processes of {node} were not sampled after the start"
-    if look.state == "none":
-        if _ended(account, node, told, look.t):
+    if sample.state == "none":
+        if _ended(account, node, told, sample.t):
             return True, "the new processes exited immediately"
-        return False, f"no process was running at {look.t - account.start:.2f} s"
-    if look.born is None:
+        return False, f"no process was running at {sample.t - account.start:.2f} s"
+    if sample.born is None:
         return None, f"the start time of the processes of {node} was not observed"
-    if look.born < since - TOLERANCE_S:
-        return False, f"an old process, started at {look.born - account.start:.2f} s, was still running"
-    return True, f"the oldest process started at {look.born - account.start:.2f} s"
+    if sample.born < since - TOLERANCE_S:
+        return False, f"an old process, started at {sample.born - account.start:.2f} s, was still running"
+    return True, f"the oldest process started at {sample.born - account.start:.2f} s"
 
 
 def first_sample_after(account: JournalIndex, node: str, t: float) -> ProcessSample | None:
     """Return the node's first process sample more than the tolerance after ``t``."""
-    return next((look for look in account.looks.get(node, ()) if look.t > t + TOLERANCE_S), None)
+    return next((s for s in account.looks.get(node, ()) if s.t > t + TOLERANCE_S), None)
 
 
-def _ended(account: JournalIndex, node: str, start: float, end: float) -> bool:
+def _ended(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the node exited or was killed in the time range."""
-    ends = (e for e in account.life if e.get("node") == node and e["event"] in ("exited", "down"))
-    delay_s = EXIT_REPORT_S if account.line.status(end + TOLERANCE_S, node) == "down" else TOLERANCE_S
-    return any(start < float(e["t"]) <= end + delay_s for e in ends)
+    exits = (e for e in index.life if e.get("node") == node and e["event"] in ("exited", "down"))
+    delay_s = EXIT_REPORT_S if index.line.status(end + TOLERANCE_S, node) == "down" else TOLERANCE_S
+    return any(start < float(e["t"]) <= end + delay_s for e in exits)

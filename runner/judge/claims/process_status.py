@@ -35,11 +35,11 @@ RESTART_S = 30.0
 def process_claim(claim: ProcessClaim) -> Callable[[JournalIndex, Occurrence, Interval], ClaimResult]:
     """Return the function that verifies one effect of a fault on processes, such as a kill or pause."""
 
-    def lasting(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
-        return _lasting(account, trial, interval, claim)
+    def lasting(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
+        return _lasting(index, occurrence, interval, claim)
 
-    def momentary(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
-        return _momentary(account, trial, interval, claim)
+    def momentary(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
+        return _momentary(index, occurrence, interval, claim)
 
     return lasting if claim in EXPECTED else momentary
 
@@ -48,63 +48,69 @@ def _nodes(trial: Occurrence, interval: Interval) -> list[str]:
     return [n for n in trial.targets if interval.units is None or n in interval.units]
 
 
-def _find(account: JournalIndex, kind: str, node: str, start: float, end: float) -> LifeEvent | None:
+def _find(index: JournalIndex, kind: str, node: str, start: float, end: float) -> LifeEvent | None:
     """Return the node's first event of this kind in the time range, if any."""
-    for event in account.life:
+    for event in index.life:
         if event["event"] == kind and event.get("node") == node and start <= float(event["t"]) <= end:
             return event
     return None
 
 
 def _lasting(
-    account: JournalIndex, trial: Occurrence, interval: Interval, claim: ProcessClaim
+    index: JournalIndex, occurrence: Occurrence, interval: Interval, claim: ProcessClaim
 ) -> ClaimResult:
-    end = account.closed if interval.end is None else interval.end
-    nodes = _nodes(trial, interval)
+    end = index.closed if interval.end is None else interval.end
+    nodes = _nodes(occurrence, interval)
     evidence: list[Evidence] = []
-    seen: list[float] = []
-    unseen: list[str] = []
-    empty: list[str] = []
-    blind: list[str] = []
+    times: list[float] = []
+    unreported: list[str] = []
+    exited: list[str] = []
+    unsampled: list[str] = []
     for node in nodes:
-        event = _find(account, claim, node, interval.start - TOLERANCE_S, end)
+        event = _find(index, claim, node, interval.start - TOLERANCE_S, end)
         if event is not None:
-            seen.append(float(event["t"]))
-            if _had_exited(account, event, claim):
-                empty.append(node)
-        elif not _already(account, node, claim, interval.start):
-            unseen.append(node)
-        late = _late(account, node, claim, interval, event)
+            times.append(float(event["t"]))
+            if _had_exited(index, event, claim):
+                exited.append(node)
+        elif not _already(index, node, claim, interval.start):
+            unreported.append(node)
+        late = _late(index, node, claim, interval, event)
         if late is not None:
             evidence.append(late)
-        looked, otherwise = _check_samples(
-            account, trial, node, claim, seen[-1] if event is not None else interval.start, end
+        was_sampled, contradiction = _check_samples(
+            index, occurrence, node, claim, times[-1] if event is not None else interval.start, end
         )
-        if otherwise is not None:
-            t, state = otherwise
-            text = f"{node} {'had no process' if state == 'none' else 'ran'} at {t - account.start:.2f} s"
+        if contradiction is not None:
+            t, state = contradiction
+            text = f"{node} {'had no process' if state == 'none' else 'ran'} at {t - index.start:.2f} s"
             evidence.append(Evidence(f"sampled processes of {node}", EXPECTED[claim], text, t, False))
-        elif not looked:
-            blind.append(node)
-        broken = _too_early(account, node, claim, seen[-1] if event is not None else interval.start, end)
-        if broken is not None:
-            t = float(broken["t"])
-            what = f"{node} was started again ({broken.get('why')})" if claim == "down" else f"{node} resumed"
-            text = f"{what} at {t - account.start:.2f} s while '{trial.name}' should have been active"
+        elif not was_sampled:
+            unsampled.append(node)
+        early_start = _too_early(index, node, claim, times[-1] if event is not None else interval.start, end)
+        if early_start is not None:
+            t = float(early_start["t"])
+            summary = (
+                f"{node} was started again ({early_start.get('why')})"
+                if claim == "down"
+                else f"{node} resumed"
+            )
+            text = f"{summary} at {t - index.start:.2f} s while '{occurrence.name}' should have been active"
             evidence.append(Evidence(f"processes of {node}", EXPECTED[claim], text, t, False))
     disproved = bool(evidence)
-    if not unseen and not empty and nodes:
+    if not unreported and not exited and nodes:
         text = f"{names(nodes, 6)}: {'gone' if claim == 'down' else 'stopped'}"
-        evidence.append(Evidence("processes", EXPECTED[claim], text, max(seen, default=interval.start), True))
-    back, healed_at, why_left = _verify_heal(account, nodes, claim, interval.start, end)
+        evidence.append(
+            Evidence("processes", EXPECTED[claim], text, max(times, default=interval.start), True)
+        )
+    healed, healed_at, heal_problem = _verify_heal(index, nodes, claim, interval.start, end)
     return ClaimResult(
-        False if disproved else (None if unseen or empty or blind else True),
-        back,
-        max(seen, default=interval.start),
+        False if disproved else (None if unreported or exited or unsampled else True),
+        healed,
+        max(times, default=interval.start),
         healed_at,
         tuple(evidence),
-        _unverified_reason(claim, unseen, empty) or _unsampled_reason(blind),
-        why_left,
+        _unverified_reason(claim, unreported, exited) or _unsampled_reason(unsampled),
+        heal_problem,
     )
 
 
@@ -121,7 +127,7 @@ def _unsampled_reason(blind: list[str]) -> str:
 
 
 def _late(
-    account: JournalIndex, node: str, claim: ProcessClaim, interval: Interval, event: LifeEvent | None
+    index: JournalIndex, node: str, claim: ProcessClaim, interval: Interval, event: LifeEvent | None
 ) -> Evidence | None:
     """Return evidence that the fault took effect too late, or None.
 
@@ -129,16 +135,16 @@ def _late(
     """
     if event is None:
         return None
-    wanted = account.line.state(float(event["t"])).get("status", {}).get(node) or {}
-    over = float(event["t"]) - interval.start
-    if over <= LATE_S or (claim == "down" and wanted.get("signal", "kill") != "kill"):
+    status = index.line.state(float(event["t"])).get("status", {}).get(node) or {}
+    delay_s = float(event["t"]) - interval.start
+    if delay_s <= LATE_S or (claim == "down" and status.get("signal", "kill") != "kill"):
         return None
-    text = f"{node} was {VERBS[claim]} only {over:.2f} s after the fault began"
+    text = f"{node} was {VERBS[claim]} only {delay_s:.2f} s after the fault began"
     return Evidence(f"processes of {node}", f"{VERBS[claim]} at once", text, float(event["t"]), False)
 
 
 def _check_samples(
-    account: JournalIndex, trial: Occurrence, node: str, claim: ProcessClaim, start: float, end: float
+    index: JournalIndex, occurrence: Occurrence, node: str, claim: ProcessClaim, start: float, end: float
 ) -> tuple[bool, tuple[float, str] | None]:
     """Check the monitor process's samples of a node that should not be running.
 
@@ -146,211 +152,219 @@ def _check_samples(
     claim. The agent's report alone is insufficient. A flap too short to be sampled is accepted if another
     interval of the occurrence was sampled.
     """
-    good = {"down": ("none",), "paused": ("none", "stopped")}[claim]
-    inside = [
-        (look.t, look.state)
-        for look in account.process_samples(node)
-        if account.line.status(look.t - TOLERANCE_S, node)
-        == account.line.status(look.t + TOLERANCE_S, node)
+    allowed = {"down": ("none",), "paused": ("none", "stopped")}[claim]
+    samples = [
+        (sample.t, sample.state)
+        for sample in index.process_samples(node)
+        if index.line.status(sample.t - TOLERANCE_S, node)
+        == index.line.status(sample.t + TOLERANCE_S, node)
         == claim
     ]
-    bad = [(t, s) for t, s in inside if s not in good or _vanished(account, node, t, s, claim)]
-    bad = [(t, s) for t, s in bad if start + TOLERANCE_S <= t <= end - TOLERANCE_S]
+    suspect = [(t, s) for t, s in samples if s not in allowed or _vanished(index, node, t, s, claim)]
+    suspect = [(t, s) for t, s in suspect if start + TOLERANCE_S <= t <= end - TOLERANCE_S]
     if claim == "paused":
-        bad = [(t, s) for t, s in bad if s != "running" or not _woken_by_tracer(account, node, t, inside)]
-    wrong = next(((t, s) for t, s in bad if not _caught(account, node, claim, t, inside, good)), None)
-    looked = any(i.start <= t and (i.end is None or t <= i.end) for i in trial.intervals for t, _ in inside)
-    return looked, wrong
+        suspect = [
+            (t, s) for t, s in suspect if s != "running" or not _woken_by_tracer(index, node, t, samples)
+        ]
+    contradiction = next(
+        ((t, s) for t, s in suspect if not _caught(index, node, claim, t, samples, allowed)), None
+    )
+    was_sampled = any(
+        i.start <= t and (i.end is None or t <= i.end) for i in occurrence.intervals for t, _ in samples
+    )
+    return was_sampled, contradiction
 
 
-def _woken_by_tracer(account: JournalIndex, node: str, t: float, looks: list[tuple[float, str]]) -> bool:
+def _woken_by_tracer(index: JournalIndex, node: str, t: float, samples: list[tuple[float, str]]) -> bool:
     """Check whether a paused node only appeared to run because its clock was being changed.
 
     Attaching or detaching ptrace wakes a stopped process inside the kernel, where it stops again as soon as
     it gets a CPU. Until then /proc shows it as running. The next sample must show it stopped.
     """
     clocks = [
-        (state.get("clocks") or {}).get(node) for state in account.line.states(t - LATE_S, t + SAMPLE_DELAY_S)
+        (state.get("clocks") or {}).get(node) for state in index.line.states(t - LATE_S, t + SAMPLE_DELAY_S)
     ]
     changed = any(clock != clocks[0] for clock in clocks)
-    return changed and next((s for at, s in looks if at > t + TOLERANCE_S), "stopped") == "stopped"
+    return changed and next((s for at, s in samples if at > t + TOLERANCE_S), "stopped") == "stopped"
 
 
 def _caught(
-    account: JournalIndex,
+    index: JournalIndex,
     node: str,
     claim: ProcessClaim,
     t: float,
-    looks: list[tuple[float, str]],
-    good: tuple[str, ...],
+    samples: list[tuple[float, str]],
+    allowed: tuple[str, ...],
 ) -> bool:
     """Check whether a process running at ``t``, e.g. after a respawn, was faulted immediately.
 
     The agent must have reported it, and the next sample, if any, must agree.
     """
-    told = _find(account, claim, node, t, t + REAPPLY_S)
-    return told is not None and next((s for at, s in looks if at > float(told["t"])), good[0]) in good
+    report = _find(index, claim, node, t, t + REAPPLY_S)
+    return (
+        report is not None
+        and next((s for at, s in samples if at > float(report["t"])), allowed[0]) in allowed
+    )
 
 
-def _vanished(account: JournalIndex, node: str, t: float, state: str, claim: ProcessClaim) -> bool:
+def _vanished(index: JournalIndex, node: str, t: float, state: str, claim: ProcessClaim) -> bool:
     """Check whether a paused node had no process at ``t`` although no exit was reported."""
     if claim != "paused" or state != "none":
         return False
-    before = [e["event"] for e in account.life if e.get("node") == node and e["t"] <= t + TOLERANCE_S]
+    before = [e["event"] for e in index.life if e.get("node") == node and e["t"] <= t + TOLERANCE_S]
     return next((e for e in reversed(before) if e in ("started", "exited", "down")), "started") == "started"
 
 
-def _had_exited(account: JournalIndex, event: LifeEvent, claim: ProcessClaim) -> bool:
+def _had_exited(index: JournalIndex, event: LifeEvent, claim: ProcessClaim) -> bool:
     """Check whether the node had already exited by itself, so that the fault proves nothing.
 
     An exit caused by another fault, including a restart, does not count.
     """
     if event.get("gone" if claim == "down" else "pids"):
         return False
-    before = [e for e in account.life if e.get("node") == event.get("node") and e["t"] <= event["t"]]
+    before = [e for e in index.life if e.get("node") == event.get("node") and e["t"] <= event["t"]]
     last = next((e for e in reversed(before) if e["event"] in ("started", "exited")), None)
     return last is not None and last["event"] == "exited" and last.get("expected") is False
 
 
-def _already(account: JournalIndex, node: str, claim: ProcessClaim, start: float) -> bool:
+def _already(index: JournalIndex, node: str, claim: ProcessClaim, start: float) -> bool:
     """Check whether another fault had already put the node in this state or taken it down."""
-    wanted = account.line.status(start - 0.01, node)
-    return wanted == claim or wanted == "down"
+    status = index.line.status(start - 0.01, node)
+    return status == claim or status == "down"
 
 
 def _too_early(
-    account: JournalIndex, node: str, claim: ProcessClaim, start: float, end: float
+    index: JournalIndex, node: str, claim: ProcessClaim, start: float, end: float
 ) -> LifeEvent | None:
     if claim == "down":
-        event = _find(account, "started", node, start + 1e-3, end - TOLERANCE_S)
+        event = _find(index, "started", node, start + 1e-3, end - TOLERANCE_S)
         # Tolerate a supervisor's respawn that the agent immediately killed and reported as down.
-        if event and _find(account, "down", node, float(event["t"]), float(event["t"]) + TOLERANCE_S):
+        if event and _find(index, "down", node, float(event["t"]), float(event["t"]) + TOLERANCE_S):
             return None
         return event
-    event = _find(account, "resumed", node, start + 1e-3, end - TOLERANCE_S)
-    return None if event and account.line.status(float(event["t"]), node) == "down" else event
+    event = _find(index, "resumed", node, start + 1e-3, end - TOLERANCE_S)
+    return None if event and index.line.status(float(event["t"]), node) == "down" else event
 
 
 def _verify_heal(
-    account: JournalIndex, nodes: list[str], claim: ProcessClaim, start: float, end: float
+    index: JournalIndex, nodes: list[str], claim: ProcessClaim, start: float, end: float
 ) -> tuple[bool | None, float | None, str]:
     """Check that the processes run again. Return (result, time of heal, problem).
 
     Without later samples, the agent's report is accepted. A node that another fault keeps down or paused is
     checked once that fault ends.
     """
-    free = {n: _free_from(account, n, end) for n in nodes}
-    if not nodes or None in free.values():
+    due = {n: _free_from(index, n, end) for n in nodes}
+    if not nodes or None in due.values():
         return None, None, "another fault keeps the targets down or paused"
     times = {
-        n: _resumed_at(account, n, claim, end, float(t or end))
-        or _restored_early(account, n, claim, start, t)
-        for n, t in free.items()
+        n: _resumed_at(index, n, claim, end, float(t or end)) or _restored_early(index, n, claim, start, t)
+        for n, t in due.items()
     }
-    late = [n for n, t in times.items() if t is None]
+    missing = [n for n, t in times.items() if t is None]
     for node, t in times.items():
-        if t is not None and (why := _heal_contradiction(account, node, claim, start, t)):
-            return False, None, f"{node} was reported to run again, but {why}"
-    if not late:
-        at_once = [t for n, t in times.items() if t is not None and free[n] == end]
-        return True, max(at_once or [t for t in times.values() if t is not None]), ""
-    done = "started again" if claim == "down" else "resumed"
-    left = f"{names(late)} {'was' if len(late) == 1 else 'were'} not {done}"
-    if account.observed_until - max(float(free[n] or end) for n in late) < 2.0:
-        return None, None, left
-    return False, None, left
+        if t is not None and (reason := _heal_contradiction(index, node, claim, start, t)):
+            return False, None, f"{node} was reported to run again, but {reason}"
+    if not missing:
+        on_time = [t for n, t in times.items() if t is not None and due[n] == end]
+        return True, max(on_time or [t for t in times.values() if t is not None]), ""
+    verb = "started again" if claim == "down" else "resumed"
+    problem = f"{names(missing)} {'was' if len(missing) == 1 else 'were'} not {verb}"
+    if index.observed_until - max(float(due[n] or end) for n in missing) < 2.0:
+        return None, None, problem
+    return False, None, problem
 
 
-def _heal_contradiction(account: JournalIndex, node: str, claim: ProcessClaim, start: float, t: float) -> str:
+def _heal_contradiction(index: JournalIndex, node: str, claim: ProcessClaim, start: float, t: float) -> str:
     """Describe a sample that contradicts the report at ``t`` that a node runs again, if any."""
-    look = first_sample_after(account, node, t)
-    if look is None or account.line.status(look.t, node) != "running":
+    sample = first_sample_after(index, node, t)
+    if sample is None or index.line.status(sample.t, node) != "running":
         return ""
     if claim == "down":
         # A surviving pre-fault process means that the node was never down, so nothing needs healing.
-        agrees, seen = verify_new_processes(account, node, start, t)
-        return seen if agrees is False and look.state == "none" else ""
-    return "its processes were still stopped" if look.state == "stopped" else ""
+        agrees, finding = verify_new_processes(index, node, start, t)
+        return finding if agrees is False and sample.state == "none" else ""
+    return "its processes were still stopped" if sample.state == "stopped" else ""
 
 
-def _free_from(account: JournalIndex, node: str, end: float) -> float | None:
+def _free_from(index: JournalIndex, node: str, end: float) -> float | None:
     """Return the first time from ``end`` on at which the model has the node running, or None."""
-    if account.line.status(end + TOLERANCE_S, node) == "running":
+    if index.line.status(end + TOLERANCE_S, node) == "running":
         return end
-    later = (c for c in account.line.changes if c.at > end + TOLERANCE_S)
+    later = (c for c in index.line.changes if c.at > end + TOLERANCE_S)
     return next((c.at for c in later if node not in c.state.get("status", {})), None)
 
 
-def _resumed_at(
-    account: JournalIndex, node: str, claim: ProcessClaim, end: float, free: float
-) -> float | None:
-    """Return the time at which the node's processes ran again, from ``free`` on.
+def _resumed_at(index: JournalIndex, node: str, claim: ProcessClaim, end: float, due: float) -> float | None:
+    """Return the time at which the node's processes ran again, from ``due`` on.
 
     An overlapping fault may end with a different event (``started`` or ``resumed``) than this fault.
     """
-    kinds: tuple[str, ...] = ("started",) if claim == "down" and free == end else ("started", "resumed")
-    found = [_find(account, kind, node, free - TOLERANCE_S, account.last_t) for kind in kinds]
-    return min((float(e["t"]) for e in found if e is not None), default=None)
+    kinds: tuple[str, ...] = ("started",) if claim == "down" and due == end else ("started", "resumed")
+    events = [_find(index, kind, node, due - TOLERANCE_S, index.last_t) for kind in kinds]
+    return min((float(e["t"]) for e in events if e is not None), default=None)
 
 
 def _restored_early(
-    account: JournalIndex, node: str, claim: ProcessClaim, start: float, free: float | None
+    index: JournalIndex, node: str, claim: ProcessClaim, start: float, due: float | None
 ) -> float | None:
-    """Return the scheduled heal time ``free`` if the node had restarted by then, otherwise None.
+    """Return the scheduled heal time ``due`` if the node had restarted by then, otherwise None.
 
     This happens when an expired lease restores the node before the scheduled heal.
     """
-    look = first_sample_after(account, node, free) if claim == "down" and free is not None else None
-    if look is None or look.state != "running":
+    sample = first_sample_after(index, node, due) if claim == "down" and due is not None else None
+    if sample is None or sample.state != "running":
         return None
-    return free if verify_new_processes(account, node, start, float(free or 0))[0] else None
+    return due if verify_new_processes(index, node, start, float(due or 0))[0] else None
 
 
-def _start_deadline(account: JournalIndex, node: str, due: float) -> float:
+def _start_deadline(index: JournalIndex, node: str, due: float) -> float:
     """Return the time by which a start must be reported. Replacing the container does not count."""
-    events = [e for e in account.replacements if e["node"] == node and e["t"] >= due - TOLERANCE_S]
+    events = [e for e in index.replacements if e["node"] == node and e["t"] >= due - TOLERANCE_S]
     if events and events[0]["t"] <= due + RESTART_S:
         due = next((e["t"] for e in events if e["done"]), due)
     return due + RESTART_S
 
 
 def _momentary(
-    account: JournalIndex, trial: Occurrence, interval: Interval, claim: ProcessClaim
+    index: JournalIndex, occurrence: Occurrence, interval: Interval, claim: ProcessClaim
 ) -> ClaimResult:
-    start, nodes = interval.start - TOLERANCE_S, _nodes(trial, interval)
-    seen: list[float] = []
+    start, nodes = interval.start - TOLERANCE_S, _nodes(occurrence, interval)
+    times: list[float] = []
     missing: list[str] = []
     unknown: list[str] = []
     evidence: list[Evidence] = []
     for node in nodes:
         t: Any = start
         if claim == "restarted":
-            gone = _find(account, "exited", node, start, interval.start + RESTART_S)
-            t = float(gone["t"]) if gone else None
-        up = _find(account, "started", node, t, _start_deadline(account, node, t)) if t is not None else None
-        if up is None:
+            exited = _find(index, "exited", node, start, interval.start + RESTART_S)
+            t = float(exited["t"]) if exited else None
+        started = _find(index, "started", node, t, _start_deadline(index, node, t)) if t is not None else None
+        if started is None:
             missing.append(node)
             continue
-        seen.append(float(up["t"]))
-        agrees, found = verify_new_processes(account, node, interval.start, seen[-1])
+        times.append(float(started["t"]))
+        agrees, finding = verify_new_processes(index, node, interval.start, times[-1])
         if agrees is False:
-            expected = f"only processes started after '{trial.name}' began"
-            evidence.append(Evidence(f"sampled processes of {node}", expected, found, seen[-1], False))
+            expected = f"only processes started after '{occurrence.name}' began"
+            evidence.append(Evidence(f"sampled processes of {node}", expected, finding, times[-1], False))
         elif agrees is None:
-            unknown.append(found)
+            unknown.append(finding)
     if not missing and not evidence and nodes:
         text = f"{names(nodes, 6)} {claim}"
-        evidence.append(Evidence("processes", f"are {claim}", text, max(seen), None if unknown else True))
-    why, overlap = unknown[0] if unknown else "", ""
+        evidence.append(Evidence("processes", f"are {claim}", text, max(times), None if unknown else True))
+    reason, overlap = unknown[0] if unknown else "", ""
     if missing:
-        overlap = early_restart(account, missing[0], interval.start) if claim == "restarted" else ""
-        why = overlap or (
+        overlap = early_restart(index, missing[0], interval.start) if claim == "restarted" else ""
+        reason = overlap or (
             f"the agent did not report that {names(missing)} {'was' if len(missing) == 1 else 'were'} {claim}"
         )
-    done = False if any(e.agrees is False for e in evidence) else (None if missing or unknown else True)
-    at = max(seen, default=None)
+    verified = False if any(e.agrees is False for e in evidence) else (None if missing or unknown else True)
+    at = max(times, default=None)
     # There is nothing to undo, so the heal is never reported as failed.
-    return ClaimResult(done, done or None, at, at, tuple(evidence), why, why, REMEDY if overlap else "")
+    return ClaimResult(
+        verified, verified or None, at, at, tuple(evidence), reason, reason, REMEDY if overlap else ""
+    )
 
 
 class ProcessMeasurement(Measurement):

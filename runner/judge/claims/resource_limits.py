@@ -64,55 +64,57 @@ def limits_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -
     end = account.closed if interval.end is None else interval.end
     nodes = [n for n in trial.targets if interval.units is None or n in interval.units]
     evidence: list[Evidence] = []
-    whys: list[str] = []
-    answers: list[bool | None] = []
-    lefts: list[tuple[bool | None, str]] = []
-    begun, ended = account.line.near(interval.start), account.line.near(end)
-    since, until = begun.done if begun else interval.start, ended.at if ended else end + TOLERANCE_S
+    reasons: list[str] = []
+    results: list[bool | None] = []
+    heals: list[tuple[bool | None, str]] = []
+    applied, removed = account.line.near(interval.start), account.line.near(end)
+    since, until = applied.done if applied else interval.start, removed.at if removed else end + TOLERANCE_S
     for node in nodes:
-        for part, wanted in _limits(account, node, interval.start, end):
-            looks = _samples(account, node, since, until)
-            if part in ("cpu", "memory"):  # a node that is down has no processes that could be limited
-                looks = [x for x in looks if account.line.status(float(x["at"]), node) != "down"]
-            if part == "disk_bytes_s":
-                agrees, seen, why = _disk_rate(looks, wanted, _unthrottled_samples(account, node))
+        for kind, limit in _limits(account, node, interval.start, end):
+            samples = _samples(account, node, since, until)
+            if kind in ("cpu", "memory"):  # a node that is down has no processes that could be limited
+                samples = [s for s in samples if account.line.status(float(s["at"]), node) != "down"]
+            if kind == "disk_bytes_s":
+                agrees, finding, reason = _disk_rate(samples, limit, _unthrottled_samples(account, node))
             else:
-                agrees, seen, why = _ACTIVE_CHECKS[part](looks, wanted)
-                if agrees and float(looks[-1]["at"]) < (since + until) / 2:
-                    agrees, why = (
+                agrees, finding, reason = _ACTIVE_CHECKS[kind](samples, limit)
+                if agrees and float(samples[-1]["at"]) < (since + until) / 2:
+                    agrees, reason = (
                         None,
-                        f"{LABELS[part]} usage was not sampled in the second half of the fault",
+                        f"{LABELS[kind]} usage was not sampled in the second half of the fault",
                     )
-            answers.append(agrees)
-            at = float(looks[-1]["at"]) if looks else interval.start
+            results.append(agrees)
+            at = float(samples[-1]["at"]) if samples else interval.start
             evidence.append(
-                Evidence(f"{LABELS[part]} of {node}", _describe_limit(part, wanted), seen, at, agrees)
+                Evidence(f"{LABELS[kind]} of {node}", _describe_limit(kind, limit), finding, at, agrees)
             )
             if agrees is None:
-                whys.append(f"{node}: {why}")
+                reasons.append(f"{node}: {reason}")
             if not trial.permanent:
-                lefts.append(_verify_heal(account, node, part, wanted, end, evidence))
-    effective = False if False in answers else (None if whys or not answers else True)
-    healed, left = all_healed(lefts)
-    why = (
-        "" if effective is not None else (whys[0] if whys else "the targets' resource usage was not measured")
+                heals.append(_verify_heal(account, node, kind, limit, end, evidence))
+    effective = False if False in results else (None if reasons or not results else True)
+    healed, heal_problem = all_healed(heals)
+    reason = (
+        ""
+        if effective is not None
+        else (reasons[0] if reasons else "the targets' resource usage was not measured")
     )
-    measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=why, why_left=left)
+    measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
     return as_commanded(account, interval, end, measured)
 
 
-def _limits(account: JournalIndex, node: str, start: float, end: float) -> Iterator[tuple[str, Any]]:
+def _limits(index: JournalIndex, node: str, start: float, end: float) -> Iterator[tuple[str, Any]]:
     """Yield the modeled limits that start or end with the interval, or all limits if none does."""
-    middle = account.line.state((start + end) / 2).get("limits", {}).get(node, {})
-    before = account.line.state(start - 0.01).get("limits", {}).get(node, {})
-    after = account.line.state(end + TOLERANCE_S).get("limits", {}).get(node, {})
-    own = [p for p in middle if middle[p] != before.get(p) or middle[p] != after.get(p)]
-    yield from ((p, middle[p]) for p in own or middle)
+    during = index.line.state((start + end) / 2).get("limits", {}).get(node, {})
+    before = index.line.state(start - 0.01).get("limits", {}).get(node, {})
+    after = index.line.state(end + TOLERANCE_S).get("limits", {}).get(node, {})
+    changed = [p for p in during if during[p] != before.get(p) or during[p] != after.get(p)]
+    yield from ((p, during[p]) for p in changed or during)
 
 
-def _samples(account: JournalIndex, node: str, start: float, end: float) -> list[UsageSample]:
-    found = (e["nodes"].get(node) for e in account.usages)
-    return [look for look in found if look and start <= float(look["at"]) <= end]
+def _samples(index: JournalIndex, node: str, start: float, end: float) -> list[UsageSample]:
+    samples = (e["nodes"].get(node) for e in index.usages)
+    return [s for s in samples if s and start <= float(s["at"]) <= end]
 
 
 def _describe_limit(part: str, wanted: Any) -> str:
@@ -126,111 +128,115 @@ def _describe_limit(part: str, wanted: Any) -> str:
 # -- during the fault
 
 
-def _cpu(looks: Sequence[UsageSample], quota: float) -> CheckResult:
-    shares = list(_cpu_usage(looks))
-    if not shares:
+def _cpu(samples: Sequence[UsageSample], quota: float) -> CheckResult:
+    usage = list(_cpu_usage(samples))
+    if not usage:
         return None, "not measured", "CPU usage was not measured"
-    share, throttled = max(s for s, _ in shares), sum(t for _, t in shares)
-    if why := _unlimited(looks, "cpu_limit"):
-        return False, why, ""
-    seen = f"used {format_percent(round(share, 4))} of a core and was throttled for {throttled:.2f} s"
-    if share > quota * SLACK:
-        return False, seen, ""
-    if throttled > 0:
-        return True, seen, ""
+    peak, throttled_s = max(s for s, _ in usage), sum(t for _, t in usage)
+    if problem := _unlimited(samples, "cpu_limit"):
+        return False, problem, ""
+    finding = f"used {format_percent(round(peak, 4))} of a core and was throttled for {throttled_s:.2f} s"
+    if peak > quota * SLACK:
+        return False, finding, ""
+    if throttled_s > 0:
+        return True, finding, ""
     return (
         None,
-        seen,
-        f"the node used at most {format_percent(round(share, 4))} of a core and was never throttled, so the "
+        finding,
+        f"the node used at most {format_percent(round(peak, 4))} of a core and was never throttled, so the "
         f"quota of {format_percent(quota)} had no effect; add a workload, or lower 'cpu'",
     )
 
 
-def _unlimited(looks: Sequence[UsageSample], what: str) -> str:
+def _unlimited(samples: Sequence[UsageSample], what: str) -> str:
     """Describe how many samples found no cgroup limit, or return an empty string if none did."""
-    free = sum(what in look and look[what] is None for look in looks)
-    return f"the cgroup had no limit in {free} of {len(looks)} samples" if free else ""
+    count = sum(what in sample and sample[what] is None for sample in samples)
+    return f"the cgroup had no limit in {count} of {len(samples)} samples" if count else ""
 
 
-def _cpu_usage(looks: Sequence[UsageSample]) -> Iterator[tuple[float, float]]:
+def _cpu_usage(samples: Sequence[UsageSample]) -> Iterator[tuple[float, float]]:
     """Yield (cores used, seconds throttled) between consecutive samples."""
-    for a, b in pairwise(looks):
-        took, used = float(b["at"]) - float(a["at"]), float(b["cpu_s"]) - float(a["cpu_s"])
-        if took >= MIN_SAMPLE_GAP_S and used >= 0 and a.get("cpu_of") == b.get("cpu_of"):
-            back = float(b.get("cpu_throttled_s") or 0.0) - float(a.get("cpu_throttled_s") or 0.0)
-            yield used / took, max(0.0, back)
+    for a, b in pairwise(samples):
+        elapsed_s, cpu_s = float(b["at"]) - float(a["at"]), float(b["cpu_s"]) - float(a["cpu_s"])
+        if elapsed_s >= MIN_SAMPLE_GAP_S and cpu_s >= 0 and a.get("cpu_of") == b.get("cpu_of"):
+            throttled_s = float(b.get("cpu_throttled_s") or 0.0) - float(a.get("cpu_throttled_s") or 0.0)
+            yield cpu_s / elapsed_s, max(0.0, throttled_s)
 
 
-def _memory(looks: Sequence[UsageSample], limit: int) -> CheckResult:
-    if not looks:
+def _memory(samples: Sequence[UsageSample], limit: int) -> CheckResult:
+    if not samples:
         return None, "not measured", "memory usage was not measured"
-    if why := _unlimited(looks, "memory_limit"):
-        return False, why, ""
-    most = max(int(look.get("memory") or 0) for look in looks)
-    told = [int(look["memory_limit"]) for look in looks if look.get("memory_limit") is not None]
-    refused = max(int(look.get("memory_failures") or 0) for look in looks)
-    seen = f"used {format_bytes(most)}" + (f" of {format_bytes(told[-1])}" if told else "")
-    seen += f", and hit the memory limit {refused} times" if refused else ""
-    if most > limit * MEMORY_SLACK or any(t > limit * MEMORY_SLACK for t in told):
-        return False, seen, ""
-    if told or refused:
-        return True, seen, ""
-    return None, seen, f"the node never reached the memory limit; peak usage was {format_bytes(most)}"
+    if problem := _unlimited(samples, "memory_limit"):
+        return False, problem, ""
+    peak = max(int(s.get("memory") or 0) for s in samples)
+    limits = [int(s["memory_limit"]) for s in samples if s.get("memory_limit") is not None]
+    failures = max(int(s.get("memory_failures") or 0) for s in samples)
+    finding = f"used {format_bytes(peak)}" + (f" of {format_bytes(limits[-1])}" if limits else "")
+    finding += f", and hit the memory limit {failures} times" if failures else ""
+    if peak > limit * MEMORY_SLACK or any(n > limit * MEMORY_SLACK for n in limits):
+        return False, finding, ""
+    if limits or failures:
+        return True, finding, ""
+    return None, finding, f"the node never reached the memory limit; peak usage was {format_bytes(peak)}"
 
 
-def _disk_full(looks: Sequence[UsageSample], wanted: bool) -> CheckResult:
-    tried = [look["disk"] for look in looks if look.get("disk")]
-    if not tried:
+def _disk_full(samples: Sequence[UsageSample], limit: bool) -> CheckResult:
+    attempts = [s["disk"] for s in samples if s.get("disk")]
+    if not attempts:
         return None, "not measured", "no test write to the data folder was attempted"
-    if any(d.get("written") for d in tried):
+    if any(d.get("written") for d in attempts):
         return False, "a test write to the data folder succeeded", ""
-    others = [str(d.get("why")) for d in tried if ENOSPC_TEXT not in str(d.get("why")).lower()]
-    if others:
-        return None, others[0], f"a test write to the data folder failed, but not with ENOSPC: {others[0]}"
-    return True, str(tried[-1]["why"]), ""
-
-
-def _disk_rate(looks: Sequence[UsageSample], wanted: int, free: Sequence[UsageSample]) -> CheckResult:
-    """Verify a disk throughput limit against ``free``, the samples taken without a limit."""
-    speeds, why = _speeds(looks, "accepts_bytes_s")
-    # An upper bound is informative only if it is within the limit.
-    speeds += [most for most in _speeds(looks, "most_bytes_s")[0] if most <= wanted * SLACK]
-    if not speeds:
-        return None, "not measured", f"disk throughput was not measured{why}"
-    seen = f"{format_bytes(max(speeds))}/s"
-    if max(speeds) > wanted * SLACK:
-        return False, seen, ""
-    if why := _unlimited(looks, "disk_limit"):
-        return False, f"{seen}, but {why}", ""
-    others, why = _speeds(free, "bytes_s")
-    if not others:
-        return None, seen, f"disk throughput without the limit was not measured{why}"
-    seen += f", without the limit {format_bytes(max(others))}/s"
-    if max(others) < wanted * MIN_SPEEDUP:
+    other_errors = [str(d.get("why")) for d in attempts if ENOSPC_TEXT not in str(d.get("why")).lower()]
+    if other_errors:
         return (
             None,
-            seen,
-            f"the disk reaches only {format_bytes(max(others))}/s without the limit, too close to the limit "
-            f"of {format_bytes(wanted)}/s to verify it; lower 'disk'",
+            other_errors[0],
+            f"a test write to the data folder failed, but not with ENOSPC: {other_errors[0]}",
         )
-    return True, seen, ""
+    return True, str(attempts[-1]["why"]), ""
 
 
-def _speeds(looks: Sequence[UsageSample], of: str) -> tuple[list[int], str]:
+def _disk_rate(samples: Sequence[UsageSample], limit: int, free: Sequence[UsageSample]) -> CheckResult:
+    """Verify a disk throughput limit against ``free``, the samples taken without a limit."""
+    speeds, detail = _speeds(samples, "accepts_bytes_s")
+    # An upper bound is informative only if it is within the limit.
+    speeds += [bound for bound in _speeds(samples, "most_bytes_s")[0] if bound <= limit * SLACK]
+    if not speeds:
+        return None, "not measured", f"disk throughput was not measured{detail}"
+    finding = f"{format_bytes(max(speeds))}/s"
+    if max(speeds) > limit * SLACK:
+        return False, finding, ""
+    if detail := _unlimited(samples, "disk_limit"):
+        return False, f"{finding}, but {detail}", ""
+    others, detail = _speeds(free, "bytes_s")
+    if not others:
+        return None, finding, f"disk throughput without the limit was not measured{detail}"
+    finding += f", without the limit {format_bytes(max(others))}/s"
+    if max(others) < limit * MIN_SPEEDUP:
+        return (
+            None,
+            finding,
+            f"the disk reaches only {format_bytes(max(others))}/s without the limit, too close to the limit "
+            f"of {format_bytes(limit)}/s to verify it; lower 'disk'",
+        )
+    return True, finding, ""
+
+
+def _speeds(samples: Sequence[UsageSample], of: str) -> tuple[list[int], str]:
     """Return the measured rates in bytes/s and a message suffix with the last error, if any."""
-    disks = [look.get("disk") or {} for look in looks]
-    whys = [str(d["why"]) for d in disks if d.get("why")]
-    return [int(d[of]) for d in disks if d.get(of)], f": {whys[-1]}" if whys else ""
+    disks = [sample.get("disk") or {} for sample in samples]
+    errors = [str(d["why"]) for d in disks if d.get("why")]
+    return [int(d[of]) for d in disks if d.get(of)], f": {errors[-1]}" if errors else ""
 
 
-def _unthrottled_samples(account: JournalIndex, node: str) -> list[UsageSample]:
+def _unthrottled_samples(index: JournalIndex, node: str) -> list[UsageSample]:
     """Return the node's samples taken while the model had no disk throughput limit on it."""
-    looks = _samples(account, node, 0.0, float("inf"))
-    return [k for k in looks if not _limit(account, float(k["at"]), node, "disk_bytes_s")]
+    samples = _samples(index, node, 0.0, float("inf"))
+    return [s for s in samples if not _limit(index, float(s["at"]), node, "disk_bytes_s")]
 
 
-def _limit(account: JournalIndex, t: float, node: str, part: str) -> Any:
-    return account.line.state(t).get("limits", {}).get(node, {}).get(part)
+def _limit(index: JournalIndex, t: float, node: str, kind: str) -> Any:
+    return index.line.state(t).get("limits", {}).get(node, {}).get(kind)
 
 
 _ACTIVE_CHECKS: Mapping[str, Callable[[Sequence[UsageSample], Any], CheckResult]] = {
@@ -244,76 +250,76 @@ _ACTIVE_CHECKS: Mapping[str, Callable[[Sequence[UsageSample], Any], CheckResult]
 
 
 def _verify_heal(
-    account: JournalIndex, node: str, part: str, wanted: Any, end: float, evidence: list[Evidence]
+    index: JournalIndex, node: str, kind: str, limit: Any, end: float, evidence: list[Evidence]
 ) -> tuple[bool | None, str]:
     """Check that a limit was removed as far as the model requires. Return (result, problem)."""
-    left = _limit(account, end + TOLERANCE_S, node, part)
-    if left == wanted:
-        return None, f"another fault applies the same limit to {node}'s {LABELS[part]}"
-    ended = account.line.near(end)
-    looks = _samples(account, node, ended.done if ended else end, float("inf"))
-    if not looks:
+    remaining = _limit(index, end + TOLERANCE_S, node, kind)
+    if remaining == limit:
+        return None, f"another fault applies the same limit to {node}'s {LABELS[kind]}"
+    change = index.line.near(end)
+    samples = _samples(index, node, change.done if change else end, float("inf"))
+    if not samples:
         return None, f"the resource usage of {node} was not measured after the heal"
-    if part == "disk_bytes_s":
+    if kind == "disk_bytes_s":
         # Require a smaller speedup while another fault still throttles the disk.
-        agrees, seen = _free_rate(looks, wanted, wanted * (MIN_SPEEDUP if left is None else SLACK))
+        agrees, finding = _free_rate(samples, limit, limit * (MIN_SPEEDUP if remaining is None else SLACK))
     else:
-        agrees, seen = _HEAL_CHECKS[part](looks, wanted)
+        agrees, finding = _HEAL_CHECKS[kind](samples, limit)
     evidence.append(
-        Evidence(f"{LABELS[part]} of {node} after the heal", "no limit", seen, looks[0]["at"], agrees)
+        Evidence(f"{LABELS[kind]} of {node} after the heal", "no limit", finding, samples[0]["at"], agrees)
     )
-    return agrees, "" if agrees else f"{node}'s {LABELS[part]} after the heal: {seen}"
+    return agrees, "" if agrees else f"{node}'s {LABELS[kind]} after the heal: {finding}"
 
 
-def _free_cpu(looks: Sequence[UsageSample], quota: float) -> tuple[bool | None, str]:
-    told = [look["cpu_limit"] for look in looks if "cpu_limit" in look]
-    if told:
-        return told[-1] is None or told[-1] > quota, f"limit {told[-1]}" if told[-1] else "no limit"
-    shares = list(_cpu_usage(looks))
-    if any(s > quota * SLACK for s, _ in shares):
-        return True, f"used {format_percent(round(max(s for s, _ in shares), 4))} of a core"
-    if looks[-1].get("cpu_of") == "processes":
+def _free_cpu(samples: Sequence[UsageSample], quota: float) -> tuple[bool | None, str]:
+    limits = [sample["cpu_limit"] for sample in samples if "cpu_limit" in sample]
+    if limits:
+        return limits[-1] is None or limits[-1] > quota, f"limit {limits[-1]}" if limits[-1] else "no limit"
+    usage = list(_cpu_usage(samples))
+    if any(s > quota * SLACK for s, _ in usage):
+        return True, f"used {format_percent(round(max(s for s, _ in usage), 4))} of a core"
+    if samples[-1].get("cpu_of") == "processes":
         return True, "no longer in a limiting cgroup"
-    if any(t > 0 for _, t in shares):
+    if any(t > 0 for _, t in usage):
         return False, "still throttled"
     return None, "no evidence that the limit was removed"
 
 
-def _free_memory(looks: Sequence[UsageSample], limit: int) -> tuple[bool | None, str]:
-    told = [look["memory_limit"] for look in looks if "memory_limit" in look]
-    if told:
-        return told[-1] is None or told[-1] > limit, f"limit {format_bytes(told[-1])}" if told[
+def _free_memory(samples: Sequence[UsageSample], limit: int) -> tuple[bool | None, str]:
+    limits = [s["memory_limit"] for s in samples if "memory_limit" in s]
+    if limits:
+        return limits[-1] is None or limits[-1] > limit, f"limit {format_bytes(limits[-1])}" if limits[
             -1
         ] else "no limit"
-    most = max(int(look.get("memory") or 0) for look in looks)
-    if most > limit * MEMORY_SLACK or looks[-1].get("memory_peak") is None:
-        return True, f"uses {format_bytes(most)}, with no cgroup limit"
+    peak = max(int(s.get("memory") or 0) for s in samples)
+    if peak > limit * MEMORY_SLACK or samples[-1].get("memory_peak") is None:
+        return True, f"uses {format_bytes(peak)}, with no cgroup limit"
     return None, "no evidence that the limit was removed"
 
 
-def _free_disk(looks: Sequence[UsageSample], wanted: bool) -> tuple[bool | None, str]:
-    tried = [look["disk"] for look in looks if look.get("disk")]
-    if not tried:
+def _free_disk(samples: Sequence[UsageSample], limit: bool) -> tuple[bool | None, str]:
+    attempts = [s["disk"] for s in samples if s.get("disk")]
+    if not attempts:
         return None, "no test write was attempted"
-    last = tried[-1]
+    last = attempts[-1]
     if last.get("written"):
         return True, "a test write succeeded"
     return (False if ENOSPC_TEXT in str(last.get("why")).lower() else None), str(last.get("why"))
 
 
-def _free_rate(looks: Sequence[UsageSample], wanted: int, least: float) -> tuple[bool | None, str]:
-    told = [look["disk_limit"] for look in looks if "disk_limit" in look]
-    if told and told[-1] is not None and told[-1] <= wanted:
-        return False, f"limit {format_bytes(told[-1])}/s"
-    speeds, why = _speeds(looks, "bytes_s")
+def _free_rate(samples: Sequence[UsageSample], limit: int, least: float) -> tuple[bool | None, str]:
+    limits = [s["disk_limit"] for s in samples if "disk_limit" in s]
+    if limits and limits[-1] is not None and limits[-1] <= limit:
+        return False, f"limit {format_bytes(limits[-1])}/s"
+    speeds, detail = _speeds(samples, "bytes_s")
     if not speeds:
-        return None, f"disk throughput was not measured{why}"
-    seen = f"{format_bytes(max(speeds))}/s"
+        return None, f"disk throughput was not measured{detail}"
+    finding = f"{format_bytes(max(speeds))}/s"
     if max(speeds) > least:
-        return True, seen
+        return True, finding
     return (
         None,
-        f"{seen}, too close to the former limit of {format_bytes(wanted)}/s; the disk itself may be slow",
+        f"{finding}, too close to the former limit of {format_bytes(limit)}/s; the disk itself may be slow",
     )
 
 

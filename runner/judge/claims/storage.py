@@ -31,81 +31,83 @@ def _targets(trial: Occurrence, interval: Interval) -> list[str]:
     return [n for n in trial.targets if interval.units is None or n in interval.units]
 
 
-def _events(account: JournalIndex, what: str, node: str, start: float, end: float) -> list[StorageEvent]:
-    return [e for e in account.storage if (e["what"], e["node"]) == (what, node) and start <= e["t"] <= end]
+def _events(index: JournalIndex, what: str, node: str, start: float, end: float) -> list[StorageEvent]:
+    return [e for e in index.storage if (e["what"], e["node"]) == (what, node) and start <= e["t"] <= end]
 
 
-def _result(found: Mapping[str, Sequence[StorageEvent]], expected: str, absent: str) -> ClaimResult:
+def _result(by_node: Mapping[str, Sequence[StorageEvent]], expected: str, absent: str) -> ClaimResult:
     """Require at least one event from each node, and that all events are verified."""
     evidence = tuple(
         Evidence(f"disk of {node}", expected, e["why"], float(e["t"]), e["verified"])
-        for node, events in found.items()
+        for node, events in by_node.items()
         for e in events
     )
-    doubts = [f"disk of {node}: {absent}" for node, events in found.items() if not events]
-    doubts += [f"{e.what}: {e.seen}" for e in evidence if e.agrees is None]
-    effective = False if any(e.agrees is False for e in evidence) else (None if doubts else True)
-    return ClaimResult(effective, None, evidence=evidence, why=doubts[0] if doubts else "")
+    gaps = [f"disk of {node}: {absent}" for node, events in by_node.items() if not events]
+    gaps += [f"{e.what}: {e.seen}" for e in evidence if e.agrees is None]
+    effective = False if any(e.agrees is False for e in evidence) else (None if gaps else True)
+    return ClaimResult(effective, None, evidence=evidence, why=gaps[0] if gaps else "")
 
 
-def _times(account: JournalIndex, kind: str, node: str) -> list[float]:
-    return [float(e["t"]) for e in account.life if e["event"] == kind and e["node"] == node]
+def _times(index: JournalIndex, kind: str, node: str) -> list[float]:
+    return [float(e["t"]) for e in index.life if e["event"] == kind and e["node"] == node]
 
 
-def _downtime(account: JournalIndex, node: str, interval: Interval) -> tuple[float, float]:
+def _downtime(index: JournalIndex, node: str, interval: Interval) -> tuple[float, float]:
     """Return the times of the node's last start before the interval, and its first start after it."""
-    starts = _times(account, "started", node)
-    middle = (interval.start + (account.closed if interval.end is None else interval.end)) / 2
+    starts = _times(index, "started", node)
+    middle = (interval.start + (index.closed if interval.end is None else interval.end)) / 2
     before = max((t for t in starts if t < middle), default=-inf)
     return before, min((t for t in starts if t >= middle), default=inf)
 
 
-def _prove_operation(what: str, account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def _prove_operation(
+    what: str, index: JournalIndex, occurrence: Occurrence, interval: Interval
+) -> ClaimResult:
     """Verify a disk operation. It leaves nothing to heal; the ``down`` claim verifies the restart."""
-    found = {
-        n: _events(account, what, n, *_downtime(account, n, interval)) for n in _targets(trial, interval)
+    events = {
+        n: _events(index, what, n, *_downtime(index, n, interval)) for n in _targets(occurrence, interval)
     }
-    return replace(_result(found, _WHILE_DOWN[what], "the agent reported no outcome"), healed=True)
+    return replace(_result(events, _WHILE_DOWN[what], "the agent reported no outcome"), healed=True)
 
 
 def _while_armed(
-    account: JournalIndex, what: str, node: str, interval: Interval
+    index: JournalIndex, what: str, node: str, interval: Interval
 ) -> tuple[list[StorageEvent], StorageEvent | None]:
     """Return the events of a system call rule, and the event that reports the rule's removal."""
-    start = change.done if (change := account.line.near(interval.start)) else interval.start
-    removal = next(iter(_events(account, f"{what}_end", node, start, inf)), None)
-    begun = change.at if change else start
-    return _events(account, what, node, begun, removal["t"] if removal else inf), removal
+    start = change.done if (change := index.line.near(interval.start)) else interval.start
+    removal = next(iter(_events(index, f"{what}_end", node, start, inf)), None)
+    since = change.at if change else start
+    return _events(index, what, node, since, removal["t"] if removal else inf), removal
 
 
-def _prove_rule(what: str, account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def _prove_rule(what: str, index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify that a rule affected a call on every target, and that it was removed."""
-    armed = {n: _while_armed(account, what, n, interval) for n in _targets(trial, interval)}
+    armed = {n: _while_armed(index, what, n, interval) for n in _targets(occurrence, interval)}
     missed = next((end["why"] for hits, end in armed.values() if end and not hits), "no call was reported")
     absent = f"the fault was not triggered ({missed}); check the pattern and 'nth', or lengthen the step"
     result = _result({n: hits for n, (hits, _) in armed.items()}, "the fault is triggered", absent)
     removed = [float(end["t"]) for _, end in armed.values() if end]
     result = replace(result, healed=True if len(removed) == len(armed) else None)
-    return as_commanded(account, interval, account.closed if interval.end is None else interval.end, result)
+    return as_commanded(index, interval, index.closed if interval.end is None else interval.end, result)
 
 
 def _crashes(
-    account: JournalIndex, trial: Occurrence, interval: Interval
+    index: JournalIndex, occurrence: Occurrence, interval: Interval
 ) -> Iterator[tuple[str, float, float]]:
     """Yield each crashed target, the time of its crash, and that of its next start (inf if none)."""
-    for node in _targets(trial, interval):
-        for event in _while_armed(account, "crash_point", node, interval)[0]:
-            starts = (t for t in _times(account, "started", node) if t > event["t"])
+    for node in _targets(occurrence, interval):
+        for event in _while_armed(index, "crash_point", node, interval)[0]:
+            starts = (t for t in _times(index, "started", node) if t > event["t"])
             yield node, float(event["t"]), min(starts, default=inf)
 
 
-def _prove_crash(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def _prove_crash(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify that every target reached the crash point and, unless it pauses, exited and was restarted."""
-    result = _prove_rule("crash_point", account, trial, interval)
-    if "crash_pause" in trial.claims:
+    result = _prove_rule("crash_point", index, occurrence, interval)
+    if "crash_pause" in occurrence.claims:
         return result
-    for node, crashed, restarted in _crashes(account, trial, interval):
-        if result.effective and not any(crashed <= t <= restarted for t in _times(account, "exited", node)):
+    for node, crashed, restarted in _crashes(index, occurrence, interval):
+        if result.effective and not any(crashed <= t <= restarted for t in _times(index, "exited", node)):
             result = replace(result, effective=None, why=f"{node} was not seen to exit at its crash point")
         if restarted == inf:
             result = replace(result, healed=None, why_left=f"{node} was not restarted after its crash")
@@ -114,20 +116,20 @@ def _prove_crash(account: JournalIndex, trial: Occurrence, interval: Interval) -
     return result
 
 
-def _prove_crash_power_loss(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def _prove_crash_power_loss(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify that every crash was followed by a power loss."""
-    found = {n: _events(account, "power_loss", n, a, b) for n, a, b in _crashes(account, trial, interval)}
-    return replace(_result(found, _WHILE_DOWN["power_loss"], "the agent reported no outcome"), healed=True)
+    events = {n: _events(index, "power_loss", n, a, b) for n, a, b in _crashes(index, occurrence, interval)}
+    return replace(_result(events, _WHILE_DOWN["power_loss"], "the agent reported no outcome"), healed=True)
 
 
-def _prove_crash_pause(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def _prove_crash_pause(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify each target like a ``pause`` that begins at its crash point."""
     results = [
-        process_claim("paused")(account, trial, replace(interval, start=t, units=frozenset({node})))
-        for node, t, _ in _crashes(account, trial, interval)
+        process_claim("paused")(index, occurrence, replace(interval, start=t, units=frozenset({node})))
+        for node, t, _ in _crashes(index, occurrence, interval)
     ]
     if not results:
-        return _prove_rule("crash_point", account, trial, interval)
+        return _prove_rule("crash_point", index, occurrence, interval)
     worst = min(results, key=lambda result: (False, None, True).index(result.effective))
     healed, why_left = all_healed([(result.healed, result.why_left) for result in results])
     return replace(

@@ -26,37 +26,45 @@ def version_claim(account: JournalIndex, trial: Occurrence, interval: Interval) 
     nodes = [n for n in trial.targets if interval.units is None or n in interval.units]
     change = account.line.near(start)
     state = change.state if change is not None else account.line.state(start + TOLERANCE_S)
-    wanted = {n: str(v) for n, v in state.get("versions", {}).items() if n in nodes}
-    away = [n for n in nodes if _is_down(account, n, start, end)]
-    found = {n: _since(account, n, wanted[n], start, end) for n in nodes if n in wanted and n not in away}
-    overlaps = {n: overtaken_upgrade(account, n, wanted[n], (start, end), t) for n, t in found.items()}
-    seen = {n: t for n, t in found.items() if t is not None and not overlaps[n]}
-    against = [e for n, t in seen.items() for e in _wrong_starts(account, trial, n, wanted[n], (t, end))]
-    unseen = [n for n in nodes if n not in seen and not (seen and n in away)]
-    looked = {n: verify_new_processes(account, n, start, t) for n, t in seen.items() if t > start}
-    against += [
-        _stale_process(n, seen[n], trial, why) for n, (agrees, why) in looked.items() if agrees is False
+    versions = {n: str(v) for n, v in state.get("versions", {}).items() if n in nodes}
+    down = [n for n in nodes if _is_down(account, n, start, end)]
+    starts = {
+        n: _since(account, n, versions[n], start, end) for n in nodes if n in versions and n not in down
+    }
+    overlaps = {n: overtaken_upgrade(account, n, versions[n], (start, end), t) for n, t in starts.items()}
+    upgraded = {n: t for n, t in starts.items() if t is not None and not overlaps[n]}
+    refutations = [
+        e for n, t in upgraded.items() for e in _wrong_starts(account, trial, n, versions[n], (t, end))
     ]
-    against += [
-        e for n, t in seen.items() for e in _unreported_processes(account, trial, n, (max(t, start), end))
+    unreported = [n for n in nodes if n not in upgraded and not (upgraded and n in down)]
+    checks = {n: verify_new_processes(account, n, start, t) for n, t in upgraded.items() if t > start}
+    refutations += [
+        _stale_process(n, upgraded[n], trial, reason)
+        for n, (agrees, reason) in checks.items()
+        if agrees is False
     ]
-    blind = [why for agrees, why in looked.values() if agrees is None]
-    evidence = list(against)
-    if seen and not against:
-        what = ", ".join(sorted(set(wanted.values())))
-        text = f"{names(list(seen), 6)}: started as {what}"
-        evidence.append(Evidence("programs", what, text, max(seen.values()), True))
-        evidence += _reported(account, wanted, seen, start, end)
-    back, healed_at, why_left = _verify_rollback(account, nodes, wanted, start, end)
+    refutations += [
+        e for n, t in upgraded.items() for e in _unreported_processes(account, trial, n, (max(t, start), end))
+    ]
+    gaps = [reason for agrees, reason in checks.values() if agrees is None]
+    evidence = list(refutations)
+    if upgraded and not refutations:
+        expected = ", ".join(sorted(set(versions.values())))
+        text = f"{names(list(upgraded), 6)}: started as {expected}"
+        evidence.append(Evidence("programs", expected, text, max(upgraded.values()), True))
+        evidence += _reported(account, versions, upgraded, start, end)
+    healed, healed_at, heal_problem = _verify_rollback(account, nodes, versions, start, end)
     disproved = any(e.agrees is False for e in evidence)
     return ClaimResult(
-        False if disproved else (None if unseen or blind or not nodes else True),
-        back,
-        max(seen.values(), default=None),
+        False if disproved else (None if unreported or gaps or not nodes else True),
+        healed,
+        max(upgraded.values(), default=None),
         healed_at,
         tuple(evidence),
-        next(filter(None, overlaps.values()), "") or _unreported_reason(unseen, wanted) or "".join(blind[:1]),
-        why_left,
+        next(filter(None, overlaps.values()), "")
+        or _unreported_reason(unreported, versions)
+        or "".join(gaps[:1]),
+        heal_problem,
         REMEDY if any(overlaps.values()) else "",
     )
 
@@ -68,22 +76,20 @@ def _stale_process(node: str, t: float, trial: Occurrence, seen: str) -> Evidenc
 
 
 def _unreported_processes(
-    account: JournalIndex, trial: Occurrence, node: str, span: tuple[float, float]
+    index: JournalIndex, occurrence: Occurrence, node: str, span: tuple[float, float]
 ) -> Iterator[Evidence]:
     """Yield evidence of unreported processes that replaced the upgraded ones."""
-    told = [float(e["t"]) for e in account.life if e.get("node") == node]
-    looks = [
-        x
-        for x in account.looks.get(node, ())
-        if span[0] + TOLERANCE_S < x.t < span[1] - TOLERANCE_S and x.born
+    report_times = [float(e["t"]) for e in index.life if e.get("node") == node]
+    samples = [
+        s for s in index.looks.get(node, ()) if span[0] + TOLERANCE_S < s.t < span[1] - TOLERANCE_S and s.born
     ]
-    for before, look in pairwise(looks):
-        if look.born != before.born and not any(before.t - GRACE_S <= t <= look.t for t in told):
-            since = float(look.born or 0.0) - account.start
+    for before, sample in pairwise(samples):
+        if sample.born != before.born and not any(before.t - GRACE_S <= t <= sample.t for t in report_times):
+            since = float(sample.born or 0.0) - index.start
             text = f"an unreported process has been running since {since:.2f} s"
             expected = "the processes that the upgrade started"
-            what = f"processes of {node} while '{trial.name}' was active"
-            yield Evidence(what, expected, text, look.t, False)
+            subject = f"processes of {node} while '{occurrence.name}' was active"
+            yield Evidence(subject, expected, text, sample.t, False)
 
 
 def _unreported_reason(unseen: list[str], wanted: dict[str, str]) -> str:
@@ -96,106 +102,108 @@ def _unreported_reason(unseen: list[str], wanted: dict[str, str]) -> str:
     )
 
 
-def _is_down(account: JournalIndex, node: str, start: float, end: float) -> bool:
+def _is_down(index: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the model has the node down for the whole interval."""
-    return all(c.status().get(node) == "down" for c in account.line.between(start + 0.01, end - 0.01))
+    return all(c.status().get(node) == "down" for c in index.line.between(start + 0.01, end - 0.01))
 
 
-def _starts(account: JournalIndex, node: str, start: float, end: float) -> Iterator[StartedEvent]:
-    for event in account.life:
+def _starts(index: JournalIndex, node: str, start: float, end: float) -> Iterator[StartedEvent]:
+    for event in index.life:
         if event["event"] == "started" and event.get("node") == node and start <= float(event["t"]) <= end:
             yield event
 
 
-def _since(account: JournalIndex, node: str, version: str, start: float, end: float) -> float | None:
+def _since(index: JournalIndex, node: str, version: str, start: float, end: float) -> float | None:
     """Return the time in the interval from which the node ran the version; None if unreported."""
-    before = list(_starts(account, node, float("-inf"), start - TOLERANCE_S))
+    before = list(_starts(index, node, float("-inf"), start - TOLERANCE_S))
     if before and before[-1].get("version") == version:
         return start
-    events = _starts(account, node, start - TOLERANCE_S, end)
+    events = _starts(index, node, start - TOLERANCE_S, end)
     return next((float(e["t"]) for e in events if e.get("version") == version), None)
 
 
 def _wrong_starts(
-    account: JournalIndex, trial: Occurrence, node: str, version: str, span: tuple[float, float]
+    index: JournalIndex, trial: Occurrence, node: str, version: str, span: tuple[float, float]
 ) -> Iterator[Evidence]:
     """Yield evidence of starts with another version while ``version`` should be running."""
     since, end = span
-    for event in _starts(account, node, since + 1e-3, end - TOLERANCE_S):
+    for event in _starts(index, node, since + 1e-3, end - TOLERANCE_S):
         if event.get("version") != version:
             t = float(event["t"])
             other = event.get("version") or "its original version"
-            text = (
-                f"{node} was started as {other} at {t - account.start:.2f} s while '{trial.name}' was active"
-            )
+            text = f"{node} was started as {other} at {t - index.start:.2f} s while '{trial.name}' was active"
             yield Evidence(f"program of {node}", version, text, t, False)
 
 
 def _reported(
-    account: JournalIndex, wanted: dict[str, str], seen: dict[str, float], start: float, end: float
+    index: JournalIndex, versions: dict[str, str], upgraded: dict[str, float], start: float, end: float
 ) -> Iterator[Evidence]:
     """Yield evidence from the versions that nodes report themselves, if they do.
 
     A node must report the requested name, or a changed value that is not the name of another version.
     """
-    known = {str(version) for e in account.life if (version := e.get("version")) is not None}
-    agree: list[str] = []
-    said: set[str] = set()
-    for node, since in seen.items():
-        reports = account.reports.get(node, ())
+    known = {str(version) for e in index.life if (version := e.get("version")) is not None}
+    agreeing: list[str] = []
+    reported: set[str] = set()
+    for node, since in upgraded.items():
+        reports = index.reports.get(node, ())
         before = [v for t, v in reports if t < start]
         after = [(t, v) for t, v in reports if since < t <= end]
         if not after:
             continue
-        t, now = after[-1]
-        unchanged = bool(before) and before[-1] == now and since > start
-        if now != wanted[node] and (now in known or unchanged):
-            text = f"{node} {'still reports' if unchanged else 'reports'} version {now}"
-            yield Evidence(f"version that {node} reports", wanted[node], text, t, False)
+        t, current = after[-1]
+        unchanged = bool(before) and before[-1] == current and since > start
+        if current != versions[node] and (current in known or unchanged):
+            text = f"{node} {'still reports' if unchanged else 'reports'} version {current}"
+            yield Evidence(f"version that {node} reports", versions[node], text, t, False)
         else:
-            agree.append(node)
-            said.add(now)
-    if agree:
-        what = ", ".join(sorted({wanted[n] for n in agree}))
+            agreeing.append(node)
+            reported.add(current)
+    if agreeing:
+        expected = ", ".join(sorted({versions[n] for n in agreeing}))
         yield Evidence(
-            "versions that nodes report", what, f"{names(agree, 6)}: {', '.join(sorted(said))}", end, True
+            "versions that nodes report",
+            expected,
+            f"{names(agreeing, 6)}: {', '.join(sorted(reported))}",
+            end,
+            True,
         )
 
 
 def _verify_rollback(
-    account: JournalIndex, nodes: list[str], wanted: dict[str, str], start: float, end: float
+    index: JournalIndex, nodes: list[str], versions: dict[str, str], start: float, end: float
 ) -> tuple[bool | None, float | None, str]:
     """Check that the nodes run the version due after the fault. Return (result, time, problem)."""
-    state = account.line.state(end + TOLERANCE_S).get("versions", {})
+    state = index.line.state(end + TOLERANCE_S).get("versions", {})
     times: dict[str, float | None] = {}
     for node in nodes:
-        first = next(_starts(account, node, float("-inf"), float("inf")), None)
-        due = state.get(node, first.get("version") if first else None)
-        if due == wanted.get(node):
+        first = next(_starts(index, node, float("-inf"), float("inf")), None)
+        expected = state.get(node, first.get("version") if first else None)
+        if expected == versions.get(node):
             times[node] = end
-        elif account.line.status(end + TOLERANCE_S, node) == "down" and not _comes_back(account, node, end):
+        elif index.line.status(end + TOLERANCE_S, node) == "down" and not _comes_back(index, node, end):
             return None, None, "another fault keeps the targets down"
         else:
-            events = _starts(account, node, end - TOLERANCE_S, account.last_t)
-            times[node] = next((float(e["t"]) for e in events if e.get("version") == due), None)
-    late = [n for n, t in times.items() if t is None]
+            events = _starts(index, node, end - TOLERANCE_S, index.last_t)
+            times[node] = next((float(e["t"]) for e in events if e.get("version") == expected), None)
+    missing = [n for n, t in times.items() if t is None]
     for node, t in times.items():
         if t is not None and t != end:
-            agrees, seen = verify_new_processes(account, node, end, t)
+            agrees, finding = verify_new_processes(index, node, end, t)
             # A surviving pre-fault process means that the node never changed version.
-            look = first_sample_after(account, node, t)
-            never = look is not None and look.born is not None and look.born < start - TOLERANCE_S
-            if agrees is False and not never:
-                return False, None, f"{node} was reported as rolled back, but {seen}"
-    if not late:
+            sample = first_sample_after(index, node, t)
+            unchanged = sample is not None and sample.born is not None and sample.born < start - TOLERANCE_S
+            if agrees is False and not unchanged:
+                return False, None, f"{node} was reported as rolled back, but {finding}"
+    if not missing:
         return True, max((t for t in times.values() if t is not None), default=end), ""
-    left = f"the agent did not report the rollback of {names(late)}"
-    return (None if account.observed_until - end < GRACE_S else False), None, left
+    problem = f"the agent did not report the rollback of {names(missing)}"
+    return (None if index.observed_until - end < GRACE_S else False), None, problem
 
 
-def _comes_back(account: JournalIndex, node: str, end: float) -> bool:
+def _comes_back(index: JournalIndex, node: str, end: float) -> bool:
     """Check whether the model brings the node up at some time after ``end``."""
-    return any(c.status().get(node) != "down" for c in account.line.changes if c.at > end + TOLERANCE_S)
+    return any(c.status().get(node) != "down" for c in index.line.changes if c.at > end + TOLERANCE_S)
 
 
 CLAIMS = (Claim("version", version_claim, of=Version.key),)

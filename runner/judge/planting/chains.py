@@ -68,16 +68,16 @@ def _with_audit(
 ) -> list[Event]:
     """Apply ``change(fact, blocks, "audit")`` to the blocks that the final audit read at these nodes."""
     result = list(events)
-    for index, event in enumerate(events):
+    for i, event in enumerate(events):
         if event["event"] == "audit" and event["t"] >= at:
             audits = dict(event["nodes"])
             for node in audits.keys() & nodes:
                 old = audits[node]
                 new = change(event["fact"], old["points"], "audit")
-                asked = old.get("asked", 0) - len(old["points"]) + len(new)
-                audits[node] = old if new == old["points"] else {**old, "points": new, "asked": asked}
+                requested = old.get("asked", 0) - len(old["points"]) + len(new)
+                audits[node] = old if new == old["points"] else {**old, "points": new, "asked": requested}
             if audits != event["nodes"]:
-                result[index] = {**event, "nodes": audits}
+                result[i] = {**event, "nodes": audits}
     return result
 
 

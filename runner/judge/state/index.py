@@ -114,7 +114,7 @@ class JournalIndex(Timeline):
 
     def process_samples(self, node: str) -> list[ProcessSample]:
         """Return a node's process samples in time order, including those between regular samples."""
-        return sorted([*self.looks.get(node, ()), *self._between.get(node, ())], key=lambda look: look.t)
+        return sorted([*self.looks.get(node, ()), *self._between.get(node, ())], key=lambda s: s.t)
 
     def settle(self) -> None:
         """Finalize the index after the last event.
@@ -123,17 +123,17 @@ class JournalIndex(Timeline):
         """
         for node in self.nodes:
             ends = [o.since for o in self.outages if o.host == node.host]
-            alone = self.unfollowed.since(node.name)
-            since = min([*ends, *([] if alone is None else [alone])], default=None)
+            lost_at = self.unfollowed.since(node.name)
+            since = min([*ends, *([] if lost_at is None else [lost_at])], default=None)
             if since is None:
                 continue
             self.hidden[node.name] = since
             if node.name in self.looks:
                 self.looks[node.name].until = since
             between = self._between.get(node.name, [])
-            between[:] = [look for look in between if look.t < since]
-        for told in (*self.beats.items(), *self.port_beats.items()):
-            (a, b, *_), beats = told
+            between[:] = [sample for sample in between if sample.t < since]
+        for item in (*self.beats.items(), *self.port_beats.items()):
+            (a, b, *_), beats = item
             since = min((self.hidden[n] for n in (a, b) if n in self.hidden), default=None)
             if since is not None:
                 beats[:] = [*(beat for beat in beats if beat[0] < since), (since, None)]
@@ -231,20 +231,20 @@ class JournalIndex(Timeline):
 
     def _look(self, t: float, event: SampleEvent) -> None:
         """Record process states. A sample from one host covers only that host's nodes."""
-        told, born = event.get("processes") or {}, event.get("born") or {}
+        states, born = event.get("processes") or {}, event.get("born") or {}
         for host, times in self._looked.items():
             if event.get("host") in (None, host):
                 times.append(t)
-        changed = told.keys() | born.keys()
+        changed = states.keys() | born.keys()
         for node in self.nodes if changed else ():
             if node.name not in changed or event.get("host") not in (None, node.host):
                 continue
-            looks = self.looks.get(node.name)
-            if looks is None:
-                if node.name not in told:
+            samples = self.looks.get(node.name)
+            if samples is None:
+                if node.name not in states:
                     continue
-                looks = self.looks[node.name] = ProcessSamples(self._looked[node.host])
-            looks.add(told.get(node.name), born.get(node.name, looks.born))
+                samples = self.looks[node.name] = ProcessSamples(self._looked[node.host])
+            samples.add(states.get(node.name), born.get(node.name, samples.born))
 
     def _report(self, t: float, node: str, facts: Mapping[str, Any]) -> None:
         """Record a node's version.
@@ -252,11 +252,11 @@ class JournalIndex(Timeline):
         Samples contain only changed facts. A responding node always has some, so any fact confirms an
         unchanged version.
         """
-        told = self.reports.get(node)
-        version = facts.get("version", told[-1][1] if told and facts else None)
+        reports = self.reports.get(node)
+        version = facts.get("version", reports[-1][1] if reports and facts else None)
         if version is None:
             return
-        if not told or told[-1][1] != str(version) or t >= self._new.get(node, float("inf")):
+        if not reports or reports[-1][1] != str(version) or t >= self._new.get(node, float("inf")):
             self.reports.setdefault(node, []).append((t, str(version)))
             if t >= self._new.get(node, float("inf")):
                 del self._new[node]
@@ -391,5 +391,5 @@ def node_of(data: run.Node) -> NodeInfo:
 
 def reply_of(event: run.ProbeEvent) -> Reply:
     """Parse a Chaos Toolkit probe's result from a ``probe`` journal event."""
-    t, asked = float(event["t"]), float(event["from"] or 0.0)
-    return Reply(t, asked, event.get("met"), event.get("output"), str(event.get("why") or ""))
+    t, requested_at = float(event["t"]), float(event["from"] or 0.0)
+    return Reply(t, requested_at, event.get("met"), event.get("output"), str(event.get("why") or ""))

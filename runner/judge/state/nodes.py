@@ -214,46 +214,50 @@ class NodeTracker:
         self, event: SampleEvent, names: Iterable[str], before: Mapping[str, NodeView]
     ) -> dict[str, NodeView]:
         """Apply a sample, which contains only changes, and return the view of every node."""
-        t, entries, key = float(event["t"]), event.get("nodes") or {}, bool(event.get("key"))
-        wanted = self._commanded_status(t)
+        t, entries, is_key_frame = float(event["t"]), event.get("nodes") or {}, bool(event.get("key"))
+        commanded = self._commanded_status(t)
         self._renewed = self._line.restarted(t - AFTERWARDS_S, self._horizon(t))
         states = self._line.states(t - STALE_S / 2, self._horizon(t))
         clocks = [state.get("clocks") or {} for state in states]
         clocks = clocks if any(clocks) else []
-        busy = bool(wanted or self._renewed or self._out or self._starting or self._unready or self._away)
+        busy = bool(commanded or self._renewed or self._out or self._starting or self._unready or self._away)
         busy = busy or bool(self._grace.judged)
-        found: dict[str, NodeView] = {}
+        views: dict[str, NodeView] = {}
         changes: list[Change] = []
-        alike: dict[tuple[int, int], ParsedEntry] = {}  # Many nodes share their entry and previous facts.
+        cache: dict[tuple[int, int], ParsedEntry] = {}  # Many nodes share their entry and previous facts.
         self._take_logged_values(t, event)
-        calm = not (busy or clocks or self._wiped)
+        is_quiet = not (busy or clocks or self._wiped)
         for name in names:
             view, entry = before.get(name), entries.get(name)
             if view is None:
                 view = NodeView(name, answers=None)
             if entry is not None:
-                same = id(view.facts), id(entry)
-                said = alike.get(same) or alike.setdefault(same, ParsedEntry.of(view.facts, entry, key=key))
-                if calm and view.answers and self._usual.get(name, inf) <= said.routine_up_to:
+                cache_key = id(view.facts), id(entry)
+                parsed = cache.get(cache_key) or cache.setdefault(
+                    cache_key, ParsedEntry.of(view.facts, entry, key=is_key_frame)
+                )
+                if is_quiet and view.answers and self._usual.get(name, inf) <= parsed.routine_up_to:
                     # Nearly every entry only updates values; this is '_take' without its calls.
-                    changes.append((name, said.changed, said.points))
+                    changes.append((name, parsed.changed, parsed.points))
                     view = tuple.__new__(
                         NodeView,
-                        (name, view.status, True, said.facts, view.why, view.unready, "none", "none"),
+                        (name, view.status, True, parsed.facts, view.why, view.unready, "none", "none"),
                     )
                 else:
-                    view = self._take(t, view, said, clocks, changes)
+                    view = self._take(t, view, parsed, clocks, changes)
             if busy or name not in self._settled or view.status != "running" or view.unready is not None:
-                view = self._by_model(t, view, wanted.get(name, "running"))
-            found[name] = view
+                view = self._by_model(t, view, commanded.get(name, "running"))
+            views[name] = view
         self._memory.record(t, changes)
         for fact, heights in (event.get("unchained") or {}).items():
-            for ledgers in (of.ledgers for of in self._memory.with_layers() if fact in of.ledgers):
+            for ledgers in (
+                memory.ledgers for memory in self._memory.with_layers() if fact in memory.ledgers
+            ):
                 ledgers[fact].unchained.update((height, listed) for height, listed in heights)
-        if any(said.confirms for said in alike.values()):
+        if any(parsed.confirms for parsed in cache.values()):
             for name, entry in entries.items():
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
-        return found
+        return views
 
     def _by_model(self, t: float, view: NodeView, wanted: str) -> NodeView:
         """Update a node's view with its commanded status and readiness."""
@@ -268,37 +272,40 @@ class NodeTracker:
         return view._replace(status=status, unready=unready, grace=grace)
 
     def _take(
-        self, t: float, old: NodeView, said: ParsedEntry, clocks: Clocks, changes: list[Change]
+        self, t: float, old: NodeView, parsed: ParsedEntry, clocks: Clocks, changes: list[Change]
     ) -> NodeView:
         """Return a node's view with its entry applied, and append new values to ``changes``."""
-        name, told = old.name, self._told.get(old.name)
-        answers = told if said.answers is ... else said.answers
-        if told is not True or not answers or self._starting:
+        name, last_answers = old.name, self._told.get(old.name)
+        answers = last_answers if parsed.answers is ... else parsed.answers
+        if last_answers is not True or not answers or self._starting:
             self._answers(t, name, answers)
         if self._wiped and answers and self._has_lost_its_disk(name, t):
             del self._wiped[name]
             self._memory.forget(name)
-            changes.append((name, _with_height(said.facts), said.points))
-        elif said.is_new:
-            changes.append((name, said.changed, said.points))
-        if said.toggled or said.requested:
-            self._date_facts(t, name, said)
-        if said.why is not None:
-            self._whys[name] = said.why
-            self._memory.fact_errors[name] = said.fact_errors
-        why = self._whys.get(name, "")
-        if answers and (shown := said.clock_error) is not None:
-            usual = self._usual.get(name)
+            changes.append((name, _with_height(parsed.facts), parsed.points))
+        elif parsed.is_new:
+            changes.append((name, parsed.changed, parsed.points))
+        if parsed.toggled or parsed.requested:
+            self._date_facts(t, name, parsed)
+        if parsed.why is not None:
+            self._whys[name] = parsed.why
+            self._memory.fact_errors[name] = parsed.fact_errors
+        reason = self._whys.get(name, "")
+        if answers and (offset := parsed.clock_error) is not None:
+            usual_offset = self._usual.get(name)
             # Without a clock fault, check only clocks that lag far behind their usual offset.
-            if clocks or usual is None or usual - shown > STALE_S:
-                age = self._age(t, name, shown, clocks)
-                if age > STALE_S:
+            if clocks or usual_offset is None or usual_offset - offset > STALE_S:
+                age_s = self._age(t, name, offset, clocks)
+                if age_s > STALE_S:
                     # A stale response proves nothing about the node's current state.
-                    answers, why = None, f"its response is {age:.0f} s old, or its clock is that far behind"
+                    answers, reason = (
+                        None,
+                        f"its response is {age_s:.0f} s old, or its clock is that far behind",
+                    )
         if answers is not old.answers:
             self._date_response(t, name, answers)
-        response = old.response if said.why is None else said.response
-        return NodeView(name, old.status, answers, said.facts, why, old.unready, response)
+        response = old.response if parsed.why is None else parsed.response
+        return NodeView(name, old.status, answers, parsed.facts, reason, old.unready, response)
 
     def _has_lost_its_disk(self, node: str, t: float) -> bool:
         """Return whether a response at ``t`` is the first one after a wipe, not a late one from before it."""
@@ -321,12 +328,12 @@ class NodeTracker:
         for node, facts in (event.get("skipped") or {}).items():
             self._memory.skipped_lines |= {(fact, node): t for fact in facts}
 
-    def _date_facts(self, t: float, node: str, said: ParsedEntry) -> None:
+    def _date_facts(self, t: float, node: str, parsed: ParsedEntry) -> None:
         """Record when facts were polled, and when they appeared or disappeared."""
         visibility = self._memory.visibility
-        visibility.polled(t, node, said.requested)
-        for fact in said.toggled:
-            if said.changed[fact] is None:
+        visibility.polled(t, node, parsed.requested)
+        for fact in parsed.toggled:
+            if parsed.changed[fact] is None:
                 visibility.interrupt(self._memory.looked[0], node=node, fact=fact)
                 continue
             if (node, fact) not in self._reported:
@@ -356,16 +363,16 @@ class NodeTracker:
             if node in self._starting and self._is_back(node, t):
                 self._grace.begin_judging(node, self._starting.pop(node))
 
-    def _age(self, t: float, node: str, shown: float, clocks: Clocks) -> float:
+    def _age(self, t: float, node: str, offset: float, clocks: Clocks) -> float:
         """Return the age of a response in seconds, estimated from the clock offset that it shows."""
-        of = [state.get(node) for state in clocks] if clocks else ()
-        if not of or not any(of):
-            return self._usual.setdefault(node, shown) - shown
-        moments = (t - 1.0, t - 0.5, t)
-        wanted = min(
-            ClockCondition.read(clock).error_at(at) if clock else 0.0 for clock in of for at in moments
+        node_clocks = [state.get(node) for state in clocks] if clocks else ()
+        if not node_clocks or not any(node_clocks):
+            return self._usual.setdefault(node, offset) - offset
+        times = (t - 1.0, t - 0.5, t)
+        expected = min(
+            ClockCondition.read(clock).error_at(at) if clock else 0.0 for clock in node_clocks for at in times
         )
-        return wanted + self._usual.get(node, 0.0) - shown
+        return expected + self._usual.get(node, 0.0) - offset
 
     def _horizon(self, t: float) -> float:
         """Return the time of the latest fault change whose effect a sample may already show."""

@@ -32,8 +32,8 @@ class ProcessSamples:
     def add(self, state: str | None, born: float | None) -> None:
         """Record a change at the latest sample. If ``state`` is None, only ``born`` changed."""
         last = self._changes[-1][1].state if self._changes else ""
-        look = ProcessSample(self.times[-1], last if state is None else state, born)
-        self._changes.append((len(self.times) - 1, look))
+        sample = ProcessSample(self.times[-1], last if state is None else state, born)
+        self._changes.append((len(self.times) - 1, sample))
 
     @property
     def born(self) -> float | None:
@@ -42,7 +42,7 @@ class ProcessSamples:
 
     def __iter__(self) -> Iterator[ProcessSample]:
         ends = [at for at, _ in self._changes[1:]] + [len(self.times)]
-        for (start, look), end in zip(self._changes, ends, strict=True):
+        for (start, sample), end in zip(self._changes, ends, strict=True):
             for t in self.times[start:end]:
                 if t < self.until:
-                    yield look._replace(t=t)
+                    yield sample._replace(t=t)

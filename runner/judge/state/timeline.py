@@ -33,10 +33,12 @@ class Timeline:
         self.trials[event["trial"]] = occurrence_of(event)
 
     def _anew(self, event: AnewEvent) -> None:
-        gone = set(event["forgotten"])
+        forgotten = set(event["forgotten"])
         self.begun = float(event["t"])
-        self.trials = {name: trial for name, trial in self.trials.items() if name not in gone}
-        self.activities = {name: told for name, told in self.activities.items() if name not in gone}
+        self.trials = {name: occurrence for name, occurrence in self.trials.items() if name not in forgotten}
+        self.activities = {
+            name: activity for name, activity in self.activities.items() if name not in forgotten
+        }
 
     def _activity(self, event: ActivityEvent) -> None:
         if event.get("of", "step") == "step" and event["trial"] is not None:

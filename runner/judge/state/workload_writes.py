@@ -70,7 +70,7 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
     load, t, late_s = loads[event["load"]], float(event["t"]), float(event.get("late_s") or 0.0)
     if (busy := event.get("busy")) is not None:
         load.busy.append((t, float(busy)))
-    for node, told in event["nodes"].items():
+    for node, report in event["nodes"].items():
         stream = load.streams[node]
         if late_s >= LATE_S:
             stream.late.append((stream.heard, t, late_s))
@@ -80,28 +80,28 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
                 since, _ = stream.busy.pop()
             stream.busy.append((since, t))
         stream.heard = t
-        check_due(stream, int(told["sent"]) - 1, t)
-        stream.sent = max(stream.sent, int(told["sent"]))
+        check_due(stream, int(report["sent"]) - 1, t)
+        stream.sent = max(stream.sent, int(report["sent"]))
         stream.told.extend(bytes(max(stream.sent - len(stream.told), 0)))
-        _acknowledge(load, stream, told.get("acked") or "", told.get("ms") or ())
-        if told.get("refused") or told.get("unknown"):
-            _record_failures(load, stream, told)
-        if load.register and "operations" in told:
-            load.register.record(node, stream.number, told["operations"], event["clock"])
+        _acknowledge(load, stream, report.get("acked") or "", report.get("ms") or ())
+        if report.get("refused") or report.get("unknown"):
+            _record_failures(load, stream, report)
+        if load.register and "operations" in report:
+            load.register.record(node, stream.number, report["operations"], event["clock"])
 
 
 def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) -> None:
     causes = outcomes.get("causes") or {}
     in_client = list(parse_ranges(causes.get("client_failed", ""))) if load.audits else []
     client_starts = {first for first, _ in in_client}
-    for code, whys in ((REFUSED, outcomes.get("refused")), (UNKNOWN, outcomes.get("unknown"))):
-        for why, which in (whys or {}).items():
-            for first, last in parse_ranges(which):
+    for code, reasons in ((REFUSED, outcomes.get("refused")), (UNKNOWN, outcomes.get("unknown"))):
+        for reason, numbers in (reasons or {}).items():
+            for first, last in parse_ranges(numbers):
                 check_due(stream, last, stream.heard)
-                stream.whys[why] += last - first + 1
+                stream.whys[reason] += last - first + 1
                 _settle(stream, first, bytes([code]) * (last - first + 1))
                 if first in client_starts:
-                    load.client_failure = why
+                    load.client_failure = reason
     for code, ranges in ((ERROR, parse_ranges(causes.get("error_response", ""))), (CLIENT_FAILED, in_client)):
         for first, last in ranges:
             check_due(stream, last, stream.heard)

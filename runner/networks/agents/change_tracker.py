@@ -34,8 +34,8 @@ class ChangeTracker:
         with self._lock:
             ready = [
                 key
-                for key, told in self._told.items()
-                if told.keys() >= self._asked.get(key[0], hosts) - away
+                for key, by_host in self._told.items()
+                if by_host.keys() >= self._asked.get(key[0], hosts) - away
             ]
             return [_merge_events(self._told.pop(key), several=len(hosts) > 1) for key in ready]
 

@@ -86,10 +86,10 @@ def convert_reply(do: str, reply: Any, move: TimeConverter) -> Any:
 
 def moved_state(state: Mapping[str, Any], move: TimeConverter) -> dict[str, Any]:
     """Convert the timestamps in a desired state (see ``NetworkModel.describe``)."""
-    own = node_condition_kinds()
+    kinds = node_condition_kinds()
     return {
-        part: {node: own[part].moved(c, move) for node, c in told.items()} if part in own else told
-        for part, told in state.items()
+        key: {node: kinds[key].moved(c, move) for node, c in section.items()} if key in kinds else section
+        for key, section in state.items()
     }
 
 

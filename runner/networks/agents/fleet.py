@@ -133,13 +133,13 @@ class Fleet:
 
     def _introduce(self) -> None:
         with self._introducing:
-            asked: dict[str, Callable[[], Any]] = {}
-            known = self.known_addresses()
+            requests: dict[str, Callable[[], Any]] = {}
+            addresses = self.known_addresses()
             for host in self._hosts.values() if self.several else ():
-                peers = {n: a for n, a in known.items() if self.host_of(n) != host.name}
+                peers = {n: a for n, a in addresses.items() if self.host_of(n) != host.name}
                 fields = {"peers": peers, "ports": self._ports}
-                asked[host.name] = host.prepare_request("peers", fields, within_s=PEERS_TIMEOUT_S)
-            _, errors = self._ask(asked)
+                requests[host.name] = host.prepare_request("peers", fields, within_s=PEERS_TIMEOUT_S)
+            _, errors = self._ask(requests)
             for name, error in errors.items():
                 if name not in self._away:  # an unreachable host is updated when it reconnects
                     raise error
@@ -283,24 +283,24 @@ class Fleet:
         self._grpc = self._grpc or GrpcTranslator(send)
         return self._grpc
 
-    def _request(self, do: str, fields: Mapping[str, Any], how: Mapping[str, Any]) -> Any:
-        asked: dict[str, Callable[[], Any]] = {}
+    def _request(self, do: str, fields: Mapping[str, Any], options: Mapping[str, Any]) -> Any:
+        requests: dict[str, Callable[[], Any]] = {}
         if do == "observe":
             self._node_of = {g.get("key") or g["node"]: g["node"] for g in fields.get("fetch") or ()}
         for host in self._hosts.values():
-            own = routing.request_for_host(
+            host_fields = routing.request_for_host(
                 do, fields, host.name, self._host_asked if do in routing.BY_QUERY_KEY else self.host_of
             )
-            if own is not None:
-                asked[host.name] = host.prepare_request(do, own, **how)
-        if not asked:
+            if host_fields is not None:
+                requests[host.name] = host.prepare_request(do, host_fields, **options)
+        if not requests:
             host = next(iter(self._hosts.values()))
-            asked[host.name] = host.prepare_request(do, fields, **how)
+            requests[host.name] = host.prepare_request(do, fields, **options)
         if do == "reconcile":
-            self._begun.record_sent(fields["generation"], asked)
-        replies, errors = self._ask(asked)
-        lost = all(e.kind == "away" or host in self._given_up for host, e in errors.items())
-        if errors and lost and replies and do in BEST_EFFORT_REQUESTS:
+            self._begun.record_sent(fields["generation"], requests)
+        replies, errors = self._ask(requests)
+        only_unreachable = all(e.kind == "away" or host in self._given_up for host, e in errors.items())
+        if errors and only_unreachable and replies and do in BEST_EFFORT_REQUESTS:
             if do == "reconcile":
                 self._begun.record_sent(fields["generation"], replies)
                 self._tell_begun()
@@ -308,12 +308,12 @@ class Fleet:
             name, error = next(iter(errors.items()))
             text = f"{name}: {error}" if self.several else str(error)
             raise LinkError(text, error.kind)
-        own_clock = {h: convert_reply(do, r, self._hosts[h].offset.to_runner) for h, r in replies.items()}
-        if do == "sweep" and _spread(r["at"] for r in own_clock.values()) > MAX_START_SPREAD_S:
+        converted = {h: convert_reply(do, r, self._hosts[h].offset.to_runner) for h, r in replies.items()}
+        if do == "sweep" and _spread(r["at"] for r in converted.values()) > MAX_START_SPREAD_S:
             raise LinkError(
                 "a host was too busy to start the reachability scan together with the other hosts", "late"
             )
-        return routing.merge(do, own_clock, self._order(), self.host_of)
+        return routing.merge(do, converted, self._order(), self.host_of)
 
     def close(self) -> None:
         """Close the links to all agents."""
@@ -325,14 +325,14 @@ class Fleet:
         if self._pool is not None:
             self._pool.shutdown(wait=False)
 
-    def _ask(self, asked: Mapping[str, Callable[[], Any]]) -> tuple[dict[str, Any], dict[str, LinkError]]:
+    def _ask(self, requests: Mapping[str, Callable[[], Any]]) -> tuple[dict[str, Any], dict[str, LinkError]]:
         replies: dict[str, Any] = {}
         errors: dict[str, LinkError] = {}
-        if len(asked) > 1 and self._pool is None:
+        if len(requests) > 1 and self._pool is None:
             self._pool = ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="fleet")
-        waiting = asked
-        if len(asked) > 1 and self._pool is not None:
-            waiting = {name: self._pool.submit(ask).result for name, ask in asked.items()}
+        waiting = requests
+        if len(requests) > 1 and self._pool is not None:
+            waiting = {name: self._pool.submit(send).result for name, send in requests.items()}
         for name, wait in waiting.items():
             try:
                 replies[name] = wait()
@@ -351,59 +351,59 @@ class Fleet:
         if name in ("gone", "link"):  # emitted by the link, so already on the runner's clock
             self._on_event(self._take_link(host.name, event))
             return
-        told = convert_timestamps(event, host.offset.to_runner)
-        stamp = event.get("since" if name in ("beat", "port_beat") else "at")
-        told |= {"host": host.name, **({} if stamp is None else {"raw": stamp})}
+        converted = convert_timestamps(event, host.offset.to_runner)
+        timestamp = event.get("since" if name in ("beat", "port_beat") else "at")
+        converted |= {"host": host.name, **({} if timestamp is None else {"raw": timestamp})}
         if name == "began":
-            self._begun.record_began(host.name, told)
+            self._begun.record_began(host.name, converted)
             self._tell_begun()
         elif name == "sample":
-            told = told if self._grpc is None else self._grpc.decode(told)
+            converted = converted if self._grpc is None else self._grpc.decode(converted)
             with self._lock:
                 if self._samples is None:
                     self._samples = routing.SampleMerger(list(self._hosts), self._order())
-                samples = self._samples.take(host.name, told)
+                samples = self._samples.take(host.name, converted)
             for sample in samples:
                 self._on_event(sample)
         elif name in ("beat", "port_beat", "sending"):
-            self._take_beat(host, event, told)
+            self._take_beat(host, event, converted)
         else:
             if name == "place" and event["addresses"] not in ([], self._addresses.get(event["node"])):
                 self._addresses[event["node"]] = event["addresses"]
                 self._introduce_again()
-            self._on_event(told)
+            self._on_event(converted)
 
     def _take_beat(self, host: Host, event: Mapping[str, Any], told: dict[str, Any]) -> None:
         """Handle a heartbeat event. A loss between hosts needs reports from both ends."""
         with self._lock:
             if event["event"] == "sending":
-                certain = self._heartbeats.sending(host.name, told["from"], told["at"])
+                confirmed = self._heartbeats.sending(host.name, told["from"], told["at"])
             elif (sender := self.host_of(event["pair"][0])) == host.name:
-                certain = [told]
+                confirmed = [told]
             else:  # the timestamp is on the sending host's clock
                 if event["since"] is not None:
                     told["since"] = self._hosts[sender].offset.to_runner(event["since"])
-                certain = self._heartbeats.beat(sender, told)
-        for one in certain:
-            self._on_event(one)
+                confirmed = self._heartbeats.beat(sender, told)
+        for beat in confirmed:
+            self._on_event(beat)
 
     def _take_link(self, host: str, event: Mapping[str, Any]) -> dict[str, Any]:
         """Record a host's disconnect, reconnect or permanent loss, and return the event to emit."""
-        told = {"host": host, **event}
+        tagged = {"host": host, **event}
         if event["event"] == "gone":
             self._away.add(host)
             self._given_up.add(host)
             if event.get("healed"):
                 self._healed.add(host)
             if self._given_up < self._hosts.keys():
-                told["event"] = "given_up"
+                tagged["event"] = "given_up"
         elif event["back"] is None:
             self._away.add(host)
         else:
             self._away.discard(host)
             self._introduce_again()
         self._tell_begun()
-        return told
+        return tagged
 
     def _tell_begun(self) -> None:
         """Emit ``began`` for each change that all reachable hosts have confirmed."""
@@ -427,7 +427,7 @@ class Fleet:
         self._on_event({"event": "clocks", "host": host.name, "at": now, **fields})
 
 
-def _spread(moments: Iterable[float]) -> float:
+def _spread(times: Iterable[float]) -> float:
     """Return the interval between the earliest and latest timestamps."""
-    found = sorted(moments)
-    return found[-1] - found[0]
+    ordered = sorted(times)
+    return ordered[-1] - ordered[0]

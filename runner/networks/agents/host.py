@@ -37,16 +37,17 @@ class Host:
         meanwhile: Callable[[], None] | None = None,
     ) -> Callable[[], Any]:
         """Return a callable that sends the request; times in ``fields`` are on the runner's clock."""
-        theirs = self._to_host_clock(fields)
-        return lambda: self.link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **theirs)
+        converted = self._to_host_clock(fields)
+        return lambda: self.link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **converted)
 
     def _to_host_clock(self, fields: Mapping[str, Any]) -> dict[str, Any]:
         out = dict(fields)
-        theirs = self.offset.to_host
+        to_host = self.offset.to_host
         if "changes" in out:
             out["changes"] = [
-                {**c, "at": theirs(c["at"]), "state": moved_state(c["state"], theirs)} for c in out["changes"]
+                {**c, "at": to_host(c["at"]), "state": moved_state(c["state"], to_host)}
+                for c in out["changes"]
             ]
         if "at" in out:
-            out["at"] = theirs(out["at"])
+            out["at"] = to_host(out["at"])
         return out

@@ -181,52 +181,52 @@ class Relay:
             with self._lock:
                 if self._pipe is not pipe or self._link is None:
                     return
-                heard = self._link.heard
+                last_data_at = self._link.heard
                 self._link = self._pipe = None
             pipe.end()
-            self._come_back(heard)
+            self._come_back(last_data_at)
             return
-        number = event.get("seq")
-        if isinstance(number, int):
-            if number <= self._seen:
+        seq = event.get("seq")
+        if isinstance(seq, int):
+            if seq <= self._seen:
                 return
-            self._seen = number
+            self._seen = seq
         self._on_event(event)
         link = self._link
         if link is not None and self._seen - self._acknowledged >= ACK_EVERY:
             self._acknowledge(link)
 
-    def _come_back(self, lost: float) -> None:
+    def _come_back(self, lost_at: float) -> None:
         """Try to reconnect until the lease expires.
 
-        ``lost`` is when data last arrived, because the pipe may have been hung since then.
+        ``lost_at`` is when data last arrived, because the pipe may have been hung since then.
         """
-        told: dict[str, Any] = {"event": "link", "host": self._host, "lost": lost}
-        self._on_event({**told, "back": None})
-        pause, why = INITIAL_BACKOFF_S, ""
-        while not self._closing.wait(pause):
+        event: dict[str, Any] = {"event": "link", "host": self._host, "lost": lost_at}
+        self._on_event({**event, "back": None})
+        backoff_s, detail = INITIAL_BACKOFF_S, ""
+        while not self._closing.wait(backoff_s):
             try:
-                if time.monotonic() - lost < self._lease_s and self._establish():
-                    back = {"back": time.monotonic(), "generation": self._generation}
-                    self._on_event({**told, **back})
+                if time.monotonic() - lost_at < self._lease_s and self._establish():
+                    reconnected = {"back": time.monotonic(), "generation": self._generation}
+                    self._on_event({**event, **reconnected})
                     return
             except LinkError as error:
                 self._give_up(str(error))
                 return
             except OSError as error:
-                missed = isinstance(error, HostLost) and time.monotonic() - lost > HOST_LOST_AFTER_S
-                if missed and "why" not in told:
-                    told["why"] = error.strerror
-                    self._on_event({**told, "back": None})
-                why = f" ({error.strerror})"
-            if time.monotonic() - lost >= self._lease_s:
+                is_host_lost = isinstance(error, HostLost) and time.monotonic() - lost_at > HOST_LOST_AFTER_S
+                if is_host_lost and "why" not in event:
+                    event["why"] = error.strerror
+                    self._on_event({**event, "back": None})
+                detail = f" ({error.strerror})"
+            if time.monotonic() - lost_at >= self._lease_s:
                 text = f"the connection to the agent on {self._host} was down for longer than the lease of"
                 self._give_up(
-                    f"{text} {self._lease_s:g} s{why}: the agent has healed its faults automatically",
+                    f"{text} {self._lease_s:g} s{detail}: the agent has healed its faults automatically",
                     healed=True,
                 )
                 return
-            pause = min(2 * pause, MAX_BACKOFF_S)
+            backoff_s = min(2 * backoff_s, MAX_BACKOFF_S)
 
     def _give_up(self, why: str, *, healed: bool = False) -> None:
         self._why = why

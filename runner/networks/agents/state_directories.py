@@ -189,10 +189,10 @@ def parse_heal_result(text: str | bytes) -> HealResult:
 
     Raises ValueError or AttributeError if the line is malformed.
     """
-    said = json.loads(text.splitlines()[-1] if text else text)
-    undone, left = (tuple(map(describe_record, said.get(key, ()))) for key in ("undone", "left"))
-    former = owners([*said.get("undone", ()), *said.get("left", ())])
-    return HealResult(undone, left, said.get("holder"), former)
+    result = json.loads(text.splitlines()[-1] if text else text)
+    undone, left = (tuple(map(describe_record, result.get(key, ()))) for key in ("undone", "left"))
+    former_owners = owners([*result.get("undone", ()), *result.get("left", ())])
+    return HealResult(undone, left, result.get("holder"), former_owners)
 
 
 def heal_all() -> Iterator[tuple[Path, HealResult]]:

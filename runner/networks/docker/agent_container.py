@@ -72,7 +72,7 @@ class AgentContainer:
 
     def _upload_agent(self) -> None:
         try:
-            done = subprocess.run(
+            result = subprocess.run(
                 self._exec_command(deployment.unpack()),
                 input=deployment.archive(),
                 capture_output=True,
@@ -81,6 +81,8 @@ class AgentContainer:
             )
         except subprocess.TimeoutExpired:
             raise NetworkError(f"uploading the agent's code timed out after {DELIVER_WITHIN_S:g} s") from None
-        if done.returncode:
-            said = done.stderr.decode(errors="replace").strip().splitlines()[-1:] or ["no error output"]
-            raise NetworkError(said[0].removeprefix("seatrial: "))
+        if result.returncode:
+            last_line = result.stderr.decode(errors="replace").strip().splitlines()[-1:] or [
+                "no error output"
+            ]
+            raise NetworkError(last_line[0].removeprefix("seatrial: "))

@@ -100,22 +100,26 @@ def matches(container: Container, find: Mapping[str, object]) -> bool:
     return container.name == name
 
 
-def _no_match_message(group: Group, scope: str | None, everyone: Sequence[Container]) -> str:
+def _no_match_message(group: Group, scope: str | None, containers: Sequence[Container]) -> str:
     """Describe a selector that matched nothing, and list the available containers."""
     labels = [f"label {key}={value}" for key, value in group.find.get("labels", {}).items()]
-    ways = [f"{way} '{text}'" for way, text in group.find.items() if way != "labels"]
-    where = f" in {scope}" if scope else ""
-    there = sorted({c.labels.get(SERVICE, c.name) if "service" in group.find else c.name for c in everyone})
-    others = ", ".join(there[:8]) + (" …" if len(there) > 8 else "")
-    return f"no container matches {' and '.join([*ways, *labels])}{where}; available: {others or 'none'}"
+    ways = [f"{method} '{text}'" for method, text in group.find.items() if method != "labels"]
+    in_scope = f" in {scope}" if scope else ""
+    available = sorted(
+        {c.labels.get(SERVICE, c.name) if "service" in group.find else c.name for c in containers}
+    )
+    listing = ", ".join(available[:8]) + (" …" if len(available) > 8 else "")
+    return f"no container matches {' and '.join([*ways, *labels])}{in_scope}; available: {listing or 'none'}"
 
 
 def _not_running(nodes: Mapping[str, Container]) -> Iterator[str]:
-    bad = [c for c in nodes.values() if c.state != "running"]
-    if bad:
-        said = ", ".join(f"{c.name} is {_state(c)}" for c in bad[:5]) + (" …" if len(bad) > 5 else "")
-        remedy = _REMEDIES.get(bad[0].state, "docker inspect {}").format(bad[0].name)
-        yield f"{said}; all containers must be running before a trial: try '{remedy}'"
+    stopped = [c for c in nodes.values() if c.state != "running"]
+    if stopped:
+        listing = ", ".join(f"{c.name} is {_state(c)}" for c in stopped[:5]) + (
+            " …" if len(stopped) > 5 else ""
+        )
+        remedy = _REMEDIES.get(stopped[0].state, "docker inspect {}").format(stopped[0].name)
+        yield f"{listing}; all containers must be running before a trial: try '{remedy}'"
 
 
 def _raise_if_kept_down(containers: Iterable[Container]) -> None:
@@ -157,8 +161,8 @@ def _shared_namespace_errors(network: Network, groups: Groups) -> Iterator[tuple
     for group in network.groups:
         for container in groups[group.name].values():
             owner = container.shares.removeprefix("container:")
-            whose = "the host" if owner == "host" else f"container {owners.get(owner, owner[:12])}"
+            owner_text = "the host" if owner == "host" else f"container {owners.get(owner, owner[:12])}"
             if owner in owners or (container.shares and not group.ports):
-                said = f"{container.name} shares the network namespace of {whose}"
+                problem = f"{container.name} shares the network namespace of {owner_text}"
                 remedy = "declare its listening ports, such as ports: {p2p: 7000}"
-                yield group.name, f"{said}: {'leave one of them out' if owner in owners else remedy}"
+                yield group.name, f"{problem}: {'leave one of them out' if owner in owners else remedy}"

@@ -106,24 +106,26 @@ class DockerDriver(FoundDriver):
 
     def _ways(self) -> Mapping[str, AgentWay]:
         groups = discovery.discover(self._engine, self.network)
-        found = {name: container for nodes in groups.values() for name, container in nodes.items()}
-        if changed := sorted(found.keys() ^ {n.name for n in self.nodes}):
-            said = ", ".join(f"{name} is {'new' if name in found else 'gone'}" for name in changed)
-            raise Missing(f"the containers have changed since the run was planned: {said}")
-        self._containers = found
-        sought = [("docker", container.name) for container in found.values()]
+        containers = {name: container for nodes in groups.values() for name, container in nodes.items()}
+        if changed := sorted(containers.keys() ^ {n.name for n in self.nodes}):
+            listing = ", ".join(f"{name} is {'new' if name in containers else 'gone'}" for name in changed)
+            raise Missing(f"the containers have changed since the run was planned: {listing}")
+        self._containers = containers
+        selectors = [("docker", container.name) for container in containers.values()]
         endpoint = self._engine.endpoint()
         image = _image_of(self.network)
-        if image is None and all(_is_local(one) for one in found.values() if one.state != "created"):
+        if image is None and all(_is_local(c) for c in containers.values() if c.state != "created"):
             self._client = DockerEngine(endpoint).command()
-            for name, container in found.items():
+            for name, container in containers.items():
                 self._link_log(name, container)
-            return {HOST: local_transport(state_directories.folder_for(sought), self._run, self._complaints)}
+            return {
+                HOST: local_transport(state_directories.folder_for(selectors), self._run, self._complaints)
+            }
         if image is None:
             raise NetworkError(_OUT_OF_REACH)
         self._client = DockerEngine(endpoint if endpoint.startswith("unix:") else "").command()
         self._helper = AgentContainer(
-            self._engine, image, run=self._run, key=state_directories.key_for(sought)
+            self._engine, image, run=self._run, key=state_directories.key_for(selectors)
         )
         return {HOST: self._helper.transport(self._complaints)}
 
@@ -148,21 +150,24 @@ class DockerDriver(FoundDriver):
 
     def _changed(self, containers: Mapping[str, str | None]) -> None:
         """Notify the agent of replaced containers. Raises ConnectionError while disconnected."""
-        nodes = {self._node_of[name]: one and {"container": one} for name, one in containers.items()}
+        nodes = {
+            self._node_of[name]: container_id and {"container": container_id}
+            for name, container_id in containers.items()
+        }
         try:
             self.link.request("refind", nodes=nodes)
         except LinkError as error:
             if error.kind == "away":
                 raise ConnectionError from None
             for name in nodes:
-                told = {
+                fields = {
                     "text": f"{name} was replaced, and the agent cannot attach to the new container: {error}",
                     "node": name,
                 }
-                self._on_event({"event": "problem", "at": time.monotonic(), **told, "unseen": True})
-        for name, one in containers.items():
-            if one:
-                self._replaced(self._node_of[name], one)
+                self._on_event({"event": "problem", "at": time.monotonic(), **fields, "unseen": True})
+        for name, container_id in containers.items():
+            if container_id:
+                self._replaced(self._node_of[name], container_id)
 
     def _replaced(self, name: str, by: str) -> None:
         """Record that the container with ID ``by`` is now the node.

@@ -132,17 +132,17 @@ class DockerEngine:
     def _description(self) -> str:
         return f"the Docker engine {self.host}" if self.host else "the Docker engine"
 
-    def _error_from(self, said: str) -> NetworkError:
-        first = (said.splitlines() or ["no error output"])[0].rstrip(".")
-        for lead in ("Error response from daemon: ", "error during connect: "):
-            first = first.removeprefix(lead)
-        if "permission denied" in said:
-            way = "run as root, or as a member of the group docker"
-            return NetworkError(f"no permission to use {self._description()}: {way}")
-        if _UNREACHABLE.search(said):
-            way = "check the endpoint with 'docker context ls', or set 'engine' in the network"
-            return NetworkError(f"{self._description()} does not respond ({first}); {way}")
-        return NetworkError(f"docker: {first}")
+    def _error_from(self, stderr: str) -> NetworkError:
+        first_line = (stderr.splitlines() or ["no error output"])[0].rstrip(".")
+        for prefix in ("Error response from daemon: ", "error during connect: "):
+            first_line = first_line.removeprefix(prefix)
+        if "permission denied" in stderr:
+            remedy = "run as root, or as a member of the group docker"
+            return NetworkError(f"no permission to use {self._description()}: {remedy}")
+        if _UNREACHABLE.search(stderr):
+            remedy = "check the endpoint with 'docker context ls', or set 'engine' in the network"
+            return NetworkError(f"{self._description()} does not respond ({first_line}); {remedy}")
+        return NetworkError(f"docker: {first_line}")
 
 
 def _read(raw: Mapping[str, Any]) -> Container:

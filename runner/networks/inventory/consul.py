@@ -63,22 +63,22 @@ def read(wanted: ConsulService, token: str) -> tuple[str, list[Machine]]:
         ) from None
 
 
-def _entries(wanted: ConsulService, centre: str, token: str) -> tuple[list[Mapping[str, Any]], bool]:
+def _entries(spec: ConsulService, datacenter: str, token: str) -> tuple[list[Mapping[str, Any]], bool]:
     """Return a datacenter's instances with the required tags and health, and whether ACLs hid any."""
-    asked = [("dc", centre)] if centre else []
-    tags = [("tag", tag) for tag in wanted.tags]
-    path = f"/v1/health/service/{quote(wanted.service, safe='')}"
-    passing = [("passing", "true")] if wanted.health == "passing" else []
-    entries, hidden = _get(wanted.address, path, [*asked, *tags, *passing], token)
+    dc_query = [("dc", datacenter)] if datacenter else []
+    tags = [("tag", tag) for tag in spec.tags]
+    path = f"/v1/health/service/{quote(spec.service, safe='')}"
+    passing = [("passing", "true")] if spec.health == "passing" else []
+    entries, hidden = _get(spec.address, path, [*dc_query, *tags, *passing], token)
     if not isinstance(entries, list) or not all(
         isinstance(entry, dict) and isinstance(entry.get("Node"), dict) and entry["Node"].get("Node")
         for entry in entries
     ):
         raise InventoryError("the server does not look like Consul: its response is not a list of nodes")
-    if wanted.health == "warning":
+    if spec.health == "warning":
         entries = [entry for entry in entries if _health([entry]) != "critical"]
     if not entries:
-        raise InventoryError(_no_match_message(wanted, centre, token, hidden=hidden))
+        raise InventoryError(_no_match_message(spec, datacenter, token, hidden=hidden))
     return entries, hidden
 
 
@@ -174,19 +174,19 @@ def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) 
     headers = {"X-Consul-Token": token} if token else {}
     tls = [urllib.request.HTTPSHandler(context=_tls_context())] if base.startswith("https:") else []
     opener = urllib.request.build_opener(_NoRedirects, *tls)
-    for pause in _pauses():
+    for delay_s in _pauses():
         try:
-            with opener.open(urllib.request.Request(url, headers=headers), timeout=TIMEOUT_S) as answer:
-                return json.loads(input_files.read_stream(answer)), answer.headers.get(FILTERED) == "true"
+            with opener.open(urllib.request.Request(url, headers=headers), timeout=TIMEOUT_S) as response:
+                return json.loads(input_files.read_stream(response)), response.headers.get(FILTERED) == "true"
         except urllib.error.HTTPError as error:
-            said = " ".join(REGISTRY.text(error.read(2000).decode(errors="replace"), 1000).split())
-            if pause is not None and (error.code in (429, 503) or "No cluster leader" in said):
-                time.sleep(pause)
+            detail = " ".join(REGISTRY.text(error.read(2000).decode(errors="replace"), 1000).split())
+            if delay_s is not None and (error.code in (429, 503) or "No cluster leader" in detail):
+                time.sleep(delay_s)
                 continue
-            raise InventoryError(_http_error_message(error.code, said, bool(token))) from None
+            raise InventoryError(_http_error_message(error.code, detail, bool(token))) from None
         except (OSError, http.client.HTTPException) as error:
-            why = getattr(error, "reason", None) or error
-            raise InventoryError(REGISTRY.text(f"the server does not respond: {why}")) from None
+            reason = getattr(error, "reason", None) or error
+            raise InventoryError(REGISTRY.text(f"the server does not respond: {reason}")) from None
         except (ValueError, RecursionError):
             raise InventoryError("the server does not look like Consul: its response is not JSON") from None
     raise AssertionError("unreachable: the last attempt returns or raises")
@@ -198,15 +198,15 @@ def _pauses() -> Iterator[float | None]:
     yield None
 
 
-def _http_error_message(code: int, said: str, has_token: bool) -> str:
+def _http_error_message(code: int, detail: str, has_token: bool) -> str:
     """Describe an HTTP error response, with a remedy if one is known."""
     if code == 403:
         remedy = "this token needs service:read and node:read" if has_token else "add token: {env: NAME}"
-        return f"access denied ({said}): {remedy}"
-    if "No path to datacenter" in said:
-        return f"unknown datacenter ({said})"
+        return f"access denied ({detail}): {remedy}"
+    if "No path to datacenter" in detail:
+        return f"unknown datacenter ({detail})"
     if 300 <= code < 400:
         return (
             f"the server redirects (HTTP {code}), and redirects are not followed: use Consul's direct address"
         )
-    return f"the server returned HTTP {code}: {said or 'empty response'}"
+    return f"the server returned HTTP {code}: {detail or 'empty response'}"

@@ -64,26 +64,28 @@ def machines(text: bytes, wanted: TerraformState) -> list[Machine]:
         raise InventoryError("the state's resources are not in the format of Terraform or OpenTofu") from None
 
 
-def _machines(there: Sequence[_Resource], wanted: TerraformState) -> list[Machine]:
-    if not there:
+def _machines(resources: Sequence[_Resource], spec: TerraformState) -> list[Machine]:
+    if not resources:
         raise InventoryError(
             "the state is empty: check the directory and workspace, and that 'terraform apply' has run"
         )
-    known = _machine_types()
-    if wanted.resources is None:
-        meant = [one for one in there if one.managed and one.kind in known]
-        if not meant:
-            kinds = sorted({one.kind for one in there if one.managed})
-            text_ = f"the state has no resource of a known machine type (found: {', '.join(kinds[:12])})"
-            raise InventoryError(f"{text_}: set 'resources' and 'address' to select the machines")
+    machine_types = _machine_types()
+    if spec.resources is None:
+        selected = [r for r in resources if r.managed and r.kind in machine_types]
+        if not selected:
+            kinds = sorted({r.kind for r in resources if r.managed})
+            message = f"the state has no resource of a known machine type (found: {', '.join(kinds[:12])})"
+            raise InventoryError(f"{message}: set 'resources' and 'address' to select the machines")
     else:
-        for pattern in wanted.resources:
-            one_of = matcher([pattern])
-            if not any(one_of.fullmatch(one.address) or one_of.fullmatch(one.of) for one in there):
+        for pattern in spec.resources:
+            regex = matcher([pattern])
+            if not any(regex.fullmatch(r.address) or regex.fullmatch(r.of) for r in resources):
                 raise InventoryError(f"the state has no resource '{pattern}'")
-        these = matcher(wanted.resources)
-        meant = [one for one in there if these.fullmatch(one.address) or these.fullmatch(one.of)]
-    return [_machine(one, known.get(one.kind, {}), wanted) for one in _with_elastic_addresses(meant, there)]
+        any_pattern = matcher(spec.resources)
+        selected = [r for r in resources if any_pattern.fullmatch(r.address) or any_pattern.fullmatch(r.of)]
+    return [
+        _machine(r, machine_types.get(r.kind, {}), spec) for r in _with_elastic_addresses(selected, resources)
+    ]
 
 
 def _with_elastic_addresses(selected: Sequence[_Resource], state: Sequence[_Resource]) -> Iterator[_Resource]:

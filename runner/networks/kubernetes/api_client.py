@@ -183,8 +183,8 @@ class Cluster:
     def about(self) -> tuple[str, datetime]:
         """Return the API server's version and time (1 s resolution), a clock all clients share."""
         response = self._send("get", Kind("version"), "", "", {}, None, READ_TIMEOUT_S, path="/version")
-        said = json.loads(response.data)
-        return str(said.get("gitVersion")), parsedate_to_datetime(response.headers["Date"])
+        info = json.loads(response.data)
+        return str(info.get("gitVersion")), parsedate_to_datetime(response.headers["Date"])
 
     # -- streams
 
@@ -247,8 +247,8 @@ class Cluster:
         import urllib3
 
         try:
-            said: Json = json.loads(response.data)
-            return said
+            payload: Json = json.loads(response.data)
+            return payload
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise self._unreachable_error(error) from None
 
@@ -265,18 +265,18 @@ class Cluster:
     ) -> Any:
         """Send a request, retrying per ``Backoff``, and return the successful response unread."""
         if not path:
-            within = f"/namespaces/{quote(namespace)}" if namespace and kind != NAMESPACES else ""
-            path = f"{kind.base}{within}/{kind.plural}" + (f"/{quote(name)}" if name else "")
+            scope = f"/namespaces/{quote(namespace)}" if namespace and kind != NAMESPACES else ""
+            path = f"{kind.base}{scope}/{kind.plural}" + (f"/{quote(name)}" if name else "")
         url = self._config.host + path + (f"?{urlencode(query)}" if query else "")
-        patience = Backoff(reads=verb not in _METHODS)
+        backoff = Backoff(reads=verb not in _METHODS)
         while True:
             response = self._request(_METHODS.get(verb, "GET"), url, body, within_s)
             if response.status < 400:
                 return response
-            said = response.data
-            if not patience.wait(response.status, response.headers.get("Retry-After")):
+            error_body = response.data
+            if not backoff.wait(response.status, response.headers.get("Retry-After")):
                 raise self._api_error(
-                    verb, kind, namespace, name, response.status, said, patience.error_suffix
+                    verb, kind, namespace, name, response.status, error_body, backoff.error_suffix
                 )
 
     def _request(self, method: str, url: str, body: Json | None, within_s: float) -> Any:
@@ -310,32 +310,32 @@ class Cluster:
     # -- error messages
 
     def _api_error(
-        self, verb: str, kind: Kind, namespace: str, name: str, status: int, body: bytes, more: str = ""
+        self, verb: str, kind: Kind, namespace: str, name: str, status: int, body: bytes, suffix: str = ""
     ) -> ApiError:
         try:
-            said = str(json.loads(body)["message"])
+            detail = str(json.loads(body)["message"])
         except (ValueError, KeyError, TypeError):
-            said = body.decode(errors="replace")[:300] or f"status {status}"
-        where = f" in namespace '{namespace}'" if namespace else ""
+            detail = body.decode(errors="replace")[:300] or f"status {status}"
+        scope = f" in namespace '{namespace}'" if namespace else ""
         if status == 401:
             text = f"context '{self.context}': authentication failed: log in to the cluster again"
             return ApiError(text, status)
-        if status == 403 and "is forbidden: User" in said:
-            text = f"no permission to {verb} {kind.plural}{where}"
-            said = said.partition("is forbidden: ")[2]
+        if status == 403 and "is forbidden: User" in detail:
+            text = f"no permission to {verb} {kind.plural}{scope}"
+            detail = detail.partition("is forbidden: ")[2]
             return ApiError(
-                f"{text}: 'seatrial kube plan-rights' prints the required RBAC rules ({said})", status
+                f"{text}: 'seatrial kube plan-rights' prints the required RBAC rules ({detail})", status
             )
-        what = f"{kind.plural}{f' {name}' if name else ''}{where}"
-        return ApiError(f"the cluster refused to {verb} {what}: {said}{more}", status)
+        resource = f"{kind.plural}{f' {name}' if name else ''}{scope}"
+        return ApiError(f"the cluster refused to {verb} {resource}: {detail}{suffix}", status)
 
     def _unreachable_error(self, error: Exception) -> Unreachable:
         reason: Any = error
         while getattr(reason, "reason", None) is not None and not isinstance(reason, OSError):
             reason = reason.reason
         is_plain = isinstance(reason, OSError) and not isinstance(reason, ssl.SSLError)
-        said = (is_plain and reason.strerror) or str(reason).rpartition(": ")[2] or type(reason).__name__
+        detail = (is_plain and reason.strerror) or str(reason).rpartition(": ")[2] or type(reason).__name__
         return Unreachable(
             f"cannot reach the API server at {self._config.host} "
-            f"(context '{self.context}'): {strip_errno(said)}"
+            f"(context '{self.context}'): {strip_errno(detail)}"
         )

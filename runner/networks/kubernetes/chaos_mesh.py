@@ -105,8 +105,14 @@ class ChaosMesh:
         while (change := self._next()) is not None:
             at = time.monotonic()
             done, problems = self._reconcile(change["state"])
-            told = {"key": change["key"], "asked": change["at"], "at": at, "done": done, "problems": problems}
-            self.on_begun({"event": "began", **told})
+            fields = {
+                "key": change["key"],
+                "asked": change["at"],
+                "at": at,
+                "done": done,
+                "problems": problems,
+            }
+            self.on_begun({"event": "began", **fields})
 
     def _next(self) -> Mapping[str, Any] | None:
         """Wait until the next change is due and return it; return None after ``end``."""
@@ -156,26 +162,26 @@ class ChaosMesh:
 
     def _await(self, names: Collection[str]) -> list[str]:
         """Wait for injection, a timeout or the next change; describe resources not yet injected."""
-        began, there = time.monotonic(), {}
+        started_at, resources = time.monotonic(), {}
         while names:
             with contextlib.suppress(Unreachable):
-                there = self._list_resources(f"{RUN}={self._label}")
-            silent = sorted(n for n in names if not chaos_mesh_specs.is_injected(there.get(n, {})))
-            took_s = time.monotonic() - began
-            if not silent:
+                resources = self._list_resources(f"{RUN}={self._label}")
+            pending = sorted(n for n in names if not chaos_mesh_specs.is_injected(resources.get(n, {})))
+            took_s = time.monotonic() - started_at
+            if not pending:
                 break
             if took_s > INJECTION_TIMEOUT_S or self._is_due():
-                said = next(
-                    filter(None, (chaos_mesh_specs.last_failure(there.get(n, {})) for n in silent)), ""
+                last_error = next(
+                    filter(None, (chaos_mesh_specs.last_failure(resources.get(n, {})) for n in pending)), ""
                 )
-                why = (
-                    f"its last error: {said}"
-                    if said
+                hint = (
+                    f"its last error: {last_error}"
+                    if last_error
                     else "check that its controller is running and enabled for this namespace"
                 )
                 return [
-                    f"Chaos Mesh did not report the injection of NetworkChaos {join_names(silent)} in "
-                    f"namespace '{self._namespace}' within {took_s:.1f} s ({why})"
+                    f"Chaos Mesh did not report the injection of NetworkChaos {join_names(pending)} in "
+                    f"namespace '{self._namespace}' within {took_s:.1f} s ({hint})"
                 ]
             time.sleep(POLL_S)
         return []
@@ -191,17 +197,17 @@ class ChaosMesh:
 
     def _remove(self, names: Collection[str], within_s: float) -> list[str]:
         """Delete resources and return those that remain after ``within_s``. Raises ApiError."""
-        until, asked, left = time.monotonic() + within_s, set[str](), set(names)
-        while left:
+        deadline, deleted, remaining = time.monotonic() + within_s, set[str](), set(names)
+        while remaining:
             with contextlib.suppress(Unreachable):
-                for name in left - asked:
+                for name in remaining - deleted:
                     self._cluster.delete(NETWORK_CHAOS, name, self._namespace)
-                    asked.add(name)
-                left &= self._names(RUN)
-            if not left or time.monotonic() > until:
+                    deleted.add(name)
+                remaining &= self._names(RUN)
+            if not remaining or time.monotonic() > deadline:
                 break
             time.sleep(POLL_S)
-        return sorted(left)
+        return sorted(remaining)
 
 
 class MeshFleet(Fleet):

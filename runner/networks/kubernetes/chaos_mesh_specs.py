@@ -31,8 +31,8 @@ _PROBABILITIES = ("loss", "duplicate", "corrupt")
 def unsupported_parts(network: Network, condition: OnLinks) -> Iterator[str]:
     """Yield an error for each unsupported part of a condition, if the network uses Chaos Mesh."""
     if network.place.get("mechanism") == NAME and isinstance(condition, LinkCondition):
-        told = condition.describe()
-        for name in (name for part, name in UNSUPPORTED.items() if told.get(part)):
+        fields = condition.describe()
+        for name in (name for key, name in UNSUPPORTED.items() if fields.get(key)):
             yield (
                 f"'{name}' is not supported with Chaos Mesh: remove it, or remove "
                 "'mechanism' from the network"

@@ -62,11 +62,11 @@ class Pods(DiscoveredGroup):
 
     def wrong(self, network: Mapping[str, Any]) -> Iterator[GroupProblem]:
         """Require a pod selector and at most one workload; reject log readiness checks."""
-        ways = self.ways()
-        if not set(ways) - {"container"}:
-            whom = [way for way in PodFind.model_fields if way != "container"]
-            yield GroupProblem(f"'find' needs at least one of {', '.join(whom)}", ("find",))
-        workloads = [way for way in ways if way in WORKLOADS]
+        keys = self.ways()
+        if not set(keys) - {"container"}:
+            selectors = [key for key in PodFind.model_fields if key != "container"]
+            yield GroupProblem(f"'find' needs at least one of {', '.join(selectors)}", ("find",))
+        workloads = [key for key in keys if key in WORKLOADS]
         for extra in workloads[1:]:
             text = (
                 f"'find' cannot have both '{workloads[0]}' and '{extra}': a pod belongs to only one workload"

@@ -82,13 +82,15 @@ def _require_opt_in(cluster: Cluster, namespace: str) -> None:
         )
 
 
-def _no_match_message(group: Group, namespace: str, everyone: Sequence[Pod]) -> str:
+def _no_match_message(group: Group, namespace: str, pods: Sequence[Pod]) -> str:
     """Describe a selector that matched nothing, and list the available workloads and pods."""
     labels = [f"label {key}={value}" for key, value in group.find.get("labels", {}).items()]
-    ways = [f"{way} '{text}'" for way, text in group.find.items() if way not in ("labels", "container")]
-    there = sorted({f"{p.workload[0]} {p.workload[1]}" if p.workload[0] else p.name for p in everyone})
-    others = f"available: {join_names(there) or 'none'}"
-    return f"no pod matches {' and '.join([*ways, *labels])} in namespace '{namespace}'; {others}"
+    selectors = [
+        f"{method} '{text}'" for method, text in group.find.items() if method not in ("labels", "container")
+    ]
+    available = sorted({f"{p.workload[0]} {p.workload[1]}" if p.workload[0] else p.name for p in pods})
+    listing = f"available: {join_names(available) or 'none'}"
+    return f"no pod matches {' and '.join([*selectors, *labels])} in namespace '{namespace}'; {listing}"
 
 
 def problems(network: Network, groups: Groups) -> Iterator[str]:
@@ -159,15 +161,15 @@ def _labels_from_hosts(group: Group, there: Collection[Pod]) -> set[str]:
 
 
 def _infos(group: Group, nodes: Mapping[str, Pod], hosts: Mapping[str, Json]) -> tuple[NodeInfo, ...]:
-    asked = _labels_from_hosts(group, nodes.values())
+    wanted_keys = _labels_from_hosts(group, nodes.values())
     infos = []
     for name, pod in nodes.items():
-        marks = hosts.get(pod.host, {})
+        host_labels = hosts.get(pod.host, {})
         infos.append(
             discovered_node(
                 group,
                 name,
-                labels={**{key: marks[key] for key in asked & marks.keys()}, **pod.labels},
+                labels={**{key: host_labels[key] for key in wanted_keys & host_labels.keys()}, **pod.labels},
                 annotations=pod.annotations,
                 host=pod.host,
                 comes_back=pod.comes_back,

@@ -129,15 +129,15 @@ class KubernetesDriver(FoundDriver):
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
         """Wait for pods that earlier kills left in CrashLoopBackOff, then for readiness."""
-        until, told = time.monotonic() + MAX_BACKOFF_S, ""
+        deadline, reported = time.monotonic() + MAX_BACKOFF_S, ""
         while late := [name for name in self._pods if self._pod_of(name).awaits_restart]:
             text = (
                 f"waiting for {join_names(late)}: in CrashLoopBackOff after being killed in an earlier trial"
             )
-            if text != told:
+            if text != reported:
                 report(text)
-            told = text
-            if time.monotonic() > until:
+            reported = text
+            if time.monotonic() > deadline:
                 raise NetworkError(f"{join_names(late)}: still in CrashLoopBackOff after {MAX_BACKOFF_S:g} s")
             meanwhile()
             time.sleep(0.1)
@@ -224,8 +224,8 @@ class KubernetesDriver(FoundDriver):
     def _programs(self, found: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
         for node in self.nodes:
             images = self._pods[node.name].images
-            mine = str(group_of(self.network, node.name).find.get("container", ""))
-            for image, digest in [images[mine]] if mine in images else images.values():
+            container = str(group_of(self.network, node.name).find.get("container", ""))
+            for image, digest in [images[container]] if container in images else images.values():
                 yield fingerprints.of_image(node.group, image, digest)
 
     def _host_of(self, node: NodeInfo) -> str:
@@ -312,11 +312,11 @@ class KubernetesDriver(FoundDriver):
             if pod is not None and isinstance(error, LinkError) and error.kind == "away":
                 self._untold[name] = pod
                 return
-            told = {
+            fields = {
                 "text": f"{name} was replaced, and the agent cannot attach to the new pod: {error}",
                 "node": name,
             }
-            self._on_event({"event": "problem", "at": time.monotonic(), **told, "unseen": True})
+            self._on_event({"event": "problem", "at": time.monotonic(), **fields, "unseen": True})
 
     def _move(self, name: str, pod: Pod) -> None:
         """Hand a node over to its new host, deploying an agent there if needed."""
@@ -325,8 +325,8 @@ class KubernetesDriver(FoundDriver):
             return  # the run ended meanwhile
         if pod.host not in self._reached:
             text = f"{name} moved to {pod.host}, where no agent has attached to it yet"
-            told = {"text": text, "node": name, "host": pod.host, "unseen": True}
-            self._on_event({"event": "problem", "at": time.monotonic(), **told})
+            fields = {"text": text, "node": name, "host": pod.host, "unseen": True}
+            self._on_event({"event": "problem", "at": time.monotonic(), **fields})
             agents.start([pod.host])
             self._join(pod.host, _ExecTransport(pod.host, agents, self._run), self._lease_s)
         self._pods[name] = pod

@@ -205,19 +205,19 @@ def exchange(sock: socket.socket, data: bytes = b"", *, within_s: float) -> byte
     Raises ValueError with the last stderr line if the command fails.
     """
     stream = ExecStream(sock)
-    late = threading.Timer(within_s, stream.end)
-    late.start()
+    timer = threading.Timer(within_s, stream.end)
+    timer.start()
     with contextlib.suppress(OSError), open(stream.write_fd, "wb") as file:
         file.write(data)
     with open(stream.read_fd, "rb") as file:
-        said = file.read()
+        stdout = file.read()
     stream.wait(1)
-    late.cancel()
+    timer.cancel()
     if stream.status is None or stream.status.get("status") != "Success":
         lines = stream.said.decode(errors="replace").strip().splitlines()[-1:]
-        why = lines or [str((stream.status or {}).get("message", "no response"))]
-        raise ValueError(why[0].removeprefix("seatrial: ")[:300])
-    return said
+        reasons = lines or [str((stream.status or {}).get("message", "no response"))]
+        raise ValueError(reasons[0].removeprefix("seatrial: ")[:300])
+    return stdout
 
 
 def _size(waiting: deque[bytes]) -> int:

@@ -41,16 +41,16 @@ class HostProbes:
         if host not in self._reached:
             self._reached.add(host)
             return ""
-        look, began = self._looks.get(host, (None, 0.0))
-        why = ""
-        if look is not None:
-            counts = time.monotonic() - began < MAX_AGE_S
-            if counts and not look.wait(0):
+        probe, started_at = self._looks.get(host, (None, 0.0))
+        reason = ""
+        if probe is not None:
+            is_fresh = time.monotonic() - started_at < MAX_AGE_S
+            if is_fresh and not probe.wait(0):
                 return ""
-            if counts:
-                why = dial_failure(str((look.status or {}).get("message", "")))
+            if is_fresh:
+                reason = dial_failure(str((probe.status or {}).get("message", "")))
             self._end(host)
-        return why or self._begin(host)
+        return reason or self._begin(host)
 
     def end(self) -> None:
         """Cancel all probes."""
@@ -68,6 +68,6 @@ class HostProbes:
         return ""
 
     def _end(self, host: str) -> None:
-        look, _ = self._looks.pop(host)
-        look.end()
-        os.close(look.read_fd)
+        probe, _ = self._looks.pop(host)
+        probe.end()
+        os.close(probe.read_fd)

@@ -162,8 +162,8 @@ class RunnerJob:
         """Stream a command's output lines. Raises NetworkError if it or the connection fails."""
         stream = self.speak(argv)
         try:
-            with open(stream.read_fd, "rb") as said, open(stream.write_fd, "wb"):
-                yield from (line for line in said if line.endswith(b"\n"))
+            with open(stream.read_fd, "rb") as stdout, open(stream.write_fd, "wb"):
+                yield from (line for line in stdout if line.endswith(b"\n"))
             stream.wait(1)
             if stream.status is None or stream.status.get("status") != "Success":
                 raise NetworkError(f"the exec connection to Job {self.namespace}/{self.name} was lost")
@@ -180,12 +180,12 @@ class RunnerJob:
             raise JobEnded(f"Job {self.namespace}/{self.name} has ended") from None
 
 
-def _pod(template: Json, container: Json, account: str) -> Json:
+def _pod(template: Json, container: Json, service_account: str) -> Json:
     """Combine the defaults, the user's template and the required settings, in rising precedence."""
-    spec = {"serviceAccountName": account, "terminationGracePeriodSeconds": HEAL_WITHIN_S}
+    spec = {"serviceAccountName": service_account, "terminationGracePeriodSeconds": HEAL_WITHIN_S}
     spec |= template.get("spec", {})
-    (own,) = template.get("spec", {}).get("containers", [{}])
-    runner = merged({"resources": {"requests": {"cpu": "250m"}}, **own}, container)
+    (user_container,) = template.get("spec", {}).get("containers", [{}])
+    runner = merged({"resources": {"requests": {"cpu": "250m"}}, **user_container}, container)
     return {
         "metadata": merged(template.get("metadata"), {"labels": LABELS}),
         "spec": {**spec, "restartPolicy": "Never", "containers": [runner]},

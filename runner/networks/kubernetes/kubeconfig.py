@@ -61,14 +61,14 @@ def configuration(context: str) -> Any:
     except ImportError:
         text = "driver 'kubernetes' requires the Python client: pip install kubernetes"
         raise NetworkError(text) from None
-    made = Configuration()
+    client_config = Configuration()
     names, _ = _contexts()
     if not context and not names and _in_pod():
         try:
-            config.load_incluster_config(client_configuration=made)
+            config.load_incluster_config(client_configuration=client_config)
         except config.ConfigException as error:
             raise NetworkError(f"this pod cannot log in as its service account: {error}") from None
-        return made
+        return client_config
     if not names:
         text = (
             f"no cluster is configured: {_kubeconfig()} defines no context; set "
@@ -76,24 +76,24 @@ def configuration(context: str) -> Any:
         )
         raise NetworkError(text)
     if context not in names:
-        there = f"the kubeconfig defines {join_names(names)}"
+        available = f"the kubeconfig defines {join_names(names)}"
         if context:
-            raise NetworkError(f"unknown context '{context}': {there}")
+            raise NetworkError(f"unknown context '{context}': {available}")
         hint = f"write 'context: {names[0]}' in the network"
-        raise NetworkError(f"the network needs 'context' to select the target cluster: {there} ({hint})")
+        raise NetworkError(f"the network needs 'context' to select the target cluster: {available} ({hint})")
     _reject_impersonation(context)
-    said = _ErrorCollector()
-    logging.getLogger().addHandler(said)
+    collector = _ErrorCollector()
+    logging.getLogger().addHandler(collector)
     try:
         files = os.pathsep.join(_files())
-        config.load_kube_config(files, context, client_configuration=made, persist_config=False)
+        config.load_kube_config(files, context, client_configuration=client_config, persist_config=False)
     except (config.ConfigException, OSError, ValueError) as error:
         raise NetworkError(f"cannot load context '{context}' from the kubeconfig: {error}") from None
     finally:
-        logging.getLogger().removeHandler(said)
-    if said.errors:
-        raise NetworkError(f"context '{context}': authentication failed: {strip_errno(said.errors[0])}")
-    return made
+        logging.getLogger().removeHandler(collector)
+    if collector.errors:
+        raise NetworkError(f"context '{context}': authentication failed: {strip_errno(collector.errors[0])}")
+    return client_config
 
 
 def _in_pod() -> bool:
@@ -110,12 +110,12 @@ def _files() -> dict[str, Mapping[str, Any]]:
 
     from runner import yaml_size
 
-    out: dict[str, Mapping[str, Any]] = {}
+    documents: dict[str, Mapping[str, Any]] = {}
     for file in filter(None, _kubeconfig().split(os.pathsep)):
         try:
             text = input_files.decode(input_files.read_bytes(Path(file).expanduser(), MAX_INVENTORY_BYTES))
             yaml_size.check(text)
-            said = yaml.safe_load(text)
+            document = yaml.safe_load(text)
         except FileNotFoundError:
             continue
         except OSError as error:
@@ -123,29 +123,29 @@ def _files() -> dict[str, Mapping[str, Any]]:
         except yaml_size.TooLarge as error:
             raise NetworkError(f"the kubeconfig {file} cannot be read: {error}") from None
         except (yaml.YAMLError, ValueError):
-            said = file
-        if said is not None and not isinstance(said, dict):
+            document = file
+        if document is not None and not isinstance(document, dict):
             raise NetworkError(f"{file} is not a valid kubeconfig: fix the file or set KUBECONFIG")
-        if said:
-            out[file] = said
-    return out
+        if document:
+            documents[file] = document
+    return documents
 
 
 def _entries_by_name(kind: str) -> dict[str, Any]:
     """Return all 'contexts' or 'users' by name; the first file to define a name wins."""
-    out: dict[str, Any] = {}
-    for file, said in _files().items():
+    entries: dict[str, Any] = {}
+    for file, document in _files().items():
         try:
-            for one in said.get(kind) or ():
-                out.setdefault(str(one["name"]), dict(one.get(kind.removesuffix("s")) or {}))
+            for entry in document.get(kind) or ():
+                entries.setdefault(str(entry["name"]), dict(entry.get(kind.removesuffix("s")) or {}))
         except (AttributeError, KeyError, TypeError, ValueError):
             raise NetworkError(f"{file} is not a valid kubeconfig: fix the file or set KUBECONFIG") from None
-    return out
+    return entries
 
 
 def _contexts() -> tuple[list[str], str]:
     """Return all context names, and the current context or an empty string."""
-    current = (str(said.get("current-context") or "") for said in _files().values())
+    current = (str(document.get("current-context") or "") for document in _files().values())
     return sorted(_entries_by_name("contexts")), next(filter(None, current), "")
 
 
@@ -156,9 +156,9 @@ def _reject_impersonation(context: str) -> None:
     often an administrator.
     """
     user = _entries_by_name("users").get(str(_entries_by_name("contexts")[context].get("user")), {})
-    if whom := [f"{key}: {value}" for key, value in user.items() if key == "as" or key.startswith("as-")]:
+    if settings := [f"{key}: {value}" for key, value in user.items() if key == "as" or key.startswith("as-")]:
         raise NetworkError(
-            f"context '{context}' uses impersonation ({', '.join(whom)}), which is not supported: use a "
+            f"context '{context}' uses impersonation ({', '.join(settings)}), which is not supported: use a "
             "context whose own user has the required permissions"
         )
 

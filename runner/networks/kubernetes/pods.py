@@ -181,7 +181,7 @@ def matching(pods: Iterable[Pod], find: Mapping[str, Any]) -> list[Pod]:
         pod
         for pod in pods
         if find.get("labels", {}).items() <= pod.labels.items()
-        and all(pod.workload == (kind, find[way]) for way, kind in WORKLOADS.items() if way in find)
+        and all(pod.workload == (kind, find[key]) for key, kind in WORKLOADS.items() if key in find)
         and (pod.name == name or (name.endswith("*") and pod.name.startswith(name[:-1])))
     ]
 

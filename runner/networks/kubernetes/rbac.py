@@ -184,10 +184,15 @@ def _in_network(mechanism: str | None) -> tuple[Permission, ...]:
     return (*IN_NETWORK, *BY_MESH) if mechanism else IN_NETWORK
 
 
-def _allowed(cluster: Cluster, verb: str, right: Permission, namespace: str) -> bool:
-    plural, _, part = right.kind.plural.partition("/")
-    asked = {"verb": verb, "group": right.kind.group, "resource": plural, "subresource": part}
-    review = {"spec": {"resourceAttributes": {**asked, "namespace": namespace, "name": right.name}}}
+def _allowed(cluster: Cluster, verb: str, permission: Permission, namespace: str) -> bool:
+    plural, _, subresource = permission.kind.plural.partition("/")
+    attributes = {
+        "verb": verb,
+        "group": permission.kind.group,
+        "resource": plural,
+        "subresource": subresource,
+    }
+    review = {"spec": {"resourceAttributes": {**attributes, "namespace": namespace, "name": permission.name}}}
     return bool(cluster.create(REVIEWS, review)["status"]["allowed"])
 
 
@@ -200,16 +205,24 @@ def as_yaml(
     """Render ``manifests`` as YAML, with a comment giving each rule's purpose."""
     import yaml
 
-    rights = (*IN_NETWORK, *BY_MESH, *FOR_AGENTS, *IN_CLUSTER, *TO_DEPLOY, *FOR_HELM, *TO_DEPLOY_FOR_AGENTS)
-    whys = {(r.kind.plural, *r.verbs): r.why for r in (*_FOR_DRY_RUNS, *rights, *_to_bind(agents))}
+    permissions = (
+        *IN_NETWORK,
+        *BY_MESH,
+        *FOR_AGENTS,
+        *IN_CLUSTER,
+        *TO_DEPLOY,
+        *FOR_HELM,
+        *TO_DEPLOY_FOR_AGENTS,
+    )
+    purposes = {(p.kind.plural, *p.verbs): p.why for p in (*_FOR_DRY_RUNS, *permissions, *_to_bind(agents))}
     parts = []
-    for made in manifests(namespaces, agents, mechanism, deploy=deploy):
-        rules = made.pop("rules", None)
-        text = yaml.safe_dump(made, sort_keys=False)
+    for manifest in manifests(namespaces, agents, mechanism, deploy=deploy):
+        rules = manifest.pop("rules", None)
+        text = yaml.safe_dump(manifest, sort_keys=False)
         if rules is not None:
             text += "rules:\n"
         for rule in rules or ():
-            text += f"# {whys[rule['resources'][0], *rule['verbs']]}\n"
+            text += f"# {purposes[rule['resources'][0], *rule['verbs']]}\n"
             text += yaml.safe_dump([rule], sort_keys=False, default_flow_style=None)
         parts.append(text)
     return "---\n".join(parts)
@@ -239,19 +252,19 @@ def manifests(
 
 
 def _role_and_binding(
-    kind: str, rights: Sequence[Permission], agents: str, namespace: str = "", *, name: str = ACCOUNT
+    kind: str, permissions: Sequence[Permission], agents: str, namespace: str = "", *, name: str = ACCOUNT
 ) -> list[dict[str, Any]]:
     """Return a role with these rules and its binding to the service account."""
     group = _RBAC
     rules = []
-    for right in rights:
-        rule = {"apiGroups": [right.kind.group], "resources": [right.kind.plural], "verbs": [*right.verbs]}
-        rules.append({**rule, "resourceNames": [right.name]} if right.name else rule)
+    for perm in permissions:
+        rule = {"apiGroups": [perm.kind.group], "resources": [perm.kind.plural], "verbs": [*perm.verbs]}
+        rules.append({**rule, "resourceNames": [perm.name]} if perm.name else rule)
     role = _object(f"{group}/v1", kind, name, namespace)
     binding = _object(f"{group}/v1", f"{kind}Binding", name, namespace)
-    whom = [{"kind": "ServiceAccount", "name": ACCOUNT, "namespace": agents}]
-    given = {"apiGroup": group, "kind": kind, "name": name}
-    return [{**role, "rules": rules}, {**binding, "roleRef": given, "subjects": whom}]
+    subjects = [{"kind": "ServiceAccount", "name": ACCOUNT, "namespace": agents}]
+    role_ref = {"apiGroup": group, "kind": kind, "name": name}
+    return [{**role, "rules": rules}, {**binding, "roleRef": role_ref, "subjects": subjects}]
 
 
 def _object(

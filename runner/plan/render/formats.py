@@ -230,16 +230,16 @@ def _phases(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
     if uncertain:
         yield "  (~ marks an estimated time; faults may overlap differently in the run)"
     yield f"  {'from':>9} {'to':>9}  {'components':<12}{'sizes':<12}{'quorum':<14}conditions; faults"
-    for phase, unwell in rows[:MAX_PHASES]:
+    for phase, counts in rows[:MAX_PHASES]:
         end = "end" if phase.end_s is None else time(phase.end_s)
         head = (
             f"  {time(phase.start_s):>9} {end:>9}  {len(phase.components):<12}"
             f"{_truncate(descriptions.format_sizes(phase.components, plan.participants.count), 11):<12}"
             f"{_truncate(_quorum(phase, plan), 13):<14}"
         )
-        said = "; ".join([*unwell, ", ".join(phase.active)] if phase.active else unwell)
+        text = "; ".join([*counts, ", ".join(phase.active)] if phase.active else counts)
         yield from textwrap.wrap(
-            head + (said or "–"),
+            head + (text or "–"),
             width,
             subsequent_indent=" " * 60,
             drop_whitespace=False,
@@ -260,17 +260,17 @@ def _truncate(words: str, width: int) -> str:
     return words if len(words) <= width else words[: width - 1] + "…"
 
 
-def _merge_phases(found: Sequence[PlannedPhase], plan: Plan) -> Iterator[tuple[PlannedPhase, list[str]]]:
+def _merge_phases(planned: Sequence[PlannedPhase], plan: Plan) -> Iterator[tuple[PlannedPhase, list[str]]]:
     """Yield phases with their fault counts, merging neighbours that would display identically."""
     last: tuple[PlannedPhase, list[str]] | None = None
-    for phase in found:
-        unwell = _condition_counts(phase, plan)
-        if last is not None and _display_key(*last) == _display_key(phase, unwell):
-            last = replace(last[0], end_s=phase.end_s), unwell
+    for phase in planned:
+        counts = _condition_counts(phase, plan)
+        if last is not None and _display_key(*last) == _display_key(phase, counts):
+            last = replace(last[0], end_s=phase.end_s), counts
             continue
         if last is not None:
             yield last
-        last = phase, unwell
+        last = phase, counts
     if last is not None:
         yield last
 

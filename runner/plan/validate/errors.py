@@ -44,26 +44,26 @@ def _problem(plan: Plan, trial: PlannedTrial, text: str) -> PlanProblem:
 
 def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
     """Report unscheduled steps whose start times form a dependency cycle."""
-    waits = {
+    waits_for = {
         s.name: s.at.name.split(".")[0]
         for s in plan.scenario.timeline
         if s.name in plan.open_steps and s.at is not None and s.at.anchor in ("start", "end")
     }
-    outside: set[str] = set()
+    acyclic: set[str] = set()
     for step in plan.scenario.timeline:
-        path, name = {step.name: None}, waits.get(step.name)
-        while name is not None and name not in path and name not in outside:
+        path, name = {step.name: None}, waits_for.get(step.name)
+        while name is not None and name not in path and name not in acyclic:
             path[name] = None
-            name = waits.get(name)
+            name = waits_for.get(name)
         if name == step.name:
-            way = ", which waits for ".join(f"'{n}'" for n in [*list(path)[1:], name])
+            chain = ", which waits for ".join(f"'{n}'" for n in [*list(path)[1:], name])
             yield PlanProblem(
-                f"dependency cycle: this step waits for {way}; give one of these steps a fixed 'at'",
+                f"dependency cycle: this step waits for {chain}; give one of these steps a fixed 'at'",
                 step.name,
                 step.line,
             )
         else:
-            outside.update([step.name] if name in path else path)
+            acyclic.update([step.name] if name in path else path)
 
 
 def _starts_after_time_limit(plan: Plan) -> Iterator[PlanProblem]:
@@ -112,16 +112,18 @@ def _overlap(one: PlannedTrial, two: PlannedTrial) -> bool:
 def _unknown_versions(plan: Plan) -> Iterator[PlanProblem]:
     """Report upgrades to a version that the target's group does not define."""
     known = {m: {g.version, *g.versions} - {None} for g in plan.scenario.network.groups for m in g.members}
-    for trial in (t for t in plan.trials if "version" in t.fault.claims()):
-        wanted = trial.fault.effect(healthy_model(plan, trial.start_s), Hit(trial.chosen, 0.0)).on_nodes(
-            Version
-        )
-        lack = [n for n, version in wanted.items() if version.name not in known.get(n, ())]
-        if lack:
-            there = ", ".join(sorted(map(str, known.get(lack[0], ())))) or "none"
-            who = f"{lack[0]} and {len(lack) - 1} more have" if len(lack) > 1 else f"{lack[0]} has"
-            text = f"{who} no version '{wanted[lack[0]].name}' (the group defines: {there})"
-            yield _problem(plan, trial, text)
+    for occurrence in (o for o in plan.trials if "version" in o.fault.claims()):
+        versions = occurrence.fault.effect(
+            healthy_model(plan, occurrence.start_s), Hit(occurrence.chosen, 0.0)
+        ).on_nodes(Version)
+        lacking = [n for n, version in versions.items() if version.name not in known.get(n, ())]
+        if lacking:
+            defined = ", ".join(sorted(map(str, known.get(lacking[0], ())))) or "none"
+            subject = (
+                f"{lacking[0]} and {len(lacking) - 1} more have" if len(lacking) > 1 else f"{lacking[0]} has"
+            )
+            text = f"{subject} no version '{versions[lacking[0]].name}' (the group defines: {defined})"
+            yield _problem(plan, occurrence, text)
 
 
 def _ports(plan: Plan) -> Iterator[PlanProblem]:
@@ -132,11 +134,11 @@ def _ports(plan: Plan) -> Iterator[PlanProblem]:
 
 def _unsupported_links(plan: Plan) -> Iterator[PlanProblem]:
     """Report link conditions that the network's driver does not support."""
-    asked = [(rule.condition, "links", 0) for rule in plan.normal]
+    conditions = [(rule.condition, "links", 0) for rule in plan.normal]
     for s in plan.scenario.timeline:
         fault: object = s.fault
-        asked += [(fault.condition(), s.name, s.line)] if isinstance(fault, Shape) else []
-    for condition, step, line in asked:
+        conditions += [(fault.condition(), s.name, s.line)] if isinstance(fault, Shape) else []
+    for condition, step, line in conditions:
         for text in unable(plan.scenario.network, condition):
             yield PlanProblem(text, step, line)
 
@@ -215,22 +217,22 @@ def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
     if plan.scenario.limits.lose_quorum:
         return
     stake = {n.name: n.stake for n in plan.nodes}
-    told: set[str] = set()
+    reported: set[str] = set()
     for at in change_times(plan):
-        killers = [
-            t for t in plan.index.within(at, at) if "down" in t.fault.claims() and active_units(t.spans, at)
+        kills = [
+            o for o in plan.index.within(at, at) if "down" in o.fault.claims() and active_units(o.spans, at)
         ]
-        if not killers or killers[-1].name in told:
+        if not kills or kills[-1].name in reported:
             continue
         model = model_at(plan, at)
-        total, left = plan.participants.stake(model.nodes), surviving_stake(plan, model)
-        if 2 * left <= total:
-            told.add(killers[-1].name)
-            together = " together with " + ", ".join(t.name for t in killers[:-1]) if len(killers) > 1 else ""
-            counted = "stake" if set(stake.values()) != {1.0} else plan.participants.noun
+        total, surviving = plan.participants.stake(model.nodes), surviving_stake(plan, model)
+        if 2 * surviving <= total:
+            reported.add(kills[-1].name)
+            together = " together with " + ", ".join(o.name for o in kills[:-1]) if len(kills) > 1 else ""
+            unit = "stake" if set(stake.values()) != {1.0} else plan.participants.noun
             yield _problem(
                 plan,
-                killers[-1],
-                f"at {at:g}s this step{together} leaves {left:g} of {total:g} {counted} running, which is"
+                kills[-1],
+                f"at {at:g}s this step{together} leaves {surviving:g} of {total:g} {unit} running, which is"
                 f" not a majority: target fewer nodes, or set 'limits: {{lose_quorum: true}}'",
             )

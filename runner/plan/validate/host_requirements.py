@@ -153,11 +153,11 @@ def missing_capabilities(
     Its ``machine`` entry is the CPU architecture.
     """
     problems = []
-    for need, whose in wanted.items():
-        why = _missing_reason(need, capabilities)
-        if why:
-            text = f"{host} cannot {_REQUIREMENTS[need].what}: {why}"
-            problems.append(PlanProblem(text, whose.step, whose.line))
+    for requirement, source in wanted.items():
+        reason = _missing_reason(requirement, capabilities)
+        if reason:
+            text = f"{host} cannot {_REQUIREMENTS[requirement].what}: {reason}"
+            problems.append(PlanProblem(text, source.step, source.line))
     return problems
 
 
@@ -168,28 +168,28 @@ def shaping_mismatch(
 
     If one host shapes on egress and another on ingress, packets between them are shaped twice or not at all.
     """
-    by = {str(can.get("links") or ""): name for name, can in hosts.items()}
-    if "shape" not in wanted or len(by) < 2:
+    by_backend = {str(caps.get("links") or ""): name for name, caps in hosts.items()}
+    if "shape" not in wanted or len(by_backend) < 2:
         return []
-    ways = " and ".join(f"{name} uses {way or 'none'}" for way, name in by.items())
+    listing = " and ".join(f"{name} uses {backend or 'none'}" for backend, name in by_backend.items())
     text = (
-        f"links between hosts cannot be shaped because the hosts use different backends: {ways}; load the"
+        f"links between hosts cannot be shaped because the hosts use different backends: {listing}; load the"
         " same kernel modules on all of them"
     )
     return [PlanProblem(text, wanted["shape"].step, wanted["shape"].line)]
 
 
-def _missing_reason(need: str, capabilities: Mapping[str, Any]) -> str:
-    way = _REQUIREMENTS[need]
+def _missing_reason(requirement: str, capabilities: Mapping[str, Any]) -> str:
+    spec = _REQUIREMENTS[requirement]
     machine = capabilities.get("machine", CLOCK_MACHINES[0])
-    if need == "clock" and machine not in CLOCK_MACHINES:
-        only = f"the vDSO clock patch does not support {machine}, only {' and '.join(CLOCK_MACHINES)}"
-        return f"{only}: remove the step, or run on a supported architecture"
-    lacking = [[n for n in names if capabilities.get(n, way.assumed) is not True] for names in way.by]
+    if requirement == "clock" and machine not in CLOCK_MACHINES:
+        problem = f"the vDSO clock patch does not support {machine}, only {' and '.join(CLOCK_MACHINES)}"
+        return f"{problem}: remove the step, or run on a supported architecture"
+    lacking = [[n for n in names if capabilities.get(n, spec.assumed) is not True] for names in spec.by]
     if not all(lacking):
         return ""
-    whys = [f"{name}: {_capability_reason(capabilities.get(name))}" for names in lacking for name in names]
-    return f"{'; '.join(whys)}; {way.remedy}"
+    reasons = [f"{name}: {_capability_reason(capabilities.get(name))}" for names in lacking for name in names]
+    return f"{'; '.join(reasons)}; {spec.remedy}"
 
 
 def _capability_reason(value: Any) -> str:

@@ -12,13 +12,15 @@ from runner.plan.model import Plan, PlannedTrial, PlanProblem
 
 def unrestartable_nodes(plan: Plan) -> Iterator[PlanProblem]:
     """Report faults that stop nodes which cannot be restarted, with node names and a remedy."""
-    kept = {n.name for n in plan.nodes if not n.comes_back}
-    for trial in plan.trials if kept else ():
-        down = sorted(kept & {n for span in trial.spans for n in _down(plan, trial, span.start_s)})
+    unrestartable = {n.name for n in plan.nodes if not n.comes_back}
+    for occurrence in plan.trials if unrestartable else ():
+        down = sorted(
+            unrestartable & {n for span in occurrence.spans for n in _down(plan, occurrence, span.start_s)}
+        )
         if down:
-            who = ", ".join(down[:5]) + (" …" if len(down) > 5 else "")
-            text = driver_keys(plan.scenario.network.driver).stays_down.format(who=who)
-            yield PlanProblem(text, trial.name, plan.steps[trial.step].line)
+            listing = ", ".join(down[:5]) + (" …" if len(down) > 5 else "")
+            text = driver_keys(plan.scenario.network.driver).stays_down.format(who=listing)
+            yield PlanProblem(text, occurrence.name, plan.steps[occurrence.step].line)
 
 
 def _down(plan: Plan, trial: PlannedTrial, at_s: float) -> list[str]:

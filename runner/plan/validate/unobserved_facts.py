@@ -78,23 +78,23 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
 
 def _valueless_facts(network: Network) -> Iterator[str]:
     for group in network.groups:
-        asks = queries_of(network, group)
-        available = facts_of(ask for ask in asks if not ask.is_derived)
-        for ask in (ask for ask in asks if not (ask.prometheus or ask.log)):
-            for name, definition in ask.facts.items():
+        queries = queries_of(network, group)
+        available = facts_of(query for query in queries if not query.is_derived)
+        for query in (query for query in queries if not (query.prometheus or query.log)):
+            for name, definition in query.facts.items():
                 per_item = isinstance(definition, Mapping) and "each" in definition
                 for path in json_paths({name: definition}):
-                    for problem in problems(path, available if ask.is_derived and not per_item else None):
+                    for problem in problems(path, available if query.is_derived and not per_item else None):
                         yield f"observe: '{name}' can never have a value: {problem}"
-            available |= facts_of([ask])
+            available |= facts_of([query])
 
 
 def _mixed_facts(network: Network) -> Iterator[str]:
     """Warn about facts that two presets report for one node, so that either may provide the value."""
     for group in network.groups:
-        asks = queries_of(network, group)
-        presets = dict.fromkeys(ask.preset for ask in asks if ask.preset)
-        facts = {name: facts_of(ask for ask in asks if ask.preset == name) for name in presets}
+        queries = queries_of(network, group)
+        presets = dict.fromkeys(query.preset for query in queries if query.preset)
+        facts = {name: facts_of(query for query in queries if query.preset == name) for name in presets}
         for first, second in combinations(presets, 2):
             if both := ", ".join(sorted(facts[first] & facts[second])):
                 yield (
@@ -104,10 +104,10 @@ def _mixed_facts(network: Network) -> Iterator[str]:
 
 
 def _group_facts(network: Network) -> list[_GroupFacts]:
-    asked = [(group, queries_of(network, group)) for group in network.groups]
+    by_group = [(group, queries_of(network, group)) for group in network.groups]
     return [
-        _GroupFacts(g.name, facts_of(asks), points_in(asks), g.helper, any(g.participants))
-        for g, asks in asked
+        _GroupFacts(g.name, facts_of(queries), points_in(queries), g.helper, any(g.participants))
+        for g, queries in by_group
     ]
 
 
@@ -121,31 +121,31 @@ def _leaves(that: That) -> Iterator[Is | Named]:
         yield that
 
 
-def _unobserved_reason(that: Is | Named, known: list[_GroupFacts]) -> str:
+def _unobserved_reason(condition: Is | Named, groups: list[_GroupFacts]) -> str:
     """Return why a condition cannot be evaluated, or an empty string if no reason is known."""
-    subject: Any = that if isinstance(that, Is) else that.predicate
-    fact = that.bound.fact if isinstance(that, Is) else getattr(subject, "fact", None)
+    subject: Any = condition if isinstance(condition, Is) else condition.predicate
+    fact = condition.bound.fact if isinstance(condition, Is) else getattr(subject, "fact", None)
     if not isinstance(fact, str):
         return ""
     if (
-        isinstance(that, Named)
+        isinstance(condition, Named)
         and subject.name in HASH_PREDICATES
-        and not any(fact in k.points for k in known)
+        and not any(fact in g.points for g in groups)
     ):
         return (
             f"no node is queried for the height and hash of '{fact}'; add {fact}: [HEIGHT, HASH] to the"
             " facts in 'observe'"
         )
     for name in (fact, getattr(subject, "per", None)):
-        by_partner = any(k.is_client and k.reports(str(name)) for k in known)
-        needed = (k for k in known if not (k.helper or (k.is_client and by_partner)))
-        mute = [k.group for k in needed if name and not k.reports(name)]
-        unreported = bool(name) and not any(k.reports(str(name)) for k in known)
-        everybody = getattr(subject, "share", "all") == "all" and not _narrows(subject)
-        everybody = everybody and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
-        if mute and (everybody or unreported):
-            whom = "no node is" if unreported else f"the nodes of {', '.join(mute)} are not"
-            return f"{whom} queried for '{name}'"
+        by_partner = any(g.is_client and g.reports(str(name)) for g in groups)
+        needed = (g for g in groups if not (g.helper or (g.is_client and by_partner)))
+        lacking = [g.group for g in needed if name and not g.reports(name)]
+        unreported = bool(name) and not any(g.reports(str(name)) for g in groups)
+        needs_all = getattr(subject, "share", "all") == "all" and not _narrows(subject)
+        needs_all = needs_all and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
+        if lacking and (needs_all or unreported):
+            prefix = "no node is" if unreported else f"the nodes of {', '.join(lacking)} are not"
+            return f"{prefix} queried for '{name}'"
     return ""
 
 

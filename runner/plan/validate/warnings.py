@@ -81,20 +81,20 @@ def _missing_backups(plan: Plan) -> Iterator[str]:
 
 def _no_op_faults(plan: Plan) -> Iterator[str]:
     """Warn about faults that have no effect."""
-    moments = change_times(plan)
-    shaped = bool(plan.normal) or any({"shaped", "port_cut"} & t.fault.claims() for t in plan.trials)
-    for trial in plan.trials:
-        if trial.fault.beside:
+    times = change_times(plan)
+    shaped = bool(plan.normal) or any({"shaped", "port_cut"} & o.fault.claims() for o in plan.trials)
+    for occurrence in plan.trials:
+        if occurrence.fault.beside:
             continue
-        if trial.fault.timed and any(s.start_s == s.end_s for s in trial.spans):
+        if occurrence.fault.timed and any(s.start_s == s.end_s for s in occurrence.spans):
             continue  # a node joins, which always has an effect
-        why = (
-            _no_op_event(plan, trial)
-            if trial.fault.momentary
-            else _no_op_effect(plan, trial, moments, shaped)
+        reason = (
+            _no_op_event(plan, occurrence)
+            if occurrence.fault.momentary
+            else _no_op_effect(plan, occurrence, times, shaped)
         )
-        if why or (why := _no_op_upgrade(plan, trial)):
-            yield f"{trial.name}: the fault has no effect: {why}"
+        if reason or (reason := _no_op_upgrade(plan, occurrence)):
+            yield f"{occurrence.name}: the fault has no effect: {reason}"
 
 
 def _no_op_event(plan: Plan, trial: PlannedTrial) -> str:
@@ -124,45 +124,45 @@ def _no_op_upgrade(plan: Plan, trial: PlannedTrial) -> str:
     return "its targets already run that version" if same else ""
 
 
-def _no_op_skew(trial: PlannedTrial) -> str:
+def _no_op_skew(occurrence: PlannedTrial) -> str:
     """Return a reason if the clock skew is zero or its first jump comes after the fault ends."""
-    if "clock" not in trial.fault.claims() or not trial.spans:
+    if "clock" not in occurrence.fault.claims() or not occurrence.spans:
         return ""
-    for span in trial.spans:
-        bent = trial.fault.effect(
-            NetworkModel(trial.chosen.targets), Hit(trial.chosen, span.start_s, span.units)
+    for span in occurrence.spans:
+        skewed = occurrence.fault.effect(
+            NetworkModel(occurrence.chosen.targets), Hit(occurrence.chosen, span.start_s, span.units)
         )
         end = math.inf if span.end_s is None else span.end_s
-        clocks = bent.on_nodes(ClockCondition).values()
+        clocks = skewed.on_nodes(ClockCondition).values()
         if any(clock.differs(ClockCondition(), span.start_s, end) for clock in clocks):
             return ""
     return "the clock skew is zero for its whole duration"
 
 
-def _no_op_effect(plan: Plan, trial: PlannedTrial, moments: Sequence[float], shaped: bool) -> str:
+def _no_op_effect(plan: Plan, occurrence: PlannedTrial, times: Sequence[float], shaped: bool) -> str:
     """Return why a sustained fault never changes the model, or an empty string if it does."""
-    if still := _no_op_skew(trial):
-        return still
-    idle, hidden = True, "shaped" in trial.fault.claims()
-    stays = any(s.end_s is None for s in trial.spans)
-    for at in moments[bisect_left(moments, trial.start_s) :]:
-        if trial.end_s is not None and at >= trial.end_s and not stays:
+    if reason := _no_op_skew(occurrence):
+        return reason
+    idle, hidden = True, "shaped" in occurrence.fault.claims()
+    stays = any(s.end_s is None for s in occurrence.spans)
+    for at in times[bisect_left(times, occurrence.start_s) :]:
+        if occurrence.end_s is not None and at >= occurrence.end_s and not stays:
             break
-        others = [t for t in plan.index.within(at, at) if t is not trial]
+        others = [o for o in plan.index.within(at, at) if o is not occurrence]
         if not _equivalent(model_at(plan, at), model_at(plan, at, among=others), shaped):
             return ""
-        idle = idle and _equivalent(model_at(plan, at, among=[trial]), healthy_model(plan, at), shaped)
-        hidden = hidden and (not active_units(trial.spans, at) or shaping.all_cut(plan, trial, at))
-    if not trial.spans:
+        idle = idle and _equivalent(model_at(plan, at, among=[occurrence]), healthy_model(plan, at), shaped)
+        hidden = hidden and (not active_units(occurrence.spans, at) or shaping.all_cut(plan, occurrence, at))
+    if not occurrence.spans:
         return ""
     if hidden:
         return "other faults cut its links for its whole duration"
     if not idle:
         return "overlapping faults already have the same effect"
-    waiting = set(trial.chosen.targets) - set(healthy_model(plan, trial.start_s).nodes)
+    unstarted = set(occurrence.chosen.targets) - set(healthy_model(plan, occurrence.start_s).nodes)
     return (
         "its targets have not been started"
-        if waiting == set(trial.chosen.targets)
+        if unstarted == set(occurrence.chosen.targets)
         else "its settings leave the network unchanged"
     )
 
@@ -270,13 +270,13 @@ def _unsatisfiable(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
     for expectation in plan.scenario.expect:
         for window in trial_windows(plan, expectation):
             inside = _phases_in(window, predicted)
-            trial = next(iter(plan.index.by_name(window.trial)), None)
-            for that in _leaves(expectation.that):
-                whys = [why for p in inside if (why := _contradicts(plan, that, p, trial))]
+            occurrence = next(iter(plan.index.by_name(window.trial)), None)
+            for leaf in _leaves(expectation.that):
+                reasons = [r for p in inside if (r := _contradicts(plan, leaf, p, occurrence))]
                 # For `after`, the hold period may lie anywhere in the window. Otherwise every sample must
                 # hold.
-                if whys and (expectation.phase != "after" or len(whys) == len(inside)):
-                    yield f"{_subject(expectation, window)} {whys[0]}"
+                if reasons and (expectation.phase != "after" or len(reasons) == len(inside)):
+                    yield f"{_subject(expectation, window)} {reasons[0]}"
 
 
 def _phases_in(window: PlannedWindow, predicted: Sequence[PlannedPhase]) -> Sequence[PlannedPhase]:
@@ -305,32 +305,32 @@ def _leaves(that: That) -> Iterator[Is | Named]:
         yield that
 
 
-def _contradicts(plan: Plan, that: Is | Named, phase: PlannedPhase, trial: PlannedTrial | None) -> str:
+def _contradicts(plan: Plan, leaf: Is | Named, phase: PlannedPhase, occurrence: PlannedTrial | None) -> str:
     """Return why a predicate cannot hold in a phase, or an empty string if it may hold."""
-    if isinstance(that, Is):
-        return _component_mismatch(that, phase)
-    predicate = that.predicate
+    if isinstance(leaf, Is):
+        return _component_mismatch(leaf, phase)
+    predicate = leaf.predicate
     if predicate.name not in QUORUM_PREDICATES and (
         predicate.name != "connected" or len(phase.components) < 2
     ):
         return ""
-    nodes = _running_targets(plan, predicate, phase, trial)
+    nodes = _running_targets(plan, predicate, phase, occurrence)
     if getattr(predicate, "share", "all") != "all" or not nodes:
         return ""
     if predicate.name in QUORUM_PREDICATES:
-        deciding = frozenset().union(*phase.quorate)
-        if lost := [n for n in nodes if n not in deciding]:
-            whom = (
+        quorate = frozenset().union(*phase.quorate)
+        if lost := [n for n in nodes if n not in quorate]:
+            problem = (
                 "no node can reach a quorum"
-                if not deciding
+                if not quorate
                 else f"{abbreviate(lost, 4)} cannot reach a quorum"
             )
-            return f"expects '{that.text or predicate.name}', but {whom} {_describe_interval(phase)}"
+            return f"expects '{leaf.text or predicate.name}', but {problem} {_describe_interval(phase)}"
     if predicate.name == "connected":
         parts = {i for n in nodes for i, c in enumerate(phase.components) if n in c}
         if len(parts) > 1:
-            how = f"the network is split into {len(parts)} components {_describe_interval(phase)}"
-            return f"expects '{that.text or predicate.name}', but {how}"
+            split = f"the network is split into {len(parts)} components {_describe_interval(phase)}"
+            return f"expects '{leaf.text or predicate.name}', but {split}"
     return ""
 
 

@@ -15,12 +15,12 @@ def unknown_disks(plan: Plan) -> Iterator[str]:
     if keys.starts_nodes or network.replaces_nodes:
         return
     unknown = {name for group in network.groups if group.data is None for name in group.members}
-    can_be_said = keys.groups is None or "data" not in keys.groups.refused
-    remedy = "set 'data' in the node group, or set 'wipe: false'" if can_be_said else "set 'wipe: false'"
+    supports_data = keys.groups is None or "data" not in keys.groups.refused
+    remedy = "set 'data' in the node group, or set 'wipe: false'" if supports_data else "set 'wipe: false'"
     for trial in plan.trials:
-        whose = [n for n in trial.chosen.targets if n in unknown]
-        if whose and getattr(trial.fault, "wipe", False):
-            who = ", ".join(whose[:5]) + (" …" if len(whose) > 5 else "")
+        targets = [n for n in trial.chosen.targets if n in unknown]
+        if targets and getattr(trial.fault, "wipe", False):
+            who = ", ".join(targets[:5]) + (" …" if len(targets) > 5 else "")
             yield (
                 f"{trial.name}: the disk of {who} cannot be wiped because the data directory is unknown, so"
                 f" the trial will be inconclusive: {remedy}"

@@ -111,10 +111,10 @@ def _times(recovery: Mapping[str, Any]) -> Times:
     return out
 
 
-def _add_recovery(times: Times, seconds: float | None, within_s: float | None, whose: str) -> None:
+def _add_recovery(times: Times, seconds: float | None, within_s: float | None, label: str) -> None:
     """Add a recovery time; a trial that did not recover is plotted at its deadline."""
     key = (round(within_s or 0.0, 1), "late") if seconds is None else (round(seconds, 1), "")
-    times.setdefault(key, []).append(whose)
+    times.setdefault(key, []).append(label)
 
 
 def _trial_label(name: str, which: str, trial: Mapping[str, Any]) -> str:

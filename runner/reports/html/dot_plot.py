@@ -25,7 +25,7 @@ def dot_plots(found: Mapping[str, Times]) -> tuple[list[dict[str, Any]], list[di
     return shown, scale.ticks()
 
 
-def _dot(scale: Scale, seconds: float, kind: str, whose: Sequence[str]) -> dict[str, Any]:
-    size = round(min(24.0, 7 + 2.5 * (len(whose) - 1) ** 0.5), 1)
-    title = f"{format_duration(seconds)}: {format_names(whose, MAX_NAMES)}"
+def _dot(scale: Scale, seconds: float, kind: str, names: Sequence[str]) -> dict[str, Any]:
+    size = round(min(24.0, 7 + 2.5 * (len(names) - 1) ** 0.5), 1)
+    title = f"{format_duration(seconds)}: {format_names(names, MAX_NAMES)}"
     return {"left": scale.left(seconds), "size": size, "kind": kind, "title": title}

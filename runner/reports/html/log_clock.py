@@ -46,8 +46,8 @@ class LogClock:
             stamped = self._stamped(line, start)
             t = stamped if stamped is not None and start <= stamped <= end else (start + end) / 2
         else:
-            life = bisect_right(self.starts, (offset, inf))
-            earliest = max(self._latest, self.starts[life - 1][1] if life else 0.0)
+            start_count = bisect_right(self.starts, (offset, inf))
+            earliest = max(self._latest, self.starts[start_count - 1][1] if start_count else 0.0)
             t = self._stamped(line, earliest) or self._crash_time(offset, line) or earliest
         self._latest = max(self._latest, t)
         return self._latest

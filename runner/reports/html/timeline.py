@@ -55,12 +55,12 @@ def rows(verdict: Mapping[str, Any], scale: Scale) -> list[dict[str, Any]]:
     return out
 
 
-def _limit_rows(found: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    if len(found) <= MAX_ROWS:
-        return found
-    told = [row for row in found if row["tone"] in ("violated", "unknown")]
-    rest = [row for row in found if row not in told][: max(0, MAX_ROWS - len(told))]
-    return [row for row in found if row in told or row in rest]
+def _limit_rows(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    if len(rows) <= MAX_ROWS:
+        return rows
+    failing = [row for row in rows if row["tone"] in ("violated", "unknown")]
+    rest = [row for row in rows if row not in failing][: max(0, MAX_ROWS - len(failing))]
+    return [row for row in rows if row in failing or row in rest]
 
 
 def _row(name: str, title: str, at: float, bars: Sequence[dict[str, Any]], **more: Any) -> dict[str, Any]:

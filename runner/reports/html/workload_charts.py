@@ -29,29 +29,29 @@ def workload_lanes(loads: Mapping[str, WorkloadHistory], zero: float, scale: Sca
 
 def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
     # Whole request intervals, so that a steady rate is drawn as a steady line.
-    width = load.every * ceil((edges[1] - edges[0]) / load.every)
-    seen = [
-        tally((s, max(b - width, s.first), min(b, s.due(s.sent))) for s in load.streams.values())
+    width_s = load.every * ceil((edges[1] - edges[0]) / load.every)
+    counts = [
+        tally((s, max(b - width_s, s.first), min(b, s.due(s.sent))) for s in load.streams.values())
         for b in edges[1:]
     ]
     offered = max(len(load.streams), 1) / load.every
-    half, most = ([one.quantile_ms(share) for one in seen] for share in (0.5, 0.95))
-    known = [ms for ms in (*half, *most) if ms is not None]
-    low = min(known, default=1.0)
-    high = max([*known, low * MIN_RANGE])
-    refused = [one.refused / max(one.due, 1) for one in seen]
-    without = [(one.due - one.acknowledged) / max(one.due, 1) for one in seen]
-    ground = [0.0] * COLUMNS
+    p50, p95 = ([c.quantile_ms(q) for c in counts] for q in (0.5, 0.95))
+    latencies = [ms for ms in (*p50, *p95) if ms is not None]
+    low = min(latencies, default=1.0)
+    high = max([*latencies, low * MIN_RANGE])
+    refused = [c.refused / max(c.due, 1) for c in counts]
+    unacked = [(c.due - c.acknowledged) / max(c.due, 1) for c in counts]
+    zeros = [0.0] * COLUMNS
     return {
         "name": load.name,
         "offered": f"{round(offered, 2):g}/s",
-        "throughput": _area(ground, [one.acknowledged / width / offered for one in seen]),
+        "throughput": _area(zeros, [c.acknowledged / width_s / offered for c in counts]),
         "low": format_latency(low),
         "high": format_latency(high),
-        "half": _line(_scaled(half, low, high)),
-        "most": _area(_scaled(half, low, high), _scaled(most, low, high)),
-        "refused": _area(ground, refused),
-        "unknown": _area(refused, without),
+        "half": _line(_scaled(p50, low, high)),
+        "most": _area(_scaled(p50, low, high), _scaled(p95, low, high)),
+        "refused": _area(zeros, refused),
+        "unknown": _area(refused, unacked),
     }
 
 
@@ -85,13 +85,13 @@ def _area(below: Sequence[float | None], above: Sequence[float | None]) -> str:
 
 def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
     """Convert a workload's entry in the verdict to a table row."""
-    whys = list((load.get("whys") or {}).items())
-    seen = load.get("latency") or {}
+    reasons = list((load.get("whys") or {}).items())
+    latency = load.get("latency") or {}
     outages = [
-        f"outage of {one['node'] or 'all nodes'} for {format_duration(one['to_s'] - one['from_s'])} from"
-        f" {format_timestamp(one['from_s'])}"
-        for one in (load.get("outage"), load.get("node_outage"))
-        if one
+        f"outage of {o['node'] or 'all nodes'} for {format_duration(o['to_s'] - o['from_s'])} from"
+        f" {format_timestamp(o['from_s'])}"
+        for o in (load.get("outage"), load.get("node_outage"))
+        if o
     ]
     return {
         "name": name,
@@ -101,11 +101,11 @@ def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
         "tone": "violated" if load.get("lost") or load.get("doubled") else "",
         "latency": [
             f"{phase}: "
-            f"{' / '.join(format_latency(seen[phase][key]) for key in ('p50_ms', 'p95_ms', 'p99_ms'))}"
+            f"{' / '.join(format_latency(latency[phase][key]) for key in ('p50_ms', 'p95_ms', 'p99_ms'))}"
             for phase in PHASES
-            if phase in seen
+            if phase in latency
         ],
         "outages": outages,
-        "whys": [f"{many} × {why}" for why, many in whys[:MAX_REASONS]],
+        "whys": [f"{n} × {reason}" for reason, n in reasons[:MAX_REASONS]],
         "late": format_duration(load["late_s"]) if load.get("late_s") else "",
     }

@@ -44,18 +44,18 @@ class UserRegisters(Registers):
         self.pc = ip
 
 
-def _build_hook(image: bytes, way: HookLayout) -> FunctionHook:
+def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
     """Build the patch and trampoline that redirect a vDSO function to its stub.
 
     A landing pad at the entry is kept, because BTI may allow indirect calls to land only there. One branch
     replaces one instruction, so no thread can be in the middle of the patched bytes.
     """
-    at, first, pad = choose_patch_site(image, way.entry, way.size)
-    patch = build_patch(image, at, branch(at, way.stub))
+    site, first, landing_pad = choose_patch_site(image, layout.entry, layout.size)
+    patch = build_patch(image, site, branch(site, layout.stub))
     try:
-        code = move(image, at, way.trampoline, pad)
+        code = move(image, site, layout.trampoline, landing_pad)
     except RelocationError:
-        code = syscall_stub(way.call)
+        code = syscall_stub(layout.call)
     return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\0"), first)
 
 

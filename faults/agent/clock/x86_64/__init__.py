@@ -48,13 +48,13 @@ class UserRegisters(Registers):
         self.rip = ip
 
 
-def _build_hook(image: bytes, way: HookLayout) -> FunctionHook:
-    patch = build_patch(image, way.entry, jump(way.entry, way.stub))
+def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
+    patch = build_patch(image, layout.entry, jump(layout.entry, layout.stub))
     try:
-        moved = move(image, way.entry, way.trampoline)
+        moved = move(image, layout.entry, layout.trampoline)
     except RelocationError:  # mov eax, number; syscall; ret
-        code = b"\xb8" + struct.pack("<I", way.call) + b"\x0f\x05\xc3"
-        inside: dict[int, int | None] = {way.entry + i: None for i in range(1, JUMP)}
+        code = b"\xb8" + struct.pack("<I", layout.call) + b"\x0f\x05\xc3"
+        inside: dict[int, int | None] = {layout.entry + i: None for i in range(1, JUMP)}
     else:
         code, inside = moved.code, dict(moved.inside)
     return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\xcc"), inside=inside)

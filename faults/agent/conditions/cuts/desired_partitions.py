@@ -58,8 +58,8 @@ def read(state: Mapping[str, Any]) -> DesiredPartitions:
 
 def refuse_unknown(wanted: DesiredPartitions, places: Mapping[str, HasPorts]) -> None:
     """Raise ValueError for a port name that no node on either side of its cut declares."""
-    for i, j, asked in wanted.port_cut:
+    for i, j, cut_ports in wanted.port_cut:
         names = [*wanted.port_blocks[i], *wanted.port_blocks[j]]
-        for port in asked:
+        for port in cut_ports:
             if isinstance(port, str) and not any(port in places[name].ports for name in names):
                 raise ValueError(f"none of {', '.join(names[:5])} has a port {port!r}")

@@ -41,9 +41,9 @@ class ReceiverTable(LeasedTable):
 
         Raises OSError, or ForeignTableError if another run's table exists.
         """
-        if whose := self.foreign_owner():
+        if owner := self.foreign_owner():
             raise ForeignTableError(
-                f"{self.where} already has an nftables table {TABLE!r} ({whose}); stop that run, or remove "
+                f"{self.where} already has an nftables table {TABLE!r} ({owner}); stop that run, or remove "
                 "the table"
             )
         if not self._number:

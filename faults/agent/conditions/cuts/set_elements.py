@@ -61,27 +61,29 @@ def _cut_whole(
 
 
 def _cut_ports(
-    wanted: DesiredPartitions,
-    places: Mapping[str, NodeLocation],
-    known: Addresses,
-    found: dict[int, dict[str, set[bytes]]],
+    desired: DesiredPartitions,
+    locations: Mapping[str, NodeLocation],
+    addresses: Addresses,
+    sets_by_inode: dict[int, dict[str, set[bytes]]],
 ) -> None:
-    refuse_unknown(wanted, places)
-    asked_of: dict[tuple[int, int], frozenset[Hashable]] = {}
-    for i, j, asked in wanted.port_cut:
-        asked_of[i, j] = asked_of.get((i, j), frozenset()) | set(asked)
-    _reject_same_address(wanted.port_blocks, asked_of, known)
-    for i, j, asked in wanted.port_cut:
-        senders = [places[name] for name in wanted.port_blocks[i]]
-        for place in (places[name] for name in wanted.port_blocks[j]):
-            here = numbers(place.ports, asked)
-            for sender in senders if not place.away else ():
-                if sender is place:
+    refuse_unknown(desired, locations)
+    ports_by_pair: dict[tuple[int, int], frozenset[Hashable]] = {}
+    for i, j, cut_ports in desired.port_cut:
+        ports_by_pair[i, j] = ports_by_pair.get((i, j), frozenset()) | set(cut_ports)
+    _reject_same_address(desired.port_blocks, ports_by_pair, addresses)
+    for i, j, cut_ports in desired.port_cut:
+        senders = [locations[name] for name in desired.port_blocks[i]]
+        for receiver in (locations[name] for name in desired.port_blocks[j]):
+            receiver_ports = numbers(receiver.ports, cut_ports)
+            for sender in senders if not receiver.away else ():
+                if sender is receiver:
                     continue
-                ends = _address_pairs((*known[sender.name], *sender.beside), (place.address, *place.others))
-                sets = found.setdefault(place.inode, {})
-                for kind, ports in (("to", here), ("from", numbers(sender.ports, asked))):
-                    _add(sets, kind, ends, ports)
+                pairs = _address_pairs(
+                    (*addresses[sender.name], *sender.beside), (receiver.address, *receiver.others)
+                )
+                sets = sets_by_inode.setdefault(receiver.inode, {})
+                for direction, ports in (("to", receiver_ports), ("from", numbers(sender.ports, cut_ports))):
+                    _add(sets, direction, pairs, ports)
 
 
 def _known(places: Mapping[str, NodeLocation]) -> Addresses:
@@ -148,35 +150,37 @@ def _port(number: int) -> bytes:
     return struct.pack(">Hxx", number)
 
 
-def _reject_same_address(blocks: Blocks, cut: Mapping[tuple[int, int], Hashable], known: Addresses) -> None:
+def _reject_same_address(
+    blocks: Blocks, cut: Mapping[tuple[int, int], Hashable], node_addresses: Addresses
+) -> None:
     """Raise ValueError if a partition separates, or treats differently, nodes that share an address.
 
     Equal values in ``cut`` mean that two block pairs are cut in the same way.
     """
     owners: dict[str, list[str]] = {}
-    for name, addresses in known.items():
+    for name, addresses in node_addresses.items():
         for address in addresses:
             owners.setdefault(address, []).append(name)
-    doubles = {tuple(names) for names in owners.values() if len(names) > 1}
-    if not doubles:
+    sharing_groups = {tuple(names) for names in owners.values() if len(names) > 1}
+    if not sharing_groups:
         return
     block_of = {name: i for i, block in enumerate(blocks) for name in block}
 
     def how(a: str, b: str) -> Hashable:
         return cut.get((block_of[a], block_of[b])) if a in block_of and b in block_of else None
 
-    for names in doubles:
+    for names in sharing_groups:
         for one in names:
             for other in names:
                 if one != other and how(one, other):
                     raise ValueError(
                         f"{one} and {other} have the same address: they cannot be partitioned from each other"
                     )
-        for peer in known:
+        for peer in node_addresses:
             if peer in names:
                 continue
-            for ways in ({how(n, peer) for n in names}, {how(peer, n) for n in names}):
-                if len(ways) > 1:
+            for treatments in ({how(n, peer) for n in names}, {how(peer, n) for n in names}):
+                if len(treatments) > 1:
                     raise ValueError(
                         f"{' and '.join(names)} have the same address: {peer} cannot be partitioned from "
                         "only one of them"

@@ -90,9 +90,11 @@ class SwitchPartitions:
 
     def _install(self, now: float) -> None:
         """Recreate the table, empty except for the remaining lease."""
-        left = self._alive_until - now
-        life = nft.elements(TABLE, _ALIVE[0], [_PROTOCOL], timeout_ms=int(left * 1000)) if left > 0 else []
-        self._nft.commit([nft.table(TABLE), nft.delete_table(TABLE), *_ruleset(), *life])
+        left_s = self._alive_until - now
+        lease = (
+            nft.elements(TABLE, _ALIVE[0], [_PROTOCOL], timeout_ms=int(left_s * 1000)) if left_s > 0 else []
+        )
+        self._nft.commit([nft.table(TABLE), nft.delete_table(TABLE), *_ruleset(), *lease])
         self._rules = self._nft.rules(TABLE)
         self._generation = self._nft.generation()
         self._held = _NOTHING
@@ -132,27 +134,31 @@ class SwitchPartitions:
             _CUT[0]: dict.fromkeys((marks[i] + to for i, j in wanted.cut for to in place[j]), b""),
         }
 
-    def _by_port(self, wanted: DesiredPartitions, places: Mapping[str, LabLocation]) -> Contents:
-        alike: dict[int, list[tuple[Ports, list[LabLocation]]]] = {}
-        for i in {i for i, _, _ in wanted.port_cut}:
-            alike[i] = _group_by_ports(places[name] for name in wanted.port_blocks[i])
-        marks = iter(self._marks(sum(map(len, alike.values()))))
-        senders = {i: [(ports, nodes, next(marks)) for ports, nodes in parts] for i, parts in alike.items()}
-        to: dict[bytes, bytes] = {}
-        out_of: dict[bytes, bytes] = {}
-        for i, j, asked in wanted.port_cut:
-            for receiver in (places[name] for name in wanted.port_blocks[j]):
-                address, there = socket.inet_aton(receiver.address), numbers(receiver.ports, asked)
+    def _by_port(self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]) -> Contents:
+        port_groups: dict[int, list[tuple[Ports, list[LabLocation]]]] = {}
+        for i in {i for i, _, _ in desired.port_cut}:
+            port_groups[i] = _group_by_ports(locations[name] for name in desired.port_blocks[i])
+        marks = iter(self._marks(sum(map(len, port_groups.values()))))
+        senders = {
+            i: [(ports, nodes, next(marks)) for ports, nodes in groups] for i, groups in port_groups.items()
+        }
+        to_set: dict[bytes, bytes] = {}
+        from_set: dict[bytes, bytes] = {}
+        for i, j, cut_ports in desired.port_cut:
+            for receiver in (locations[name] for name in desired.port_blocks[j]):
+                address, dst_ports = socket.inet_aton(receiver.address), numbers(receiver.ports, cut_ports)
                 for ports, _, mark in senders[i]:
-                    to |= dict.fromkeys((mark + address + _port(n) for n in there), b"")
-                    out_of |= dict.fromkeys((mark + address + _port(n) for n in numbers(ports, asked)), b"")
+                    to_set |= dict.fromkeys((mark + address + _port(n) for n in dst_ports), b"")
+                    from_set |= dict.fromkeys(
+                        (mark + address + _port(n) for n in numbers(ports, cut_ports)), b""
+                    )
         members = {
             socket.inet_aton(node.address): mark
-            for parts in senders.values()
-            for _, nodes, mark in parts
+            for groups in senders.values()
+            for _, nodes, mark in groups
             for node in nodes
         }
-        return {_PORT_BLOCK[0]: members, _TO[0]: to, _FROM[0]: out_of}
+        return {_PORT_BLOCK[0]: members, _TO[0]: to_set, _FROM[0]: from_set}
 
     def commit(self, prepared: PreparedTransaction, now: float) -> None:
         """Apply a prepared transaction. ``now`` is the agent's monotonic time in seconds.
@@ -176,12 +182,12 @@ class SwitchPartitions:
         Returns the time at which the previous lease expired, or None if it had not. Raises OSError
         (FileNotFoundError if the table is missing, which ``check`` reports).
         """
-        lapsed = self._alive_until if self._alive_until and self._alive_until < now else None
-        life = nft.elements(TABLE, _ALIVE[0], [_PROTOCOL], timeout_ms=max(1, int(seconds * 1000)))
-        self._nft.commit([nft.flush(TABLE, _ALIVE[0]), *life])
+        lapsed_at = self._alive_until if self._alive_until and self._alive_until < now else None
+        lease = nft.elements(TABLE, _ALIVE[0], [_PROTOCOL], timeout_ms=max(1, int(seconds * 1000)))
+        self._nft.commit([nft.flush(TABLE, _ALIVE[0]), *lease])
         self._generation += 1
         self._alive_until = now + seconds
-        return lapsed
+        return lapsed_at
 
     def check(self) -> str | None:
         """Describe how the table differs from what was installed, or return None.

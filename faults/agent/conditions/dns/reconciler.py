@@ -85,8 +85,8 @@ class DnsDropTable(LeasedTable):
 
     def install(self, hosts: Iterable[str], left_s: float) -> None:
         """Create or replace the table for these host names, with ``left_s`` seconds of lease."""
-        if whose := self.foreign_owner():
-            raise OSError(f"{self.where} already has an nftables table {TABLE} ({whose})")
+        if owner := self.foreign_owner():
+            raise OSError(f"{self.where} already has an nftables table {TABLE} ({owner})")
         self._number = self._number or self._undo.record_undo("names", inode=self.inode, agent=Owner.name)
         self.make(_ruleset(hosts), left_s)
         self.unreported_since = current_time()
@@ -223,24 +223,24 @@ class DnsReconciler:
 
 def works() -> str | None:
     """Try the rules in a temporary namespace; return None on success, otherwise the reason."""
-    told, tell = os.pipe2(os.O_CLOEXEC)
+    read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
     pid = os.fork()
     if pid == 0:
-        why = "support for DNS failures could not be tested"
+        reason = "support for DNS failures could not be tested"
         with contextlib.suppress(BaseException):
             try:
                 unshare(CLONE_NEWNET)
                 nft.Nft().commit([nft.table(TABLE, family=FAMILY), *_ruleset(["a"])])
-                why = ""
+                reason = ""
             except OSError as problem:
-                why = f"this kernel's nf_tables cannot match DNS responses by host name: {problem}"
-        os.write(tell, why.encode())
+                reason = f"this kernel's nf_tables cannot match DNS responses by host name: {problem}"
+        os.write(write_fd, reason.encode())
         os._exit(0)
-    os.close(tell)
-    with open(told) as file:
-        why = file.read()
+    os.close(write_fd)
+    with open(read_fd) as pipe:
+        reason = pipe.read()
     os.waitpid(pid, 0)
-    return why or None
+    return reason or None
 
 
 def undo_dns(record: Mapping[str, Any]) -> str | None:

@@ -160,15 +160,15 @@ class Cgroup:
         """Enable the controller in ``cgroup.subtree_control`` of all ancestors (cgroup v2 only)."""
         if self.tree.version == 1:
             return
-        way = [self.tree.mount]
+        ancestors = [self.tree.mount]
         for part in os.path.relpath(self._above, self.tree.mount).split("/"):
-            way += [os.path.join(way[-1], part)] if part != "." else []
-        lacking = [f for f in way if controller not in read(f + "/cgroup.subtree_control").split()]
+            ancestors += [os.path.join(ancestors[-1], part)] if part != "." else []
+        disabled = [f for f in ancestors if controller not in read(f + "/cgroup.subtree_control").split()]
         # This cgroup may depend on a controller that was enabled for another Seatrial cgroup.
-        shared = [f for g in _owned_in(way) for f, c in _enabled(g) if c == controller]
+        shared = [f for g in _owned_in(ancestors) for f, c in _enabled(g) if c == controller]
         try:
-            _remember(self.folder, [[f, controller] for f in way if f in lacking or f in shared])
-            for folder in lacking:
+            _remember(self.folder, [[f, controller] for f in ancestors if f in disabled or f in shared])
+            for folder in disabled:
                 write(folder + "/cgroup.subtree_control", "+" + controller)
         except OSError as problem:
             raise CgroupError(

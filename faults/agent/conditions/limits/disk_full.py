@@ -74,21 +74,21 @@ class Ballast:
         if self._child:
             done(None)
             return
-        told, tell = os.pipe2(os.O_CLOEXEC)
+        read_fd, write_fd = os.pipe2(os.O_CLOEXEC)
         self._child = os.fork()
         if self._child == 0:
-            said = "the ballast file that fills the disk could not be written"
+            error = "the ballast file that fills the disk could not be written"
             with contextlib.suppress(BaseException):
-                said = _allocate_all(self.path) or ""
-            os.write(tell, said.encode())
+                error = _allocate_all(self.path) or ""
+            os.write(write_fd, error.encode())
             os._exit(0)
-        os.close(tell)
+        os.close(write_fd)
         self._pidfd = syscalls.pidfd_open(self._child)
 
         def ended() -> None:
             self._reap()
-            with open(told, "rb") as file:
-                done(file.read().decode() or None)
+            with open(read_fd, "rb") as pipe:
+                done(pipe.read().decode() or None)
 
         self._loop.when_readable(self._pidfd, ended)
 

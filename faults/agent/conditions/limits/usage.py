@@ -71,15 +71,15 @@ class Usage:
         return {name: [m.pid for m in found[name]] for name in names}
 
     def _read(self, name: str, pids: list[int]) -> dict[str, Any]:
-        starved = self._limits.node_limits(name)
-        cpu, memory = (starved.group(c) if starved else None for c in (CPU, MEMORY))
-        account = starved.group(ACCOUNT) if starved else None
+        limits = self._limits.node_limits(name)
+        cpu, memory = (limits.group(c) if limits else None for c in (CPU, MEMORY))
+        cpuacct = limits.group(ACCOUNT) if limits else None
         return {
             "at": round(now(), 6),
-            **_cpu(cpu, account, pids),
+            **_cpu(cpu, cpuacct, pids),
             "memory": sum(memory_of(pid) for pid in pids),
             **_memory(memory),
-            **(starved.limits() if starved else NO_LIMITS),
+            **(limits.limits() if limits else NO_LIMITS),
         }
 
     def _write(self, node: Node, speed: int | None, done: Callable[[dict[str, Any] | None], None]) -> None:
@@ -91,22 +91,22 @@ class Usage:
         WriteProbe(self._loop, folder, starved.group(IO) if starved else None, speed, done)
 
 
-def _cpu(group: Cgroup | None, account: Cgroup | None, pids: list[int]) -> dict[str, Any]:
+def _cpu(group: Cgroup | None, cpuacct: Cgroup | None, pids: list[int]) -> dict[str, Any]:
     """Return the CPU seconds used and the cgroup's throttling statistics."""
-    throttled = periods = None
-    used = None
+    throttled_s = periods = None
+    used_s = None
     if group:
         stat = table(f"{group.folder}/cpu.stat")
         periods = stat.get("nr_periods")
-        throttled = stat["throttled_usec"] / 1e6 if "throttled_usec" in stat else None
-        throttled = stat["throttled_time"] / 1e9 if "throttled_time" in stat else throttled
-        used = stat["usage_usec"] / 1e6 if "usage_usec" in stat else None
-    if account and used is None and account.get("cpuacct.usage"):
-        used = int(account.get("cpuacct.usage")) / 1e9
-    by = "processes" if used is None else "group"
-    if used is None:
-        used = sum(_time_of(pid) for pid in pids)
-    return {"cpu_s": used, "cpu_of": by, "cpu_throttled_s": throttled, "cpu_periods": periods}
+        throttled_s = stat["throttled_usec"] / 1e6 if "throttled_usec" in stat else None
+        throttled_s = stat["throttled_time"] / 1e9 if "throttled_time" in stat else throttled_s
+        used_s = stat["usage_usec"] / 1e6 if "usage_usec" in stat else None
+    if cpuacct and used_s is None and cpuacct.get("cpuacct.usage"):
+        used_s = int(cpuacct.get("cpuacct.usage")) / 1e9
+    source = "processes" if used_s is None else "group"
+    if used_s is None:
+        used_s = sum(_time_of(pid) for pid in pids)
+    return {"cpu_s": used_s, "cpu_of": source, "cpu_throttled_s": throttled_s, "cpu_periods": periods}
 
 
 def _memory(group: Cgroup | None) -> dict[str, Any]:

@@ -70,25 +70,25 @@ class WriteProbe:
 
     def _report(self, unfinished: str) -> None:
         """Report the child's timings. ``unfinished`` is the reason to give if they are incomplete."""
-        told: list[dict[str, Any]] = []
+        reports: list[dict[str, Any]] = []
         with contextlib.suppress(BlockingIOError):
-            told = [json.loads(line) for line in os.read(self._told, 1 << 16).splitlines()]
-        times = [float(one["at"]) for one in told if one["why"] is None]
-        whole = 3 if self._rest else 1
-        failed = next((str(one["why"]) for one in told if one["why"]), None)
-        why = failed or (unfinished if len(times) < whole else self._why)
-        most = None
-        if self._rest and not failed and len(times) < 2 and self._timer is None:
+            reports = [json.loads(line) for line in os.read(self._told, 1 << 16).splitlines()]
+        times = [float(report["at"]) for report in reports if report["why"] is None]
+        expected_count = 3 if self._rest else 1
+        error = next((str(report["why"]) for report in reports if report["why"]), None)
+        reason = error or (unfinished if len(times) < expected_count else self._why)
+        max_speed = None
+        if self._rest and not error and len(times) < 2 and self._timer is None:
             size, since = (self._rest, times[0]) if times else (self._first, self._began)
-            most = _speed(size, since, now())
+            max_speed = _speed(size, since, now())
         self._done(
             {
                 "free": self._free,
                 "written": bool(times),
-                "why": why,
+                "why": reason,
                 "bytes_s": _speed(self._rest, times[0], times[2]) if len(times) == 3 else None,
                 "accepts_bytes_s": _speed(self._rest, times[0], times[1]) if len(times) > 1 else None,
-                "most_bytes_s": most,
+                "most_bytes_s": max_speed,
             }
         )
 

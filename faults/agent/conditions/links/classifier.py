@@ -144,8 +144,8 @@ class Rules:
         left_ms = int((self._alive_until - now) * 1000)
         if left_ms <= 0:
             return []
-        who = [bytes([f]) for f in (nft.NFPROTO_IPV4, nft.NFPROTO_BRIDGE, nft.NFPROTO_IPV6)]
-        return nft.elements(TABLE, _ALIVE[0], who, timeout_ms=left_ms, family=self._spot.family)
+        protocols = [bytes([f]) for f in (nft.NFPROTO_IPV4, nft.NFPROTO_BRIDGE, nft.NFPROTO_IPV6)]
+        return nft.elements(TABLE, _ALIVE[0], protocols, timeout_ms=left_ms, family=self._spot.family)
 
     def check(self, now: float) -> str | None:
         """Describe an expired lease or an external change to the table, or return None.

@@ -105,13 +105,13 @@ class DelayEngineClient:
             if not data:
                 self._loop.forget(self._socket.fileno())
                 return
-            said = json.loads(data)
-            if "lost" in said:
-                self.lost += said["lost"]
-            elif "pong" in said:
+            message = json.loads(data)
+            if "lost" in message:
+                self.lost += message["lost"]
+            elif "pong" in message:
                 self._asked = None
-            elif opened := self._opening.pop(said["open"], None):
-                opened(said["error"])
+            elif on_open := self._opening.pop(message["open"], None):
+                on_open(message["error"])
 
     def _died(self) -> None:
         self._loop.forget(self._pidfd)

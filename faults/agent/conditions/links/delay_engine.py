@@ -141,22 +141,24 @@ class PacketEngine:
         else:
             self._put(due, space, queue, queue.accept(packet))
 
-    def _impair_copies(self, space: Namespace, queue: Queue, packet: Packet, fate: PacketModel) -> None:
+    def _impair_copies(self, namespace: Namespace, queue: Queue, packet: Packet, model: PacketModel) -> None:
         """Impair each copy of a packet independently. The first survivor is the queued original."""
         passed = False
-        for _ in range(fate.copies()):
-            due = fate.due(now(), _link(packet.data), packet.size)
+        for _ in range(model.copies()):
+            due = model.due(now(), _link(packet.data), packet.size)
             if due is None:
                 continue
-            bent = flip_bit(packet.data, self._random) if fate.corrupts() else None
+            corrupted = flip_bit(packet.data, self._random) if model.corrupts() else None
             if passed:
-                self._put(due, space, None, bent or packet.data)
+                self._put(due, namespace, None, corrupted or packet.data)
             else:
                 passed = True
-                verdict = queue.accept(packet) if bent is None else queue.accept_changed(packet, bent)
-                self._put(due, space, queue, verdict)
+                verdict = (
+                    queue.accept(packet) if corrupted is None else queue.accept_changed(packet, corrupted)
+                )
+                self._put(due, namespace, queue, verdict)
         if not passed:
-            space.verdicts[queue].append(queue.drop(packet))
+            namespace.verdicts[queue].append(queue.drop(packet))
 
     def _put(self, due: float, space: Namespace, queue: Queue | None, what: bytes) -> None:
         self._order += 1
@@ -191,11 +193,11 @@ class PacketEngine:
 
     def _handle_command(self, told: dict[str, Any], fds: list[int]) -> None:
         if "classes" in told:
-            for number, condition in told["classes"]:
-                self._classes[number] = PacketModel(Impairment(*condition), self._random.random)
+            for class_id, impairment in told["classes"]:
+                self._classes[class_id] = PacketModel(Impairment(*impairment), self._random.random)
         elif "forget" in told:
-            for number in told["forget"]:
-                self._classes.pop(number, None)
+            for class_id in told["forget"]:
+                self._classes.pop(class_id, None)
         elif "open" in told:
             error = self._open(told["open"], fds[0])
             self._send({"open": told["open"], "error": error})
@@ -264,13 +266,13 @@ def start() -> tuple[int, socket.socket]:
 
     The engine exits when the socket is closed or this process dies.
     """
-    ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    parent = os.getpid()
+    parent_sock, child_sock = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    parent_pid = os.getpid()
     pid = os.fork()
     if pid == 0:
-        _run_child(theirs, parent)
-    theirs.close()
-    return pid, ours
+        _run_child(child_sock, parent_pid)
+    child_sock.close()
+    return pid, parent_sock
 
 
 def _run_child(control: socket.socket, parent: int) -> NoReturn:

@@ -10,8 +10,8 @@ from faults.agent.conditions.links.undo import undo_shape
 
 
 def _make(host: Host) -> LinksReconciler:
-    ground, note = (AttachedInterfaces(), owner_comment(host.run)) if host.run else (None, "")
-    return LinksReconciler(host.loop, host.nodes, ground, undo=host.undo, note=note)
+    interfaces, comment = (AttachedInterfaces(), owner_comment(host.run)) if host.run else (None, "")
+    return LinksReconciler(host.loop, host.nodes, interfaces, undo=host.undo, note=comment)
 
 
 KIND = ConditionKind(_make, {"shape": undo_shape})

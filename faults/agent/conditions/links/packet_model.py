@@ -66,9 +66,9 @@ class PacketModel:
 
 def flip_bit(packet: bytes, random: Random) -> bytes:
     """Flip one random bit after the IP header, in the part that transport checksums cover."""
-    head = 40 if packet[0] >> 4 == 6 else (packet[0] & 15) * 4
-    if head >= len(packet):
+    header_size = 40 if packet[0] >> 4 == 6 else (packet[0] & 15) * 4
+    if header_size >= len(packet):
         return packet
-    bent = bytearray(packet)
-    bent[random.randrange(head, len(packet))] ^= 1 << random.randrange(8)
-    return bytes(bent)
+    corrupted = bytearray(packet)
+    corrupted[random.randrange(header_size, len(packet))] ^= 1 << random.randrange(8)
+    return bytes(corrupted)

@@ -66,12 +66,12 @@ class QdiscTrees:
     def conflict(self, links: Collection[int]) -> str | None:
         """Return an error message if an interface has a foreign, non-default root qdisc, else None."""
         for one in netlink.list_qdiscs(self._netlink):
-            foreign = one.parent == netlink.TC_ROOT and one.handle and one.link not in self._held
-            if one.link in links and foreign:
-                whose = "left by an earlier run; `seatrial heal` removes it" if one.handle == ROOT else ""
+            is_foreign = one.parent == netlink.TC_ROOT and one.handle and one.link not in self._held
+            if one.link in links and is_foreign:
+                hint = "left by an earlier run; `seatrial heal` removes it" if one.handle == ROOT else ""
                 return (
                     f"interface {one.link} already has a qdisc ({one.kind} {one.handle >> 16:x}:), which "
-                    "Seatrial does not replace" + (f" ({whose})" if whose else "")
+                    "Seatrial does not replace" + (f" ({hint})" if hint else "")
                 )
         return None
 

@@ -29,13 +29,13 @@ def undo_shape(record: Mapping[str, Any]) -> str | None:
         os.close(namespace)
     family = int(record["family"])
     try:
-        whose = rules.table_comment(TABLE, family=family)
-        if whose not in (None, record["note"]):
+        owner = rules.table_comment(TABLE, family=family)
+        if owner not in (None, record["note"]):
             return None
-        if whose is not None:
+        if owner is not None:
             rules.commit([nft.delete_table(TABLE, family=family)])
-        left = [delete_root(links, int(link)) for link in record["links"]]
+        errors = [delete_root(links, int(link)) for link in record["links"]]
     finally:
         rules.close()
         links.close()
-    return "; ".join(one for one in left if one) or None
+    return "; ".join(error for error in errors if error) or None

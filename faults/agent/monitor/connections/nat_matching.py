@@ -34,21 +34,21 @@ def relayed_pairs(
     strays: Iterable[UnmatchedEndpoint], listening: Mapping[int, Iterable[int]]
 ) -> Iterator[tuple[UnmatchedEndpoint, UnmatchedEndpoint]]:
     """Yield the (client, server) endpoints whose byte counts show that a proxy connects them."""
-    ports = {node: {p.to_bytes(2, "big") for p in of} for node, of in listening.items()}
-    asked: dict[tuple[int, int], list[UnmatchedEndpoint]] = {}
-    asking = []
+    ports = {node: {p.to_bytes(2, "big") for p in numbers} for node, numbers in listening.items()}
+    servers: dict[tuple[int, int], list[UnmatchedEndpoint]] = {}
+    clients = []
     for end in strays:
         if end.acked + end.received >= LEAST:
             if end.port in ports.get(end.node, ()):
-                asked.setdefault((end.acked, end.received), []).append(end)
+                servers.setdefault((end.acked, end.received), []).append(end)
             else:
-                asking.append(end)
-    for end in asking if asked else ():
-        found = [
-            other
+                clients.append(end)
+    for end in clients if servers else ():
+        matches = [
+            server
             for sent in (end.acked - SYN_BYTES, end.acked)
-            for said in (end.received, end.received + SYN_BYTES)
-            for other in asked.get((said, sent), ())
+            for received in (end.received, end.received + SYN_BYTES)
+            for server in servers.get((received, sent), ())
         ]
-        if len(found) == 1 and found[0].node != end.node:
-            yield end, found[0]
+        if len(matches) == 1 and matches[0].node != end.node:
+            yield end, matches[0]

@@ -206,14 +206,16 @@ def at_ports(
     streams: list[list[Any]], cut: Mapping[tuple[str, str], set[Port]], declared: Mapping[str, Ports]
 ) -> list[list[Any]]:
     """Filter the rows of ``Table.streams`` to connections with a blocked port at either end."""
-    found = []
+    matching = []
     for stream in streams:
         a, b, key, _ = stream
-        asked = cut.get((a, b), set()) | cut.get((b, a), set())
-        here, there = (int(end.partition(" ")[0].partition(".")[0]) for end in key.split(">"))
-        if here in numbers_of(declared.get(a, {}), asked) or there in numbers_of(declared.get(b, {}), asked):
-            found.append(stream)
-    return found
+        blocked = cut.get((a, b), set()) | cut.get((b, a), set())
+        port_a, port_b = (int(end.partition(" ")[0].partition(".")[0]) for end in key.split(">"))
+        if port_a in numbers_of(declared.get(a, {}), blocked) or port_b in numbers_of(
+            declared.get(b, {}), blocked
+        ):
+            matching.append(stream)
+    return matching
 
 
 @dataclass
@@ -252,32 +254,32 @@ class Sockets:
 
         ``listened_s`` is the maximum age of cached listening ports.
         """
-        chosen = self._nodes.select(names)
-        everybody = [*self._nodes.far.values(), *self._nodes]
-        index = address_ids(everybody)
+        selected = self._nodes.select(names)
+        all_nodes = [*self._nodes.far.values(), *self._nodes]
+        ids = address_ids(all_nodes)
         at = monotonic()
         ends: dict[End, tuple[int, int]] = {}
         listening: dict[str, list[int]] = {}
-        strays: list[UnmatchedEndpoint] = []
-        until = at + SLICE_S
-        together = self._group_by_namespace()
-        strange, told = self._read_shared(together, index, strays)
-        wanted = {n.index for n in chosen}
-        ends |= {end: seen for end, seen in told.items() if node_of(end[0]) in wanted}
-        for node in chosen:
+        unmatched: list[UnmatchedEndpoint] = []
+        slice_end = at + SLICE_S
+        shared = self._group_by_namespace()
+        ambiguous, shared_ends = self._read_shared(shared, ids, unmatched)
+        selected_ids = {n.index for n in selected}
+        ends |= {end: stats for end, stats in shared_ends.items() if node_of(end[0]) in selected_ids}
+        for node in selected:
             ports: set[int] = set()
-            if node.identity in together:
-                ports = together[node.identity].ports
+            if node.identity in shared:
+                ports = shared[node.identity].ports
             elif not node.lacks_namespace:
-                ports = self._dump(node, index, ends, strange, strays, at - listened_s)
+                ports = self._dump(node, ids, ends, ambiguous, unmatched, at - listened_s)
             listening[node.name] = sorted(ports)
-            if monotonic() >= until:
+            if monotonic() >= slice_end:
                 yield None
-                until = monotonic() + SLICE_S
+                slice_end = monotonic() + SLICE_S
         self._exclude_own(ends)
         far = {n.index: n.name for n in self._nodes.far.values()}
-        strays = [s for s in strays if s.node in wanted]
-        return Table(at, {n.index: n for n in chosen}, ends, listening, far, strays)
+        unmatched = [s for s in unmatched if s.node in selected_ids]
+        return Table(at, {n.index: n for n in selected}, ends, listening, far, unmatched)
 
     def unfiltered_pairs(self, pairs: set[tuple[str, str]]) -> Task[dict[str, list[list[str]]]]:
         """Find the pairs that could bypass a packet filter. Raises Refused.
@@ -360,22 +362,30 @@ class Sockets:
         node: WatchedNode,
         index: Mapping[bytes, int],
         ends: dict[End, tuple[int, int]],
-        strange: AmbiguousEndpoints,
-        strays: list[UnmatchedEndpoint],
+        ambiguous: AmbiguousEndpoints,
+        unmatched: list[UnmatchedEndpoint],
         since: float,
     ) -> set[int]:
         """Read a node's connections, and return its listening ports as of ``since`` or later."""
-        asked, ports = self._listening.get(node.name, (since - 1, set[int]()))
-        known = asked >= since
-        if not known:
-            asked, ports = monotonic(), set()
+        read_at, ports = self._listening.get(node.name, (since - 1, set[int]()))
+        is_cached = read_at >= since
+        if not is_cached:
+            read_at, ports = monotonic(), set()
         self._query(
             node,
             lambda sock: dump(
-                sock, self._buffer, node.index, index, ends, ports, strange, strays, connections_only=known
+                sock,
+                self._buffer,
+                node.index,
+                index,
+                ends,
+                ports,
+                ambiguous,
+                unmatched,
+                connections_only=is_cached,
             ),
         )
-        self._listening[node.name] = asked, ports
+        self._listening[node.name] = read_at, ports
         return ports
 
     def _query(self, node: WatchedNode, ask: Callable[[socket.socket], R]) -> R:
@@ -392,11 +402,13 @@ class Sockets:
     def _exclude_own(self, ends: dict[End, tuple[int, int]]) -> None:
         if self._nodes.own:
             index = {n.name: n.index for n in self._nodes}
-            own = {(index[name], port.to_bytes(2, "big")) for name, port in self._nodes.own if name in index}
-            ours = [
-                (here, port, there, peer_port)
-                for here, port, there, peer_port in ends
-                if (node_of(here), port) in own or (node_of(there), peer_port) in own
+            own_ports = {
+                (index[name], port.to_bytes(2, "big")) for name, port in self._nodes.own if name in index
+            }
+            own_ends = [
+                (local, port, peer, peer_port)
+                for local, port, peer, peer_port in ends
+                if (node_of(local), port) in own_ports or (node_of(peer), peer_port) in own_ports
             ]
-            for end in ours:
+            for end in own_ends:
                 del ends[end]

@@ -142,12 +142,12 @@ def dump(
     another node are kept. ``strange`` lists peers that their address does not identify (see
     ``socket_owners``). Connections to unknown addresses go to ``strays``. Raises Refused if the dump fails.
     """
-    question = _CONNECTIONS if connections_only else _QUESTION
+    request = _CONNECTIONS if connections_only else _QUESTION
     _request_dump(
         sock,
         buffer,
         lambda length: _read(buffer, length, own, index, ends, listening, strange, strays),
-        question,
+        request,
     )
 
 
@@ -166,11 +166,11 @@ def closed_rows(sock: socket.socket, buffer: bytearray) -> list[Row]:
 
 
 def _request_dump(
-    sock: socket.socket, buffer: bytearray, read: Callable[[int], bool], question: bytes = _QUESTION
+    sock: socket.socket, buffer: bytearray, read: Callable[[int], bool], request: bytes = _QUESTION
 ) -> None:
     """Request a dump and call ``read`` with the length of each part until it returns True."""
     try:
-        sock.send(question)
+        sock.send(request)
         while not read(sock.recv_into(buffer)):
             pass
     except OSError as error:

@@ -53,32 +53,32 @@ def resolve(
 
     ``done`` receives ``{host: {"answered", "why"}}``. Raises Refused.
     """
-    questions = {host: _encode_name(host) for host in dict.fromkeys(hosts)}
-    if not 1 <= len(questions) <= _MOST:
+    encoded = {host: _encode_name(host) for host in dict.fromkeys(hosts)}
+    if not 1 <= len(encoded) <= _MOST:
         raise Refused(f"resolve: between 1 and {_MOST} hosts can be queried at once")
     outcomes: dict[str, Outcome] = {}
 
     def settled(host: str, outcome: Outcome) -> None:
         outcomes[host] = outcome
-        if len(outcomes) == len(questions):
-            if own is not None:
-                own.close()
-            done({h: outcomes[h] for h in questions})
+        if len(outcomes) == len(encoded):
+            if temp_server is not None:
+                temp_server.close()
+            done({h: outcomes[h] for h in encoded})
 
-    own = _Server(loop, nodes, node) if server is None else None
-    to = own.place if own is not None else _parse_server(server or "")
-    asked: list[_DnsQuery] = []
+    temp_server = _Server(loop, nodes, node) if server is None else None
+    address = temp_server.place if temp_server is not None else _parse_server(server or "")
+    queries: list[_DnsQuery] = []
     try:
-        for host, name in questions.items():
-            asked.append(_DnsQuery(loop, nodes, node, to, name, lambda o, h=host: settled(h, o)))  # type: ignore[misc]
+        for host, name in encoded.items():
+            queries.append(_DnsQuery(loop, nodes, node, address, name, lambda o, h=host: settled(h, o)))  # type: ignore[misc]
     except BaseException:
-        for one in asked:
-            one.close()
-        if own is not None:
-            own.close()
+        for query in queries:
+            query.close()
+        if temp_server is not None:
+            temp_server.close()
         raise
-    for one in asked:
-        one.begin(timeout)
+    for query in queries:
+        query.begin(timeout)
 
 
 class _Server:
@@ -103,11 +103,11 @@ class _Server:
 
     def _answer(self) -> None:
         with contextlib.suppress(OSError):  # the client retries
-            data, who = self._sock.recvfrom(4096)
+            data, client = self._sock.recvfrom(4096)
             if len(data) > _HEAD.size:
-                number, *_ = _HEAD.unpack_from(data)
+                query_id, *_ = _HEAD.unpack_from(data)
                 self._sock.sendto(
-                    _HEAD.pack(number, _ANSWER | _RECURSE, 1, 0, 0, 0) + data[_HEAD.size :], who
+                    _HEAD.pack(query_id, _ANSWER | _RECURSE, 1, 0, 0, 0) + data[_HEAD.size :], client
                 )
 
     def close(self) -> None:

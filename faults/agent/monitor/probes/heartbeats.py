@@ -107,40 +107,40 @@ class Heartbeats:
         packets to the receiver's port and from the sender's port. Raises Refused, or OSError if raw sockets
         are unavailable; nothing changes in either case.
         """
-        wanted = list(dict.fromkeys(pairs))
+        node_pairs = list(dict.fromkeys(pairs))
         by_port = list(dict.fromkeys(ports))
         if not 1 <= hz <= 100:
             raise Refused("the heartbeat rate 'hz' must be between 1 and 100")
-        for a, b, *_ in (*wanted, *by_port):
+        for a, b, *_ in (*node_pairs, *by_port):
             if a == b:
                 raise Refused(f"a pair needs two nodes, not {a} twice")
         mark = os.urandom(8).hex() if mark is None else mark
-        watched = [Pair(mark, a, b, patience.of(a, b)) for a, b in wanted]
+        watched = [Pair(mark, a, b, patience.of(a, b)) for a, b in node_pairs]
         watched += [
-            Pair(mark, a, b, patience.of(a, b), way)
+            Pair(mark, a, b, patience.of(a, b), probe)
             for a, b, p in by_port
-            for way in self._port_probes(a, b, p)
+            for probe in self._port_probes(a, b, p)
         ]
         for pair in watched:
             pair.route = (routes or {}).get((pair.a, pair.b))
         needed = self._local_endpoints(watched)
-        fresh: dict[_Key, _Endpoint] = {}
+        opened: dict[_Key, _Endpoint] = {}
         try:
             for key in needed - self._ends.keys():
                 if end := self._open_endpoint(key):
-                    fresh[key] = end
+                    opened[key] = end
         except (Refused, OSError):
-            for end in fresh.values():
+            for end in opened.values():
                 end.sock.close()
             raise
-        self._ends.update(fresh)
+        self._ends.update(opened)
         for key in self._ends.keys() - needed:
             self._ends.pop(key).sock.close()
         self._pairs = watched
         self.expect_silence(self._cut)
         self._period, self.is_slow = 1 / hz, False
         self._rearm()
-        return len(wanted) + len(by_port)
+        return len(node_pairs) + len(by_port)
 
     def expect_silence(self, cut: Iterable[Iterable[Any]]) -> None:
         """Set the pairs ``(from, to)`` and the ports ``(from, to, port)`` that faults cut from now on."""
@@ -164,26 +164,30 @@ class Heartbeats:
 
     def _port_probes(self, a: str, b: str, port: Port) -> list[PortProbe]:
         """List the TCP and UDP probes of a port, at each of the two nodes that has it. Raises Refused."""
-        theirs = [to for name, to in ((b, True), (a, False)) if number_of(self._nodes.ports_of(name), port)]
-        if not theirs:
+        directions = [
+            to for name, to in ((b, True), (a, False)) if number_of(self._nodes.ports_of(name), port)
+        ]
+        if not directions:
             raise Refused(f"neither {a} nor {b} has a port {port!r}")
-        return [PortProbe(port, protocol, to) for protocol in (TCP, UDP) for to in theirs]
+        return [PortProbe(port, protocol, to) for protocol in (TCP, UDP) for to in directions]
 
     def _paths(self, pair: Pair) -> list[Path]:
         """Return the paths of a local sender's crafted packets.
 
         The other end of a port probe is the heartbeat port, or on a route any other open port.
         """
-        here, there = self._nodes.get(pair.a), self._nodes.far.get(pair.b) or self._nodes.get(pair.b)
-        way, route = pair.way, pair.route
-        if way is None:
-            return route.paths(self._nodes, here, here.port(PORT)) if route else []
-        port = number_of(self._nodes.ports_of(pair.b if way.to else pair.a), way.port) or 0
-        source, target = (here.port(PORT), port) if way.to else (port, there.port(PORT))
-        if route and route.protocol == way.protocol:
-            blocked = number_of(self._nodes.ports_of(pair.b), way.port)
-            return [p for p in route.paths(self._nodes, here, source) if (p.to_port == blocked) == way.to]
-        return [Path(way.protocol, here.address, source, there.address, target)]
+        sender, receiver = self._nodes.get(pair.a), self._nodes.far.get(pair.b) or self._nodes.get(pair.b)
+        probe, route = pair.way, pair.route
+        if probe is None:
+            return route.paths(self._nodes, sender, sender.port(PORT)) if route else []
+        port = number_of(self._nodes.ports_of(pair.b if probe.to else pair.a), probe.port) or 0
+        src_port, dst_port = (sender.port(PORT), port) if probe.to else (port, receiver.port(PORT))
+        if route and route.protocol == probe.protocol:
+            blocked = number_of(self._nodes.ports_of(pair.b), probe.port)
+            return [
+                p for p in route.paths(self._nodes, sender, src_port) if (p.to_port == blocked) == probe.to
+            ]
+        return [Path(probe.protocol, sender.address, src_port, receiver.address, dst_port)]
 
     def _open_endpoint(self, key: _Key) -> _Endpoint | None:
         """Open an endpoint. Return None if the node has no address; its heartbeats count as lost."""

@@ -200,27 +200,27 @@ class _Measurement:
 
     def _stream(self) -> Task[None]:
         """Send the steady stream, with each packet at a random time within its slot."""
-        count, over = self._limit_stream()
+        count, duration_s = self._limit_stream()
         start = monotonic() + 0.002
-        plan = sorted(
-            (start + over * (number + random.random()) / count, flow.index, number)
+        schedule = sorted(
+            (start + duration_s * (number + random.random()) / count, flow.index, number)
             for flow in self._flows
             for number in range(count)
         )
-        asked, place = start, 0
-        while place < len(plan):
-            yield asked
-            self._stall_since(asked)
+        wake_at, position = start, 0
+        while position < len(schedule):
+            yield wake_at
+            self._stall_since(wake_at)
             slice_end = monotonic() + SLICE_S
-            while place < len(plan) and plan[place][0] <= (now := monotonic()):
-                due, index, number = plan[place]
+            while position < len(schedule) and schedule[position][0] <= (now := monotonic()):
+                due, index, number = schedule[position]
                 self._late.append(now - due)
                 self._send(self._flows[index], number)
-                place += 1
+                position += 1
                 if now > slice_end:
                     break
-            if place < len(plan):
-                asked = min(plan[place][0], monotonic() + _TICK_S)
+            if position < len(schedule):
+                wake_at = min(schedule[position][0], monotonic() + _TICK_S)
 
     def _limit_stream(self) -> tuple[int, float]:
         """Return the packets per pair and the duration. Shrink the stream to fit a bandwidth limit."""
@@ -244,22 +244,22 @@ class _Measurement:
     def _has_arrived(self, now: float) -> bool:
         return all(len(f.came) >= f.sent for f in self._flows)
 
-    def _await(self, until: float, over: Callable[[float], bool]) -> Task[None]:
+    def _await(self, deadline: float, is_done: Callable[[float], bool]) -> Task[None]:
         """Wait for packets in flight, extending the deadline by any stalls."""
-        while (now := monotonic()) < until and not over(now):
-            asked = min(now + _TICK_S, until)
-            yield asked
-            until += self._stall_since(asked)
+        while (now := monotonic()) < deadline and not is_done(now):
+            wake_at = min(now + _TICK_S, deadline)
+            yield wake_at
+            deadline += self._stall_since(wake_at)
 
-    def _stall_since(self, asked: float) -> float:
-        """Return the stall since wake-up time ``asked``, or 0 if negligible. Raises Refused."""
+    def _stall_since(self, wake_at: float) -> float:
+        """Return the stall since wake-up time ``wake_at``, or 0 if negligible. Raises Refused."""
         if self.broken:
             raise Refused("a node's network namespace was replaced during the measurement", "failed")
         now = monotonic()
-        if now - asked <= _STALL_S:
+        if now - wake_at <= _STALL_S:
             return 0.0
-        self._stalls.append((asked, now + 0.005))
-        return now - asked
+        self._stalls.append((wake_at, now + 0.005))
+        return now - wake_at
 
     # -- trains
 
@@ -270,20 +270,20 @@ class _Measurement:
     def _train(self, flows: list[Flow], rate: float) -> Task[None]:
         payload = _train_size(rate) - self._overhead
         bits = 8 * (payload + self._overhead)
-        length = min(max(_TRAIN_S[0], _TRAIN_PACKETS * bits / rate), _TRAIN_S[1])
-        passes = min(len(f.came) / f.sent if f.sent else 0.0 for f in flows)
-        pace = min(_OVER * rate / max(passes, _LEAST_PASSES), _FASTEST) / bits
+        duration_s = min(max(_TRAIN_S[0], _TRAIN_PACKETS * bits / rate), _TRAIN_S[1])
+        delivery_ratio = min(len(f.came) / f.sent if f.sent else 0.0 for f in flows)
+        packets_per_s = min(_OVER * rate / max(delivery_ratio, _LEAST_PASSES), _FASTEST) / bits
         data = {f.index: HEAD.pack(self._trains, f.index, 0, 0.0).ljust(payload, b"\0") for f in flows}
         sent = dict.fromkeys(data, 0)
-        start = now = asked = monotonic()
-        while now < start + length:
-            until = now + SLICE_S
+        start = now = wake_at = monotonic()
+        while now < start + duration_s:
+            slice_end = now + SLICE_S
             for flow in flows:
-                ahead = int((now - start + _TICK_S) * pace) - sent[flow.index]
-                sent[flow.index] += self._burst(flow, data[flow.index], ahead, until)
-            asked = monotonic() + 0.002
-            yield asked
-            self._stall_since(asked)
+                due_count = int((now - start + _TICK_S) * packets_per_s) - sent[flow.index]
+                sent[flow.index] += self._burst(flow, data[flow.index], due_count, slice_end)
+            wake_at = monotonic() + 0.002
+            yield wake_at
+            self._stall_since(wake_at)
             now = monotonic()
         for flow in flows:
             flow.offered = sent[flow.index] * bits / (now - start)

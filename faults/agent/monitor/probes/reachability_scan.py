@@ -159,52 +159,52 @@ class ReachabilityScanner:
         if at > monotonic():
             yield at
             self._check_namespaces(group)
-        began = monotonic()
+        started_at = monotonic()
         wait_s += self.patience.slack(group.names) + (APART_S if group.far else 0.0)
-        seen = _Arrivals(group.numbers, group.far, random.getrandbits(31) if mark is None else mark)
+        arrivals = _Arrivals(group.numbers, group.far, random.getrandbits(31) if mark is None else mark)
         drops = group.drops()
-        doubt = False
-        until = monotonic() + SLICE_S
+        local_loss = False
+        slice_end = monotonic() + SLICE_S
         for i in [i for i in range(len(group.names)) if i not in group.far]:
-            failed = group.sender.to_others(group.fds[i], i, seen.number(i))
-            doubt = doubt or any(code in OURS for _, code in failed)
+            failed = group.sender.to_others(group.fds[i], i, arrivals.number(i))
+            local_loss = local_loss or any(code in OURS for _, code in failed)
             for j in group.far:
-                self._send_routed(group, seen, i, j)
-            if monotonic() >= until:
-                self._drain(group, seen)
+                self._send_routed(group, arrivals, i, j)
+            if monotonic() >= slice_end:
+                self._drain(group, arrivals)
                 yield None
                 self._check_namespaces(group)
-                until = monotonic() + SLICE_S
-        yield from self._await(group, seen, wait_s)
-        doubt = doubt or drops != group.drops()
-        missing = [*seen.missing(), *group.unseen()] if doubt or self.patience else []
-        again = [(pair, copies) for pair in missing if (copies := self._copies(group, pair, doubt))]
-        if again:
-            yield from self._resend(group, seen, again)
-            yield from self._await(group, seen, wait_s)
-        swept = ScanResult(began, monotonic() - began, compress(group.names, seen.missing()))
+                slice_end = monotonic() + SLICE_S
+        yield from self._await(group, arrivals, wait_s)
+        local_loss = local_loss or drops != group.drops()
+        missing = [*arrivals.missing(), *group.unseen()] if local_loss or self.patience else []
+        retries = [(pair, copies) for pair in missing if (copies := self._copies(group, pair, local_loss))]
+        if retries:
+            yield from self._resend(group, arrivals, retries)
+            yield from self._await(group, arrivals, wait_s)
+        result = ScanResult(started_at, monotonic() - started_at, compress(group.names, arrivals.missing()))
         if len(group.names) == len(self._nodes):
-            self.latest = swept
-        return swept
+            self.latest = result
+        return result
 
-    def _await(self, group: _Group, seen: _Arrivals, wait_s: float) -> Task[None]:
+    def _await(self, group: _Group, arrivals: _Arrivals, wait_s: float) -> Task[None]:
         """Receive until the scan is complete or times out. Stalls extend the deadline."""
-        until, pause = monotonic() + wait_s, 0.002
-        self._drain(group, seen)
-        while not seen.complete() and (now := monotonic()) < until:
-            asked = min(now + pause, until)
-            yield asked
+        deadline, pause_s = monotonic() + wait_s, 0.002
+        self._drain(group, arrivals)
+        while not arrivals.complete() and (now := monotonic()) < deadline:
+            wake_at = min(now + pause_s, deadline)
+            yield wake_at
             self._check_namespaces(group)
-            late = monotonic() - asked
-            if late > _STALL_S:
-                until += late
-            pause = min(2 * pause, 0.05)
-            self._drain(group, seen)
+            late_s = monotonic() - wake_at
+            if late_s > _STALL_S:
+                deadline += late_s
+            pause_s = min(2 * pause_s, 0.05)
+            self._drain(group, arrivals)
 
-    def _copies(self, group: _Group, pair: tuple[int, int], doubt: bool) -> int:
+    def _copies(self, group: _Group, pair: tuple[int, int], local_loss: bool) -> int:
         """Return the number of retries for a pair whose first datagram is missing."""
-        _, row = self.patience.of(group.names[pair[0]], group.names[pair[1]])
-        return min(max(row - 1, int(doubt)), _MOST_AGAIN)
+        _, loss_streak = self.patience.of(group.names[pair[0]], group.names[pair[1]])
+        return min(max(loss_streak - 1, int(local_loss)), _MOST_AGAIN)
 
     def _resend(self, group: _Group, seen: _Arrivals, pairs: list[tuple[tuple[int, int], int]]) -> Task[None]:
         until = monotonic() + SLICE_S

@@ -101,25 +101,29 @@ class Run(Exchange):
         """Start the command, or complete the query with the reason for the failure."""
         loop, program = self._commands.loop, self.question.words[0]
         self.asked = monotonic()
-        ends = [os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK) for _ in range(2)]
-        for _, theirs in ends:
-            os.set_blocking(theirs, True)
+        pipes = [os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK) for _ in range(2)]
+        for _, write_fd in pipes:
+            os.set_blocking(write_fd, True)
         try:
             self._child = spawn(
-                self._commands.nodes, self.question, subprocess.DEVNULL, *(e for _, e in ends)
+                self._commands.nodes, self.question, subprocess.DEVNULL, *(e for _, e in pipes)
             )
         except (OSError, Refused) as error:
-            for ours, _ in ends:
-                os.close(ours)
-            away = isinstance(error, Refused)
-            why = "unreachable" if away else f"{program} cannot be run: {getattr(error, 'strerror', error)}"
-            self.settle(QueryResult(monotonic(), why=why, start_failed=not away))
+            for read_fd, _ in pipes:
+                os.close(read_fd)
+            unreachable = isinstance(error, Refused)
+            reason = (
+                "unreachable"
+                if unreachable
+                else f"{program} cannot be run: {getattr(error, 'strerror', error)}"
+            )
+            self.settle(QueryResult(monotonic(), why=reason, start_failed=not unreachable))
             return
         finally:
-            for _, theirs in ends:
-                os.close(theirs)
+            for _, write_fd in pipes:
+                os.close(write_fd)
         self._commands.running.add(self)
-        self._pipes = {ends[0][0]: self._out, ends[1][0]: self._errors}
+        self._pipes = {pipes[0][0]: self._out, pipes[1][0]: self._errors}
         for fd in self._pipes:
             loop.watch(fd, select.EPOLLIN, partial(self._on_readable, fd))
         self._pidfd = syscalls.pidfd_open(self._child.pid)
@@ -207,9 +211,9 @@ def spawn(
 
 def describe_exit(code: int, errors: bytes | bytearray) -> str:
     """Format a program's exit status and its last line of stderr."""
-    said = excerpt(errors.decode(errors="replace").strip().rpartition("\n")[2].strip(), _LONGEST)
-    what = f"exit code {code}" if code >= 0 else f"killed by signal {-code}"
-    return f"{what}: {said}" if said else what
+    last_line = excerpt(errors.decode(errors="replace").strip().rpartition("\n")[2].strip(), _LONGEST)
+    status = f"exit code {code}" if code >= 0 else f"killed by signal {-code}"
+    return f"{status}: {last_line}" if last_line else status
 
 
 @contextlib.contextmanager
@@ -234,9 +238,9 @@ def new_pid_namespace() -> Iterator[None]:
 @contextlib.contextmanager
 def default_file_limit() -> Iterator[None]:
     """Lower the open-file limit to the usual default for programs started within this context."""
-    ours = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (min(_FILES, ours[0]), ours[1]))
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(_FILES, limits[0]), limits[1]))
     try:
         yield
     finally:
-        resource.setrlimit(resource.RLIMIT_NOFILE, ours)
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)

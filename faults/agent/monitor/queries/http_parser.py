@@ -37,20 +37,22 @@ class _Head(NamedTuple):
 def _read_head(told: bytes) -> _Head:
     """Parse a header block. Cached, because headers often repeat. Raises MalformedResponse."""
     head = told.lower()
-    line = _STATUS.match(head)
-    status = int(line[2]) if line else 101
+    status_line = _STATUS.match(head)
+    status = int(status_line[2]) if status_line else 101
     if status == 101:
         raise MalformedResponse("not an HTTP response")
     if status < 200:
         return _Head(status)
-    length, chunked, keep = _framing(head, status, newer=line is not None and line[1] == b"1")
-    place = _LOCATION.search(told) if status // 100 == 3 else None
+    length, chunked, keep_alive = _framing(
+        head, status, newer=status_line is not None and status_line[1] == b"1"
+    )
+    location = _LOCATION.search(told) if status // 100 == 3 else None
     for packed in _ENCODING.findall(head):
         if packed != b"identity":
             raise MalformedResponse(
                 f"the response is compressed with {packed.decode(errors='replace')}, which was not requested"
             )
-    return _Head(status, length, chunked, keep, place[1].decode() if place else "")
+    return _Head(status, length, chunked, keep_alive, location[1].decode() if location else "")
 
 
 def _framing(head: bytes, status: int, *, newer: bool) -> tuple[int | None, bool, bool]:
@@ -132,13 +134,13 @@ class Response:
 
     def _head(self) -> bool:
         """Consume the header block if it is complete. Discard interim (1xx) responses."""
-        stop = self._data.find(b"\r\n\r\n", 0, MAX_HEAD)
-        if stop < 0:
+        end = self._data.find(b"\r\n\r\n", 0, MAX_HEAD)
+        if end < 0:
             if len(self._data) >= MAX_HEAD or not b"HTTP/1.".startswith(self._data[:7]):
                 raise MalformedResponse("not an HTTP response")
             return False
-        told, self._data = self._data[: stop + 2], self._data[stop + 4 :]
-        head = _read_head(told)
+        raw, self._data = self._data[: end + 2], self._data[end + 4 :]
+        head = _read_head(raw)
         self.status = head.status
         if head.status < 200:
             return bool(self._data)

@@ -165,8 +165,8 @@ class Entry:
     @property
     def is_incomplete(self) -> bool:
         """Whether the query lacks a parameter or its serialized request."""
-        asked = self.question
-        return isinstance(asked, PendingQuery) or (isinstance(asked, GrpcQuery) and not asked.data)
+        query = self.question
+        return isinstance(query, PendingQuery) or (isinstance(query, GrpcQuery) and not query.data)
 
     def of(self, height: int | str, call: Mapping[str, Any] | None = None) -> Query:
         """Return the query with this height, which ``call`` has serialized for gRPC. Raises Refused."""
