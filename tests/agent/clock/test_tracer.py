@@ -83,7 +83,7 @@ LINES = {
 
 @pytest.mark.parametrize("options", [(), ("-static",)], ids=["dynamic", "static"])
 @pytest.mark.parametrize("name", LINES)
-def test_every_way_of_asking_for_the_time_is_bent_and_made_true_again(
+def test_every_wall_clock_function_is_skewed_and_restored(
     folder: Path, keeper: Keeper, run, name: str, options: tuple[str, ...]
 ) -> None:
     line = LINES[name]
@@ -110,13 +110,15 @@ def test_an_observers_command_is_neither_skewed_nor_measured(folder: Path, keepe
     assert_all_clocks(beside.ask(), Line())
 
 
-def test_a_musl_program_is_bent(folder: Path, keeper: Keeper, run) -> None:
+def test_skew_applies_to_a_musl_program(folder: Path, keeper: Keeper, run) -> None:
     node = run(compiled(folder, "shows", "-static", compiler="musl-gcc"))
     keeper.set("a", node.inode, {"offset_ns": HOUR})
     assert_all_clocks(node.ask(), Line(HOUR))
 
 
-def test_an_update_takes_hold_at_once_and_the_ring_may_go_round(folder: Path, keeper: Keeper, run) -> None:
+def test_skew_updates_apply_immediately_even_when_the_ring_buffer_wraps(
+    folder: Path, keeper: Keeper, run
+) -> None:
     node = run(compiled(folder, "shows"))
     for i in range(11):
         keeper.set("a", node.inode, {"offset_ns": i * HOUR})
@@ -131,7 +133,7 @@ INTERPRETERS = {
 
 
 @pytest.mark.parametrize("language", INTERPRETERS)
-def test_interpreters_are_bent(keeper: Keeper, run, language: str) -> None:
+def test_skew_applies_to_interpreters(keeper: Keeper, run, language: str) -> None:
     argv = INTERPRETERS[language]
     if shutil.which(argv[0]) is None:
         pytest.skip(f"{argv[0]} is not installed")
@@ -144,7 +146,7 @@ def test_interpreters_are_bent(keeper: Keeper, run, language: str) -> None:
     assert untouched(node.pid)
 
 
-def test_go_is_bent(tmp_path: Path, keeper: Keeper, run) -> None:
+def test_skew_applies_to_a_go_program(tmp_path: Path, keeper: Keeper, run) -> None:
     go = shutil.which("go") or "/usr/local/go/bin/go"
     if not os.path.exists(go):
         pytest.skip("go is not installed")
@@ -167,9 +169,7 @@ def test_go_is_bent(tmp_path: Path, keeper: Keeper, run) -> None:
 # -- following
 
 
-def test_forks_and_execs_come_under_the_line_and_updates_reach_them(
-    folder: Path, keeper: Keeper, run
-) -> None:
+def test_skew_and_its_updates_carry_across_fork_and_exec(folder: Path, keeper: Keeper, run) -> None:
     node = run(compiled(folder, "shows"))
     keeper.set("a", node.inode, {"offset_ns": HOUR})
     assert_all_clocks(node.ask("f"), Line(HOUR))
@@ -186,7 +186,7 @@ def test_forks_and_execs_come_under_the_line_and_updates_reach_them(
     assert_all_clocks(node.ask(), Line())
 
 
-def test_a_shell_that_runs_date_all_the_time_never_sees_the_true_time(keeper: Keeper, run) -> None:
+def test_short_lived_children_of_a_shell_never_see_the_real_time(keeper: Keeper, run) -> None:
     node = run("sh", "-c", "echo 1; while read x; do for i in 1 2 3 4 5; do date +%s%N; done; done")
     node.line()
     keeper.set("a", node.inode, {"offset_ns": HOUR})
@@ -199,9 +199,7 @@ def test_a_shell_that_runs_date_all_the_time_never_sees_the_true_time(keeper: Ke
     assert abs(int(node.line()) - true_ns()) < 5 * SECOND
 
 
-def test_a_process_that_stands_at_its_exec_is_not_taken_for_one_that_sees_the_true_time(
-    keeper: Keeper, run
-) -> None:
+def test_process_stopped_at_exec_is_not_measured_as_unskewed(keeper: Keeper, run) -> None:
     node = run("sh", "-c", "echo 1; while :; do /bin/true; done")
     node.line()
     keeper.set("a", node.inode, {"offset_ns": HOUR})
@@ -242,8 +240,8 @@ def test_double_forked_children_are_found_and_restored(keeper: Keeper, run) -> N
             os.kill(pid, signal.SIGKILL)
 
 
-def test_an_adopted_process_wakes_up_in_the_other_time(folder: Path, keeper: Keeper) -> None:
-    """As the agent starts a node: fork, wait at a gate, exec."""
+def test_process_adopted_before_exec_starts_with_a_skewed_clock(folder: Path, keeper: Keeper) -> None:
+    """Start the process as the agent starts a node: fork, wait on a pipe, exec."""
     program = compiled(folder, "shows")
     gate, out = os.pipe(), os.pipe()
     pid = os.fork()
@@ -265,7 +263,7 @@ def test_an_adopted_process_wakes_up_in_the_other_time(folder: Path, keeper: Kee
     assert os.waitpid(pid, 0) == (pid, 0)
 
 
-def test_a_process_adopted_for_good_is_restored_with_its_node(keeper: Keeper, folder: Path, run) -> None:
+def test_adopted_process_is_restored_with_its_node(keeper: Keeper, folder: Path, run) -> None:
     node = run(compiled(folder, "shows"))
     keeper.adopt("a", node.pid, {"offset_ns": HOUR})
     assert_all_clocks(node.ask(), Line(HOUR))
@@ -273,7 +271,7 @@ def test_a_process_adopted_for_good_is_restored_with_its_node(keeper: Keeper, fo
     assert untouched(node.pid)
 
 
-def test_two_nodes_have_clocks_of_their_own(folder: Path, keeper: Keeper, run) -> None:
+def test_two_nodes_are_skewed_independently(folder: Path, keeper: Keeper, run) -> None:
     a, b = run(compiled(folder, "shows")), run(compiled(folder, "shows"))
     keeper.set("a", a.inode, {"offset_ns": HOUR})
     keeper.set("b", b.inode, {"offset_ns": -HOUR})
@@ -291,7 +289,7 @@ def state(pid: int) -> str:
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
 
 
-def test_stop_and_continue_work_as_usual_under_the_line(folder: Path, keeper: Keeper, run) -> None:
+def test_sigstop_and_sigcont_work_normally_under_skew(folder: Path, keeper: Keeper, run) -> None:
     node = run(compiled(folder, "shows"))
     keeper.set("a", node.inode, {"offset_ns": HOUR})
     for _ in range(3):
@@ -305,9 +303,7 @@ def test_stop_and_continue_work_as_usual_under_the_line(folder: Path, keeper: Ke
         assert_all_clocks([int(w) for w in node.line().split()], Line(HOUR))
 
 
-def test_a_stopped_process_can_be_bent_and_restored_and_stays_stopped(
-    folder: Path, keeper: Keeper, run
-) -> None:
+def test_stopped_process_stays_stopped_when_skewed_and_restored(folder: Path, keeper: Keeper, run) -> None:
     node = run(compiled(folder, "shows"))
     os.kill(node.pid, signal.SIGSTOP)
     waited(iter(lambda: state(node.pid) in "Tt", None))
@@ -326,7 +322,7 @@ def test_a_stopped_process_can_be_bent_and_restored_and_stays_stopped(
     assert_all_clocks(node.ask(), Line())
 
 
-def test_signals_and_ends_reach_the_real_parent(keeper: Keeper, run) -> None:
+def test_traced_process_receives_signals_and_its_parent_gets_the_exit_status(keeper: Keeper, run) -> None:
     code = (
         "import signal,sys,time\nsignal.signal(signal.SIGUSR1, lambda *a: print('usr1', flush=True))\n"
         "signal.signal(signal.SIGTERM, lambda *a: sys.exit(7))\nprint('ready', flush=True)\n"
@@ -349,7 +345,9 @@ def test_signals_and_ends_reach_the_real_parent(keeper: Keeper, run) -> None:
 # -- what cannot be done is said
 
 
-def test_a_program_that_asks_the_kernel_itself_is_reported(folder: Path, keeper: Keeper, run) -> None:
+def test_program_that_reads_the_clock_by_raw_system_call_is_reported(
+    folder: Path, keeper: Keeper, run
+) -> None:
     node = run(compiled(folder, "rawly", "-static", "-nostdlib", "-fno-stack-protector"))
     done = keeper.set("a", node.inode, {"offset_ns": HOUR})
     assert len(done["problems"]) == 1
@@ -358,7 +356,7 @@ def test_a_program_that_asks_the_kernel_itself_is_reported(folder: Path, keeper:
     assert (row["covered"], row["offset_ns"]) == (False, 0)
 
 
-def test_a_foreign_patch_is_refused_and_left_alone(keeper: Keeper, run) -> None:
+def test_vdso_patched_by_another_tool_is_refused_and_left_unchanged(keeper: Keeper, run) -> None:
     node = run("sleep", "60")
     place = patch_plan().patches[0].at
     with Target(node.pid) as target:
@@ -374,7 +372,9 @@ def test_a_foreign_patch_is_refused_and_left_alone(keeper: Keeper, run) -> None:
 
 
 @pytest.mark.parametrize("line", [None, {"offset_ns": -HOUR}], ids=["restored", "bent anew"])
-def test_a_clock_that_others_put_back_is_named(keeper: Keeper, run, line: dict[str, int] | None) -> None:
+def test_process_with_an_externally_restored_clock_is_reported(
+    keeper: Keeper, run, line: dict[str, int] | None
+) -> None:
     node, other = run("sleep", "60"), run("sleep", "60")
     for name, one in (("a", node), ("b", other)):
         assert keeper.set(name, one.inode, {"offset_ns": HOUR})["put_back"] == []
@@ -386,7 +386,7 @@ def test_a_clock_that_others_put_back_is_named(keeper: Keeper, run, line: dict[s
     assert untouched(node.pid)
 
 
-def test_a_debugged_process_is_refused_by_the_name_of_its_debugger(keeper: Keeper, run) -> None:
+def test_already_traced_process_is_refused(keeper: Keeper, run) -> None:
     from faults.agent.clock.ptrace_stops import Tracer, seize
 
     node = run("sleep", "60")
@@ -401,7 +401,7 @@ def test_a_debugged_process_is_refused_by_the_name_of_its_debugger(keeper: Keepe
     assert keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
 
 
-def test_nonsense_is_refused_and_the_keeper_lives_on(keeper: Keeper) -> None:
+def test_tracer_rejects_invalid_requests_and_keeps_running(keeper: Keeper) -> None:
     with pytest.raises(Refusal, match="unknown clock skew parameter 'offset'"):
         keeper.set("a", 1, {"offset": 3})
     with pytest.raises(Refusal, match="a shares the agent's own network namespace"):
@@ -415,7 +415,7 @@ def test_nonsense_is_refused_and_the_keeper_lives_on(keeper: Keeper) -> None:
 # -- keepers come and go
 
 
-def test_after_a_keeper_was_killed_another_restores(folder: Path, run) -> None:
+def test_new_tracer_restores_the_clock_after_the_previous_one_is_killed(folder: Path, run) -> None:
     node = run(compiled(folder, "shows"))
     first = Keeper()
     first.set("a", node.inode, {"offset_ns": HOUR})
@@ -438,7 +438,7 @@ def test_after_a_keeper_was_killed_another_restores(folder: Path, run) -> None:
 
 
 @pytest.mark.parametrize("jumps", [0, 1, 2])
-def test_half_done_work_of_a_killed_keeper_is_completed_or_taken_out(
+def test_partial_patch_of_a_killed_tracer_is_completed_or_removed(
     folder: Path, keeper: Keeper, run, jumps: int
 ) -> None:
     node = run(compiled(folder, "shows"))
@@ -455,7 +455,7 @@ def test_half_done_work_of_a_killed_keeper_is_completed_or_taken_out(
     assert untouched(node.pid)
 
 
-def test_closing_the_keeper_restores_everything(folder: Path, run) -> None:
+def test_closing_the_tracer_restores_all_clocks(folder: Path, run) -> None:
     nodes = [run(compiled(folder, "shows")) for _ in range(3)]
     keeper = Keeper()
     for i, node in enumerate(nodes):
@@ -478,7 +478,7 @@ sys.stdin.read()
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
-def test_when_its_parent_dies_the_keeper_restores_and_ends(folder: Path, run, number: int) -> None:
+def test_tracer_restores_clocks_and_exits_when_its_parent_dies(folder: Path, run, number: int) -> None:
     node = run(compiled(folder, "shows"))
     import sys
 
@@ -498,7 +498,7 @@ def test_when_its_parent_dies_the_keeper_restores_and_ends(folder: Path, run, nu
     assert_all_clocks(node.ask(), Line())
 
 
-def test_the_keeper_sleeps_while_nothing_happens(folder: Path, keeper: Keeper, run) -> None:
+def test_idle_tracer_never_wakes_up(folder: Path, keeper: Keeper, run) -> None:
     node = run(compiled(folder, "shows"))
     keeper.set("a", node.inode, {"offset_ns": HOUR})
 

@@ -27,7 +27,7 @@ def lab():
     made.close()
 
 
-def test_a_good_link_has_nothing_to_show(lab, eye):
+def test_healthy_link_shows_no_impairment(lab, eye):
     found = eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=200, over=0.5)
     assert found["at"] < found["until"] < time.monotonic()
     for a, b in ((0, 1), (1, 0)):
@@ -43,7 +43,7 @@ def test_a_good_link_has_nothing_to_show(lab, eye):
         assert one["delay_s"]["median"] < 0.02
 
 
-def test_loss_is_counted_on_the_pair_and_direction_that_has_it(lab, eye):
+def test_loss_is_measured_only_on_the_affected_pair_and_direction(lab, eye):
     loses(lab, 0, 1, 0.3)
     found = eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"], ["n2", "n1"]], count=400, over=1.0)
     assert 0.2 < 1 - shown(found, 0, 1)["received"] / 400 < 0.4
@@ -62,7 +62,7 @@ def test_delay_and_jitter_show_in_the_quantiles(lab, eye):
 
 
 @pytest.mark.root
-def test_what_comes_after_the_last_packet_is_waited_for(lab, eye):
+def test_measurement_waits_for_delayed_packets_up_to_the_wait_limit(lab, eye):
     detour(lab, 0, 1, lambda rng, n: [(0.6, False)])
     assert shown(eye.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1), 0, 1)["received"] == 20
     short = eye.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1, wait=0.2)
@@ -70,7 +70,7 @@ def test_what_comes_after_the_last_packet_is_waited_for(lab, eye):
 
 
 @pytest.mark.root
-def test_doubled_damaged_and_overtaking_packets_are_counted_apart(lab, eye):
+def test_duplicated_corrupted_and_reordered_packets_are_counted_separately(lab, eye):
     def fate(rng, n):
         kind = n % 10
         if kind == 0:
@@ -86,7 +86,7 @@ def test_doubled_damaged_and_overtaking_packets_are_counted_apart(lab, eye):
 
 @pytest.mark.root
 @pytest.mark.parametrize(("rate", "bits"), [("256kbit", 256e3), ("2mbit", 2e6), ("20mbit", 20e6)])
-def test_a_narrow_link_is_measured_by_what_passes(lab, eye, rate, bits):
+def test_measured_throughput_matches_the_rate_limit(lab, eye, rate, bits):
     narrows(lab, 1, rate, 20000 if bits > 5e6 else 3000)
     found = eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=100, over=0.5, rate=bits)
     one, other = shown(found, 0, 1), shown(found, 1, 0)
@@ -96,14 +96,14 @@ def test_a_narrow_link_is_measured_by_what_passes(lab, eye, rate, bits):
     assert other["offered_bit_s"] > 1.3 * bits
 
 
-def test_a_lossy_narrow_link_is_offered_more(lab, eye):
+def test_rate_probe_sends_faster_to_compensate_for_loss(lab, eye):
     loses(lab, 0, 1, 0.5)
     one = shown(eye.ask("measure", pairs=[["n0", "n1"]], count=200, over=0.5, rate=2e6), 0, 1)
     assert one["offered_bit_s"] > 4.5e6
     assert one["rate_bit_s"] > 2e6
 
 
-def test_our_own_full_buffer_is_a_doubt_and_not_loss(lab, eye):
+def test_monitor_receive_buffer_overflow_is_reported_as_a_warning(lab, eye):
     number = eye.send("measure", pairs=[["n0", "n1"]], count=200, over=1.0)
     time.sleep(0.3)
     port = udp_port_of(lab, 1)
@@ -126,7 +126,7 @@ def udp_port_of(lab, i):
     return next(p for p in lab.inside(i, read) if p > 100)
 
 
-def test_delays_that_were_read_late_do_not_count(lab, eye):
+def test_delays_read_during_a_monitor_stall_are_excluded(lab, eye):
     number = eye.send("measure", pairs=[["n0", "n1"]], count=200, over=1.0)
     threading.Timer(0.3, os.kill, (eye.pid, signal.SIGSTOP)).start()
     threading.Timer(0.6, os.kill, (eye.pid, signal.SIGCONT)).start()
@@ -142,14 +142,14 @@ def test_a_cut_pair_receives_nothing(lab, eye):
     assert one["delay_s"] == {"min": None, "median": None, "p90": None, "max": None}
 
 
-def test_heartbeats_go_on_meanwhile(lab, eye):
+def test_heartbeats_continue_during_a_measurement(lab, eye):
     eye.ask("watch", pairs=[["n2", "n3"]])
     eye.event("beat", lambda e: e["through"])
     eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=400, over=0.5, rate=20e6)
     assert not [e for e in eye.listen(0.4) if e["event"] == "beat"]
 
 
-def test_a_namespace_that_goes_away_ends_the_measurement(lab, eye):
+def test_measurement_fails_when_a_namespace_is_replaced(lab, eye):
     number = eye.send("measure", pairs=[["n0", "n1"]], count=50, over=5.0)
     time.sleep(0.1)
     lab.renew(1)
@@ -171,11 +171,11 @@ def test_a_namespace_that_goes_away_ends_the_measurement(lab, eye):
         ({}, "'pairs'"),
     ],
 )
-def test_what_cannot_be_measured_is_said_in_words(eye, fields, words):
+def test_invalid_measure_request_is_rejected_with_a_reason(eye, fields, words):
     assert words in eye.refused("measure", **fields)["error"]
 
 
-def test_a_damaged_head_leaves_its_packet_known():
+def test_probe_header_is_recovered_after_a_bit_flip():
     head = HEAD.pack(b"marked!!", 1, 2, 3.0)
     good = packet(head, 200)
     for place in range(LEAST):
@@ -186,7 +186,7 @@ def test_a_damaged_head_leaves_its_packet_known():
     assert parse_header(b"short") is None
 
 
-def test_only_packets_that_overtook_an_earlier_one_are_reordered():
+def test_only_packets_that_arrive_before_an_earlier_one_count_as_reordered():
     flow = Flow(0, "a", "b", sent=6)
     for number in (3, 0, 1, 2, 5, 4):
         head = HEAD.pack(b"marked!!", 0, number, 0.0)
@@ -194,7 +194,7 @@ def test_only_packets_that_overtook_an_earlier_one_are_reordered():
     assert flow.statistics(())["reordered"] == 2
 
 
-def test_what_was_read_in_a_stall_has_no_delay_and_too_much_of_it_is_a_doubt():
+def test_delays_read_in_a_stall_are_excluded_and_too_many_cause_a_warning():
     flow = Flow(0, "a", "b", sent=5)
     for number, arrival in enumerate((1.0, 2.0, 3.0, 4.0, 5.0)):
         head = HEAD.pack(b"marked!!", 0, number, arrival - (0.5 if number > 3 else 0.1))
@@ -219,7 +219,7 @@ def beats(eye, seconds):
 
 
 @pytest.mark.root
-def test_a_slow_pair_is_not_called_cut(lab, eye):
+def test_delayed_link_within_its_tolerance_is_not_reported_as_cut(lab, eye):
     detour(lab, 0, 1, lambda rng, n: [(0.4, False)])
     eye.ask("watch", pairs=[["n0", "n1"]])
     assert beats(eye, 0.8)[-1] == (["n0", "n1"], False)  # as long as nobody says that it is slow
@@ -232,7 +232,7 @@ def test_a_slow_pair_is_not_called_cut(lab, eye):
     assert eye.ask("sweep")["reach"]["cut"]
 
 
-def test_a_lossy_pair_is_not_called_cut_and_a_cut_one_is(lab, eye):
+def test_lossy_link_is_reported_as_cut_only_when_it_is_really_cut(lab, eye):
     loses(lab, 0, 1, 0.3)
     eye.ask("watch", pairs=[["n0", "n1"]], patience=LOSSY)
     assert beats(eye, 2.0) == [(["n0", "n1"], True)]
@@ -247,7 +247,7 @@ def test_a_lossy_pair_is_not_called_cut_and_a_cut_one_is(lab, eye):
     assert eye.ask("sweep")["reach"] == {"blocks": [["n0"], ["n1"], ["n2", "n3"]], "cut": [[0, 1]]}
 
 
-def test_patience_is_by_ordered_pairs_of_blocks():
+def test_probe_tolerances_apply_per_ordered_pair_of_blocks():
     patience = ProbeTolerances({"blocks": [["a"], ["b", "c"]], "pairs": [[0, 1, 0.3, 5], [1, 1, 0.0, 2]]})
     assert patience.of("a", "b") == (0.3, 5)
     assert patience.of("b", "a") == (0.0, 1)

@@ -76,26 +76,26 @@ def running(name, times=1):
     return Series(name, f"{name}.yaml", times, shares="a testnet")
 
 
-def test_it_ends_as_soon_as_the_answer_is_certain(run):
+def test_gate_stops_as_soon_as_its_decision_is_certain(run):
     decision, course, _ = run(gate(("a", 20), held="9/10"), {"a": ["held", "violated"]})
     assert decision.answer == "do not launch"
     assert [r.outcome for r in course.results] == ["held", "violated", "violated", "violated"]
     assert read(course._folder.path).results == tuple(course.results)
 
 
-def test_all_are_run_where_that_is_asked_for(run):
+def test_gate_runs_all_trials_when_early_stopping_is_disabled(run):
     decision, course, _ = run(gate(("a", 4)), {"a": ["violated", "held"]}, whole=True)
     assert (decision.answer, len(course.results)) == ("do not launch", 4)
 
 
-def test_trials_run_beside_each_other_but_on_one_running_network(run):
+def test_trials_run_in_parallel_unless_they_share_an_existing_network(run):
     own = run(gate(("a", 2), ("b", 2)), {"a": ["held"], "b": ["held"], "together": []}, parallel=2)[2]
     assert sorted(own[:2]) == ["a begins", "b begins"]
     taken = run(gate(running("a", 2), running("b", 2)), {"a": ["held"], "b": ["held"]}, parallel=4)[2]
     assert [line.split()[1] for line in taken] == ["begins", "ends"] * 4
 
 
-def test_who_left_the_network_unwell_is_blamed(run):
+def test_trial_that_leaves_the_network_unhealthy_counts_as_violated(run):
     asked = gate(running("a", 3), held="2/3")
     decision, course, _ = run(asked, {"a": ["held", "unwell", "held", "held"]})
     assert decision.answer == "launch"
@@ -103,7 +103,7 @@ def test_who_left_the_network_unwell_is_blamed(run):
     assert decision.tallies[0].violated == 1
 
 
-def test_what_a_killed_trial_left_is_not_blamed_on_the_network(run):
+def test_unhealthy_network_after_a_killed_trial_is_not_a_violation(run):
     asked = gate(running("a", 2), inconclusive=1)
     decision, course, _ = run(asked, {"a": ["killed", "unwell", "held"]})
     assert decision.answer == "launch", decision
@@ -111,19 +111,19 @@ def test_what_a_killed_trial_left_is_not_blamed_on_the_network(run):
     assert (decision.tallies[0].held, decision.tallies[0].violated) == (2, 0)
 
 
-def test_a_network_that_a_killed_trial_holds_is_waited_for(run):
+def test_gate_waits_for_a_network_locked_by_a_killed_trial(run):
     decision, course, _ = run(gate(running("a", 2), inconclusive=1), {"a": ["killed", "held"]})
     assert decision.answer == "launch", decision
     assert [r.outcome for r in course.results] == ["inconclusive", "held", "held"]
 
 
-def test_a_network_that_stays_unwell_ends_it(run):
+def test_gate_stops_if_the_network_stays_unhealthy(run):
     _, course, _ = run(gate(running("a", 9), held="2/9"), {"a": ["held", "unwell"]})
     assert "remains unhealthy" in course.ended_by
     assert len(course.results) == 3
 
 
-def test_a_running_network_is_reset_before_each_trial_but_the_first(run, tmp_path):
+def test_existing_network_is_reset_before_every_trial_except_the_first(run, tmp_path):
     (tmp_path / "reset").touch()
     words = (sys.executable, "-c", "open('reset', 'a').write('x')")
     asked = gate(running("a", 3), reset=Reset(words), folder=str(tmp_path))
@@ -131,13 +131,13 @@ def test_a_running_network_is_reset_before_each_trial_but_the_first(run, tmp_pat
     assert (tmp_path / "reset").read_text() == "xx"
 
 
-def test_a_reset_that_fails_ends_it(run, tmp_path):
+def test_failed_reset_stops_the_gate(run, tmp_path):
     asked = gate(running("a", 3), reset=Reset((sys.executable, "-c", "raise SystemExit('no rights')")))
     _, course, _ = run(replace(asked, folder=str(tmp_path)), {"a": ["held"]})
     assert course.ended_by.endswith("ended with status 1: no rights")
 
 
-def test_a_reset_that_hangs_is_ended_with_all_that_it_started(run, tmp_path):
+def test_timed_out_reset_is_killed_with_its_children(run, tmp_path):
     script = "echo waiting for v7 >&2; sleep 600 & echo $! > pid; wait"
     asked = gate(running("a", 3), reset=Reset(("sh", "-c", script), within_s=0.5), folder=str(tmp_path))
     _, course, _ = run(asked, {"a": ["held"]})
@@ -160,7 +160,7 @@ def test_a_network_that_does_not_start_after_a_reset_counts_against_the_release(
     assert "did not start after a reset" in course.results[1].reasons[0]
 
 
-def test_a_network_that_was_used_is_reset_when_the_gate_goes_on(run, tmp_path):
+def test_used_network_is_reset_when_the_gate_resumes(run, tmp_path):
     (tmp_path / "reset").touch()
     words = (sys.executable, "-c", "open('reset', 'a').write('x')")
     asked = gate(running("a", 2), reset=Reset(words), folder=str(tmp_path))
@@ -170,19 +170,19 @@ def test_a_network_that_was_used_is_reset_when_the_gate_goes_on(run, tmp_path):
     assert (tmp_path / "reset").read_text() == "x"
 
 
-def test_what_stays_behind_ends_it_at_once(run):
+def test_leftover_fault_stops_the_gate_immediately(run):
     _, course, _ = run(gate(("a", 9)), {"a": ["held", "stays"]})
     assert "left a fault behind; run 'seatrial heal'" in course.ended_by
     assert len(course.results) == 2
 
 
-def test_a_trial_that_could_not_run_tells_why(run):
+def test_error_of_a_trial_that_could_not_run_appears_in_the_decision(run):
     decision, _, _ = run(gate(("a", 2)), {"a": ["dies"]})
     assert decision.answer == "cannot tell"
     assert "no way to the place" in decision.reasons[0]
 
 
-def test_it_goes_on_where_it_was(run):
+def test_interrupted_gate_resumes_with_the_remaining_trials(run):
     asked = gate(("a", 3))
     _, course, _ = run(asked, {"a": ["held"]}, told=lambda result: os.kill(os.getpid(), signal.SIGINT))
     assert course.ended_by == "interrupted (Ctrl-C)"
@@ -201,7 +201,7 @@ def test_a_signal_after_the_last_trial_interrupts_nothing(run):
     assert (decision.answer, course.ended_by) == ("launch", "")
 
 
-def test_its_time_is_over(run):
+def test_gate_is_undecided_when_its_time_limit_is_reached(run):
     decision, course, _ = run(gate(("a", 3), time_s=0.0), {"a": ["held"]})
     assert (decision.answer, course.ended_by) == ("cannot tell", "the time limit was reached (0 s)")
     assert read(course._folder.path).results == ()
@@ -229,7 +229,7 @@ pathlib.Path(sys.argv[1]).write_text(f"healed after {stop.why}, asked {stop.aske
 @pytest.mark.parametrize(
     ("number", "why"), [(signal.SIGINT, "SIGTERM"), (signal.SIGTERM, "SIGTERM"), (signal.SIGKILL, "SIGTERM")]
 )
-def test_however_the_leader_ends_its_trials_heal(tmp_path, number, why):
+def test_trials_heal_whichever_signal_ends_the_gate_process(tmp_path, number, why):
     said = tmp_path / "said"
     leader = subprocess.Popen(
         [sys.executable, "-c", LEADER, TRIAL, str(said)], stdout=subprocess.PIPE, text=True

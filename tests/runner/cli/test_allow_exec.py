@@ -36,7 +36,7 @@ def recorded(folder):
 
 
 @pytest.mark.parametrize("command", ["run", "up"])
-def test_a_network_is_not_started_without_it(call, engine, command):
+def test_scenario_with_external_programs_starts_only_with_allow_exec(call, engine, command):
     done = call(command, "beside.yaml")
     assert (done.exit_code, engine.asked) == (2, [])
     said = done.stderr.splitlines()
@@ -56,13 +56,13 @@ def test_the_engine_refuses_external_programs_without_the_cli(folder, undisturbe
     assert not (folder / "runs").exists()
 
 
-def test_every_file_is_said_at_once(call, engine, folder):
+def test_external_programs_of_all_files_are_reported_together(call, engine, folder):
     (folder / "other.yaml").write_text(BESIDE)
     done = call("run", "good.yaml", "beside.yaml", "other.yaml")
     assert (done.exit_code, len(done.stderr.splitlines()), engine.asked) == (2, 4, [])
 
 
-def test_replay_needs_it_too(call, engine, recorded):
+def test_replay_requires_allow_exec(call, engine, recorded):
     done = call("replay", recorded)
     assert (done.exit_code, engine.asked) == (2, [])
     assert "allow it with --allow-exec" in done.stderr
@@ -70,14 +70,14 @@ def test_replay_needs_it_too(call, engine, recorded):
     assert engine.asked[0][1].allow_exec
 
 
-def test_what_starts_nothing_does_not(call, engine, recorded):
+def test_check_plan_dry_run_and_judge_do_not_require_allow_exec(call, engine, recorded):
     for command in (["check"], ["plan"], ["run", "--dry-run"]):
         assert call(*command, "beside.yaml").exit_code == 0
     assert "inconclusive" in call("judge", recorded, "--json").stdout
     assert engine.asked == []
 
 
-def test_it_is_passed_on_to_trials_beside_each_other(call, monkeypatch):
+def test_allow_exec_is_forwarded_to_parallel_trials(call, monkeypatch):
     from runner.cli.shared import parallel_trials
 
     asked = []
@@ -91,7 +91,7 @@ def test_it_is_passed_on_to_trials_beside_each_other(call, monkeypatch):
     assert asked == [True, False]
 
 
-def test_it_is_passed_on_into_the_cluster(call, monkeypatch):
+def test_allow_exec_is_forwarded_to_in_cluster_trials(call, monkeypatch):
     from runner.cli.shared import cluster_trial
 
     def send(scenario, options, words, **rest):

@@ -12,7 +12,7 @@ from runner.records.run_directory import DirectoryError
 @pytest.mark.parametrize(
     ("word", "code"), [("held", 0), ("violated", 1), ("inconclusive", 3), ("inconclusive", 4), ("held", 5)]
 )
-def test_exit_codes(call, engine, word, code):
+def test_run_prints_the_verdict_and_returns_its_exit_code(call, engine, word, code):
     engine.runs = [(word, code)]
     done = call("run", "good.yaml")
     assert done.exit_code == code
@@ -43,25 +43,25 @@ def test_progress_goes_to_standard_error_and_the_summary_to_standard_output(call
     assert "run: runs/run-1" in done.stdout
 
 
-def test_json_is_the_verdict_and_nothing_else(call, engine):
+def test_json_output_contains_only_the_verdict(call, engine):
     engine.runs = [("violated", 1)]
     done = call("run", "good.yaml", "--json")
     assert done.exit_code == 1
     assert json.loads(done.stdout)["verdict"] == "violated"
 
 
-def test_what_was_found_while_taking_down_is_in_the_verdict(call, engine):
+def test_teardown_failure_appears_in_the_verdicts_exit_code(call, engine):
     engine.runs = [("held", 5)]
     assert json.loads(call("run", "good.yaml", "--json", "-q").stdout)["exit_code"] == 5
 
 
-def test_quiet(call, engine):
+def test_quiet_prints_a_single_summary_line(call, engine):
     done = call("run", "good.yaml", "--quiet")
     assert done.stdout == "pair: HELD (seed 7, recovered after 1.0 s; runs/run-1)\n"
     assert done.stderr == ""
 
 
-def test_reports_lie_in_the_run_directory(call, engine, folder):
+def test_reports_are_written_to_the_run_directory(call, engine, folder):
     call("run", "good.yaml", "--junit", "all.xml")
     assert ET.parse(folder / "runs/run-1/junit.xml").getroot().get("tests") == "1"
     assert json.loads((folder / "runs/run-1/chaostoolkit-journal.json").read_text())["status"] == "completed"
@@ -77,7 +77,7 @@ def test_a_run_without_a_verdict_is_an_error_in_junit(call, engine, folder):
     assert ET.parse(folder / "all.xml").getroot().get("errors") == "1"
 
 
-def test_repeat_counts_and_takes_the_worst_code(call, engine):
+def test_repeat_counts_verdicts_and_returns_the_worst_exit_code(call, engine):
     engine.runs = [("held", 0), ("inconclusive", 3), ("held", 0), ("violated", 1)]
     done = call("run", "good.yaml", "--repeat", 4)
     assert done.exit_code == 1
@@ -85,32 +85,31 @@ def test_repeat_counts_and_takes_the_worst_code(call, engine):
     assert "recovered after 1.0 s / 2.0 s / 3.0 s (min / median / max)" in done.stdout
 
 
-def test_several_as_json_are_a_list(call, engine):
+def test_json_output_of_several_runs_is_a_list(call, engine):
     done = call("run", "good.yaml", "good.yaml", "--json")
     assert [v["verdict"] for v in json.loads(done.stdout)] == ["held", "held"]
 
 
-def test_the_command_line_says_whether_json_is_a_list(call, engine):
-    """And not how many trials it came to."""
+def test_json_output_is_a_list_with_repeat_even_if_only_one_trial_ran(call, engine):
     engine.runs = [("violated", 1)]
     done = call("run", "good.yaml", "--repeat", 3, "--fail-fast", "--json")
     assert [v["verdict"] for v in json.loads(done.stdout)] == ["violated"]
 
 
-def test_fail_fast(call, engine):
+def test_fail_fast_stops_after_the_first_violation(call, engine):
     engine.runs = [("held", 0), ("violated", 1), ("held", 0)]
     done = call("run", "good.yaml", "--repeat", 3, "--fail-fast")
     assert len(engine.asked) == 2
     assert "1 more not started" in done.stderr
 
 
-def test_an_interrupted_trial_is_the_last(call, engine):
+def test_interrupt_cancels_the_remaining_repeats(call, engine):
     engine.runs, engine.why = [("inconclusive", 4)] * 3, "interrupt"
     assert call("run", "good.yaml", "--repeat", 3).exit_code == 4
     assert len(engine.asked) == 1
 
 
-def test_bad_files_start_nothing_and_say_everything(call, engine, folder):
+def test_invalid_files_are_all_reported_and_no_trial_starts(call, engine, folder):
     (folder / "bad.yaml").write_text(
         "seatrial: 1\nname: x\nnetwork: {driver: local, nodes: {count: no, use: devnet}}\n"
     )
@@ -143,14 +142,14 @@ def test_a_plan_that_is_refused_starts_nothing(call, engine, folder):
         ("--keep", "--repeat", "2"),
     ],
 )  # fmt: skip
-def test_bad_options_are_bad_input(call, engine, arguments):
+def test_invalid_options_exit_with_2_and_a_one_line_error(call, engine, arguments):
     done = call("run", "good.yaml", *arguments)
     assert done.exit_code == 2, done.output
     assert len(done.stderr.splitlines()) == 1
     assert engine.asked == []
 
 
-def test_a_folder_that_cannot_be_written(call, engine):
+def test_unwritable_output_folder_is_reported_with_the_fix(call, engine):
     engine.runs = [(None, DirectoryError("/proc/x: no run directory can be made there"))] * 2
     done = call("run", "good.yaml")
     assert done.exit_code == 4
@@ -158,7 +157,7 @@ def test_a_folder_that_cannot_be_written(call, engine):
     assert call("up", "good.yaml").stderr == done.stderr
 
 
-def test_a_mistake_in_showing_does_not_disturb_the_trial(call, engine, monkeypatch):
+def test_progress_display_failure_does_not_affect_the_trial(call, engine, monkeypatch):
     from runner.reports import progress
 
     def broken(self, event):
@@ -190,7 +189,7 @@ sys.exit(1)
 """
 
 
-def test_jobs_run_as_processes_of_their_own(call, engine, child):
+def test_parallel_jobs_run_in_separate_processes(call, engine, child):
     child(ECHO)
     done = call("run", "good.yaml", "--repeat", 3, "--jobs", 2, "--set", "network.nodes.count=6", "--seed", 3)
     assert done.exit_code == 1

@@ -27,7 +27,7 @@ def test_every_topic_is_explained(topic):
 
 
 @pytest.mark.parametrize("kind", faults.fault.catalogue())
-def test_examples_are_right(kind):
+def test_fault_examples_are_valid_in_a_scenario(kind):
     example = explain(kind)["example"]
     late = (
         "network:\n  driver: local\n  nodes:\n    - {count: 9, use: devnet, versions: {v2: {}}}\n"
@@ -38,26 +38,26 @@ def test_examples_are_right(kind):
 
 
 @pytest.mark.parametrize("kind", topics()["predicates"])
-def test_examples_of_predicates_are_right(kind):
+def test_predicate_examples_are_valid_in_a_scenario(kind):
     step = "{at: 10s, for: 20s, partition: halves, name: split}"
     load_ = {"no_stale_read": "etcd", "linearizable": "etcd-register"}.get(kind, "transactions")
     given = scenario(step=step, expect=explain(kind)["example"], more=f"workload: {load_}\n")
     assert [str(p) for p in load(given, file="x.yaml").problems] == []
 
 
-def test_defaults_and_sets_are_written_as_in_a_scenario():
+def test_defaults_and_selector_fields_are_shown_in_scenario_syntax():
     assert "default 75%" in text(explain("degree_recovers"))
     assert "; default 60s" in text(explain("ready"))
     assert "  from     node selector" in text(explain("cut"))
 
 
-def test_paragraphs_are_left_to_be_broken_by_who_shows_them():
+def test_paragraphs_are_not_hard_wrapped():
     about = text(explain("kill")).splitlines()[4]
     assert about.startswith("Add ``flap``")
     assert about.endswith("the last restart.")
 
 
-def test_all_names_of_commands_are_told():
+def test_commands_topic_lists_every_command_variable():
     from runner.networks import command_variables
 
     told = text(explain("commands"))
@@ -81,24 +81,24 @@ def test_every_computed_fact_is_explained():
     assert [fact for fact in (*GRAPH_FACTS, *COMPUTED_FACTS) if f"``{fact}``" not in about] == []
 
 
-def test_a_fault_names_its_fields_and_its_short_form():
+def test_fault_topic_lists_its_fields_and_short_form():
     told = explain("kill")
     assert told["short"] == "of"
     assert [f["name"] for f in told["fields"]] == ["signal", "wipe"]
     assert "pick" in told["targets"]
 
 
-def test_the_bugs_of_the_built_in_network_are_listed():
+def test_devnet_topic_lists_its_bugs():
     for bug in explain("devnet")["bugs"]:
         assert set(bug) == {"name", "about", "caught_by", "expectation", "reason_has"}
 
 
-def test_an_unknown_topic_names_the_nearest():
+def test_unknown_topic_suggests_the_closest_match():
     with pytest.raises(UnknownTopic, match="did you mean 'kill'"):
         explain("kil")
 
 
-def test_the_list_of_topics():
+def test_topic_list_includes_faults_and_predicates():
     listed = text(topics())
     assert "partition" in listed
     assert "never_back" in listed
@@ -121,11 +121,11 @@ def test_the_list_of_topics():
         ("delay", "links"),
     ],
 )
-def test_what_has_no_topic_of_its_own_is_explained_where_it_belongs(asked, told):
+def test_keyword_without_its_own_topic_resolves_to_the_related_topic(asked, told):
     assert explain(asked)["topic"] == told
 
 
-def test_examples_of_tolerances_and_providers_are_right():
+def test_tolerance_and_provider_examples_are_valid_in_a_scenario():
     probe = "{always: {probe: {name: x, tolerance: %s, provider: %s}}}"
     providers = explain("provider")["examples"]
     for tolerance in explain("tolerance")["examples"]:

@@ -16,19 +16,19 @@ def loads(written, **others):
     return loaded.scenario.workload
 
 
-def test_a_preset_by_its_name_alone():
+def test_preset_name_alone_defines_a_workload_with_defaults():
     (load,) = loads("transactions")
     assert (load.name, load.rate_hz, load.send.ask.http) == ("transactions", 10, "/transactions")
     assert load.find.by_height
 
 
-def test_every_preset_can_be_read():
+def test_every_preset_loads_and_has_a_read_back():
     assert {"cometbft", "etcd", "transactions"} <= set(presets())
     for name in presets():
         assert load_preset(name).find or load_preset(name).register, name
 
 
-def test_a_preset_is_asked_as_the_nodes_want_it():
+def test_preset_port_and_login_overrides_apply_to_send_and_find():
     send = "{use: bitcoind, ports: {rpc: 19443}, login: {file: $data/.cookie}}"
     (load,) = loads(f"{{send: {send}, find: {{behind: 20, within: 90s, at: n1}}}}")
     assert (load.name, load.preset, load.send.ask.rpc) == ("bitcoind", "bitcoind", "send")
@@ -37,7 +37,7 @@ def test_a_preset_is_asked_as_the_nodes_want_it():
     assert (load.find.hash, load.find.behind, str(load.within)) == ("getblockhash", 20, "90s")
 
 
-def test_what_a_preset_sends_of_each_node_must_be_there():
+def test_preset_that_uses_a_saved_value_requires_the_setup_step():
     text, places = marked(scenario(more="workload: {send: «geth}\n"))
     (problem,) = load(text).problems
     assert "'setup' step with 'save: account'" in problem.message
@@ -46,29 +46,29 @@ def test_what_a_preset_sends_of_each_node_must_be_there():
     assert load(f"seatrial: 1\nnetwork: {network}\nworkload: geth\n").problems == []
 
 
-def test_a_request_names_what_is_put_in_where_it_is_sent():
+def test_request_placeholders_are_preserved_at_load_time():
     (load,) = loads("{send: {http: /$name, post: {a: $key, b: 5, c: null}, ports: {rpc: 1}, ok: a.0 == b}}")
     assert load.send.ask.sent == ({"a": "$key", "b": 5, "c": None},)
     assert str(load.send.ok) == "a.0 == b"
 
 
 @pytest.mark.parametrize("written", ["30/m", "0.5/s"])
-def test_a_rate_is_a_number_a_second(written):
+def test_rate_is_converted_to_requests_per_second(written):
     assert loads(f"{{send: transactions, rate: {written}}}")[0].rate_hz == 0.5
 
 
-def test_loads_of_one_preset_have_names_of_their_own():
+def test_workloads_with_the_same_preset_get_unique_names():
     assert [one.name for one in loads("[transactions, transactions]")] == ["transactions", "transactions-2"]
 
 
-def test_what_a_run_leaves_means_the_same():
+def test_workload_program_round_trips_through_the_resolved_scenario():
     text = scenario(more="workload: {send: {program: [./client, 1.10, $$x, $key]}}\n")
     scenario_ = load(text).scenario
     assert scenario_.workload[0].send.program == ("./client", "1.10", "$$x", "$key")
     assert load(scenario_.resolved).scenario.workload == scenario_.workload
 
 
-def test_programs_are_named_before_they_run():
+def test_workload_command_is_listed_as_an_external_program():
     (one,) = load(scenario(more="workload: {send: {command: [./send, $key]}}\n")).scenario.programs
     assert (one.kind, one.name) == ("workload", "./send")
 
@@ -106,7 +106,7 @@ def test_programs_are_named_before_they_run():
         ("{send: {http: /$key, ports: {rpc: 1}, headers: {Api-Key: «abc}}}", "copied into the run's folder"),
     ],
 )
-def test_what_is_wrong_is_told_once_at_its_place(written, said):
+def test_invalid_workload_gives_one_error_at_its_position(written, said):
     text, places = marked(scenario(more=f"workload: {written}\n"))
     (problem,) = load(text).problems
     assert said in problem.message
@@ -132,7 +132,7 @@ SPLIT = "{at: 10s, for: 20s, partition: halves, name: split}"
         ("transactions", "{before: faults, that: «[connected, nothing_lost]}", "cannot be used in a trigger"),
     ],
 )
-def test_what_nobody_could_answer_of_a_load_is_told_before(written, asked, said):
+def test_unevaluable_workload_predicate_is_rejected_at_load_time(written, asked, said):
     more = f"workload: {written}\n" if written else ""
     text, places = marked(scenario(more=more, step=SPLIT, expect=asked))
     (problem,) = load(text).problems
@@ -149,7 +149,7 @@ def test_what_nobody_could_answer_of_a_load_is_told_before(written, asked, said)
         "abort: [{when: «{not: nothing_lost}}]",
     ],
 )
-def test_no_step_waits_for_what_is_known_at_the_end(more):
+def test_end_of_run_predicates_are_rejected_as_live_conditions(more):
     text, places = marked(scenario(more=f"workload: transactions\n{more}\n"))
     (problem,) = load(text).problems
     assert "or 'before'; use 'serves'" in problem.message
@@ -159,7 +159,7 @@ def test_no_step_waits_for_what_is_known_at_the_end(more):
     assert load(text).problems == []
 
 
-def test_what_can_be_asked_of_a_load():
+def test_supported_workload_predicates_are_accepted():
     asked = "{always: [nothing_lost, {nothing_twice: transactions}]}\n{before: faults, that: serves}"
     assert load(scenario(more="workload: transactions\n", expect=asked)).problems == []
     assert load(scenario(more=f"workload: {BY_KEY}\n", expect="{always: nothing_lost}")).problems == []
@@ -167,7 +167,7 @@ def test_what_can_be_asked_of_a_load():
     assert load(scenario(more=f"workload: {counting}\n", expect="{always: nothing_twice}")).problems == []
 
 
-def test_numbers_of_a_lookup_are_numbers_in_what_a_run_leaves():
+def test_numeric_find_settings_round_trip_through_the_resolved_scenario():
     made = load(scenario(more="workload: {send: transactions, find: {behind: 3, within: 9s}}\n")).scenario
     assert load(made.resolved).scenario.workload == made.workload
 

@@ -94,7 +94,7 @@ def outcomes(tmp_path):
     return [json.loads(line)["verdict"] for line in lines]
 
 
-def test_it_goes_on_in_the_same_folder_where_it_was(run, tmp_path):
+def test_watch_resumes_from_its_history_folder(run, tmp_path):
     course, first, _ = run(["held", "violated"])
     assert course.ended_by == "interrupted (SIGTERM)"
     with (tmp_path / "watch" / "trials.jsonl").open("a") as file:
@@ -104,7 +104,7 @@ def test_it_goes_on_in_the_same_folder_where_it_was(run, tmp_path):
     assert outcomes(tmp_path) == ["held", "violated", "held", "held"]
 
 
-def test_a_spent_budget_stops_it_and_a_restart_does_not_forget(run):
+def test_exhausted_error_budget_stops_watch_even_after_a_restart(run):
     budgets = [options.error_budget("2 in 24h")]
     course, testnet, _ = run(["violated", "held", "violated", "held"], budgets=budgets)
     assert "2 violated in 24h" in course.spent
@@ -113,7 +113,7 @@ def test_a_spent_budget_stops_it_and_a_restart_does_not_forget(run):
     assert run(["held"], now=testnet.now + timedelta(days=1), budgets=budgets)[1].began
 
 
-def test_an_unwell_network_is_left_alone_until_it_is_well_and_both_is_said(run):
+def test_faults_are_suspended_while_unhealthy_and_both_transitions_are_logged(run):
     _, testnet, notes = run(["held", "unwell", "gone", "held", "held"])
     pauses = [
         (b - a).total_seconds() - TOOK_S for a, b in zip(testnet.began, testnet.began[1:], strict=False)
@@ -127,7 +127,7 @@ def test_an_unwell_network_is_left_alone_until_it_is_well_and_both_is_said(run):
     ]
 
 
-def test_why_no_trial_goes_on_is_told(run):
+def test_reason_for_waiting_between_trials_is_reported(run):
     told = []
     pace = Pace(1800, QuietHours(UTC, ((9 * 60 + 30, 11 * 60),)))
     run(
@@ -138,14 +138,14 @@ def test_why_no_trial_goes_on_is_told(run):
     assert told == [("pause", ""), ("unwell network", "unwell"), ("quiet hours", "")]
 
 
-def test_who_is_missing_is_told(run):
+def test_failed_health_check_names_the_missing_node(run):
     notes = run(["gone", "held"])[2]
     assert (
         notes[0] == "the network failed its health check: n1: it does not run; seatrial: nothing was touched"
     )
 
 
-def test_no_trial_reaches_into_quiet_hours(run):
+def test_no_trial_extends_into_quiet_hours(run):
     pace = Pace(1800, QuietHours(UTC, ((9 * 60, 11 * 60),)))
     _, testnet, _ = run(["held", "held", "held"], pace=pace, limits={"a": 7200.0})
     assert [f"{b:%H}" for b in testnet.began] == ["08", "08", "11"]
@@ -153,7 +153,7 @@ def test_no_trial_reaches_into_quiet_hours(run):
     assert run(["held"], now=testnet.now, pace=pace, limits={"a": 60.0})[1].words == [[]]
 
 
-def test_old_journals_are_packed_then_dropped_and_verdicts_stay(run, tmp_path):
+def test_old_journals_are_compressed_then_deleted_and_verdicts_are_kept(run, tmp_path):
     run(["held"] * 7, kept=Retention(most_bytes=250_000))
     folders = sorted((tmp_path / "watch" / "trials").iterdir())
     there = [next((p.name for p in f.glob("journal*")), "") for f in folders]
@@ -164,8 +164,8 @@ def test_old_journals_are_packed_then_dropped_and_verdicts_stay(run, tmp_path):
 
 
 @pytest.mark.parametrize(("looks", "tried"), [(4, 1), (5, 2)])
-def test_a_full_disk_is_not_held_against_the_network(run, tmp_path, monkeypatch, looks, tried):
-    """It is full before the second trial, or after that has failed."""
+def test_full_runner_disk_is_not_blamed_on_the_network(run, tmp_path, monkeypatch, looks, tried):
+    """The disk fills either before the second trial or after that trial has failed."""
     free = iter([*[10**9] * looks, *[0] * 99])
     began = []
     monkeypatch.setattr(
@@ -177,13 +177,13 @@ def test_a_full_disk_is_not_held_against_the_network(run, tmp_path, monkeypatch,
     assert (len(began), outcomes(tmp_path)) == (tried, ["held"])
 
 
-def test_of_looks_at_an_unwell_network_only_their_line_stays(run, tmp_path):
+def test_old_failed_health_checks_keep_only_their_history_line(run, tmp_path):
     run(["held", *["unwell"] * 20, "held"], kept=Retention(most_bytes=250_000))
     assert len(outcomes(tmp_path)) == 22
     assert len(list((tmp_path / "watch" / "trials").iterdir())) < 8
 
 
-def test_where_nothing_can_be_packed_it_is_dropped_all_the_same(run, tmp_path, monkeypatch):
+def test_old_journals_are_deleted_even_if_compression_fails(run, tmp_path, monkeypatch):
     def full(file):
         raise OSError(28, "No space left on device", str(file))
 
@@ -194,13 +194,13 @@ def test_where_nothing_can_be_packed_it_is_dropped_all_the_same(run, tmp_path, m
     assert any("old trials could not be compressed or deleted: No space left on device" in n for n in notes)
 
 
-def test_a_fault_that_stays_ends_it(run):
+def test_leftover_fault_stops_watch(run):
     course, testnet, _ = run(["stays", "held"])
     assert course.left_fault
     assert len(testnet.began) == 1
 
 
-def test_a_folder_is_for_one_network_and_one_program(run, tmp_path):
+def test_history_folder_belongs_to_one_network_and_one_watch_process(run, tmp_path):
     run(["held"])
     with pytest.raises(HistoryError, match="another network"):
         History(tmp_path / "watch", "production")

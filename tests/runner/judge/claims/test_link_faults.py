@@ -52,7 +52,7 @@ def shaped(during, after=None, before=None, *, start=10.0, end=20.0, journal=Non
     return journal
 
 
-def test_loss_is_proved_by_an_interval_that_holds_it_and_not_none():
+def test_loss_is_verified_if_the_confidence_interval_includes_it_but_not_zero():
     found, verdict = fault(shaped(figures(received=281), figures(), loss=0.3))
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     piece = found.evidence[0]
@@ -62,17 +62,17 @@ def test_loss_is_proved_by_an_interval_that_holds_it_and_not_none():
     assert found.intervals[0].effective_s == pytest.approx(5.01)  # the kernel change, proved since
 
 
-def test_loss_that_is_not_there_disproves_it():
+def test_zero_measured_loss_disproves_the_loss_fault():
     found, verdict = fault(shaped(figures(), figures(), loss=0.3))
     assert (found.effective, verdict.exit_code) == (False, 3)
     assert found.reason.startswith("loss n1→n3: 0% of 400 packets")
 
 
-def test_far_too_much_loss_disproves_it_too():
+def test_loss_far_above_the_configured_rate_disproves_the_fault():
     assert fault(shaped(figures(received=200), figures(), loss=0.3))[0].effective is False
 
 
-def test_too_few_packets_tell_nothing_of_a_small_loss():
+def test_loss_is_unverified_with_too_few_packets():
     found, _ = fault(shaped(figures(), figures(), loss=0.01))
     assert found.effective is None
     assert found.reason == "loss: 400 packets are too few to distinguish loss of 1% from 0%"
@@ -80,7 +80,7 @@ def test_too_few_packets_tell_nothing_of_a_small_loss():
     assert few.reason == "loss: 12 packets are too few for a measurement"
 
 
-def test_pairs_of_the_same_condition_are_counted_together():
+def test_packet_counts_of_pairs_with_the_same_link_condition_are_pooled():
     journal = shaped(None, loss=0.01)
     check(
         journal,
@@ -93,7 +93,7 @@ def test_pairs_of_the_same_condition_are_counted_together():
     assert fault(journal)[0].effective is True
 
 
-def test_one_pair_that_escapes_is_named():
+def test_single_unaffected_pair_disproves_the_fault_and_is_named():
     journal = shaped(None, loss=0.3)
     check(journal, 12.0, 14.0, n1_n3=figures(received=281), n2_n4=figures())
     found, _ = fault(journal)
@@ -101,22 +101,22 @@ def test_one_pair_that_escapes_is_named():
     assert found.reason.startswith("loss n2→n4: 0% of 400")
 
 
-def test_a_loss_that_stays_is_not_healed():
+def test_loss_that_persists_is_reported_as_not_healed():
     found, verdict = fault(shaped(figures(received=281), figures(received=281), loss=0.3))
     assert (found.effective, found.healed, verdict.exit_code) == (True, False, 5)
 
 
-def test_a_few_packets_lost_after_the_end_are_forgiven():
+def test_slight_packet_loss_after_the_heal_is_tolerated():
     assert fault(shaped(figures(received=281), figures(received=399), loss=0.3))[0].healed is True
 
 
-def test_a_network_that_loses_packets_by_itself_is_compared_with_itself():
+def test_loss_is_judged_relative_to_the_pre_fault_loss():
     lossy = figures(received=340)
     assert fault(shaped(figures(received=238), lossy, before=lossy, loss=0.3))[0].effective is True
     assert fault(shaped(figures(received=238), lossy, before=lossy, loss=0.3))[0].healed is True
 
 
-def test_what_was_not_measured_is_not_known():
+def test_fault_and_heal_are_unknown_without_measurements():
     found, verdict = fault(shaped(None, loss=0.3))
     assert (found.effective, found.reason) == (None, "the affected links were not measured")
     assert verdict.exit_code == 3
@@ -125,7 +125,7 @@ def test_what_was_not_measured_is_not_known():
     assert left.reason == "the affected links were not measured after the heal"
 
 
-def test_our_own_overflow_is_no_loss():
+def test_probe_buffer_overflow_is_not_counted_as_packet_loss():
     doubtful = figures(
         received=100, doubt="our own buffer at n3 overflowed: 300 packets were thrown away there"
     )
@@ -144,7 +144,7 @@ def test_packets_that_were_read_late_still_count(parts, received, effective):
     assert found.effective is effective
 
 
-def test_delay_is_the_change_of_the_median():
+def test_delay_is_measured_as_the_increase_in_median_latency():
     found, _ = fault(shaped(figures(median=0.1004, p90=0.101), figures(), delay_s=0.1))
     assert (found.effective, found.healed) == (True, True)
     assert found.evidence[0].expected == "100 ms"
@@ -161,24 +161,24 @@ def test_delay_is_the_change_of_the_median():
 
 
 @pytest.mark.parametrize("median", [0.0002, 0.05, 0.2])
-def test_another_delay_than_asked_disproves_it(median):
+def test_delay_that_differs_from_the_configured_value_disproves_the_fault(median):
     assert fault(shaped(figures(median=median, p90=median), figures(), delay_s=0.1))[0].effective is False
 
 
-def test_a_busy_machine_is_given_more_tolerance_and_tells_less():
+def test_delay_tolerance_widens_on_a_busy_host():
     off = figures(median=0.118, p90=0.12)
     assert fault(shaped(off, figures(), delay_s=0.1))[0].effective is False
     assert fault(shaped(off, figures(), late_s=0.02, delay_s=0.1))[0].effective is True
 
 
-def test_a_delay_below_the_tolerance_is_told_by_what_is_nearer():
+def test_delay_below_tolerance_is_verified_if_nearer_to_target_than_baseline():
     assert fault(shaped(figures(median=0.0012, p90=0.0013), figures(), delay_s=0.001))[0].effective is True
     found, _ = fault(shaped(figures(), figures(), delay_s=0.001))
     assert found.effective is None
     assert "cannot be distinguished" in found.reason
 
 
-def test_without_a_measurement_beside_the_fault_a_delay_cannot_be_told():
+def test_delay_is_unverified_without_a_baseline_measurement():
     journal = (
         plain()
         .step("bad", "link", 10.0, 20.0, claims=("shaped",))
@@ -192,13 +192,13 @@ def test_without_a_measurement_beside_the_fault_a_delay_cannot_be_told():
     assert fault(journal)[0].effective is True
 
 
-def test_a_delay_that_stays_is_not_healed():
+def test_delay_that_persists_is_reported_as_not_healed():
     slow = figures(median=0.1, p90=0.1)
     found, verdict = fault(shaped(slow, slow, delay_s=0.1))
     assert (found.effective, found.healed, verdict.exit_code) == (True, False, 5)
 
 
-def test_jitter_is_the_spread():
+def test_jitter_is_verified_by_the_latency_spread():
     good = figures(median=0.1, p90=0.116)  # evenly over 80 to 120 ms
     found, _ = fault(shaped(good, figures(), delay_s=0.1, jitter_s=0.02))
     assert found.effective is True
@@ -209,7 +209,7 @@ def test_jitter_is_the_spread():
     assert fault(shaped(steady, figures(), delay_s=0.1, jitter_s=0.02))[0].effective is False
 
 
-def test_duplicates_corruption_and_reordering_by_their_counts():
+def test_duplication_corruption_and_reordering_are_verified_by_packet_counts():
     asked = {"duplicate": 0.1, "corrupt": 0.05, "reorder": 0.25, "delay_s": 0.05}
     good = figures(median=0.05, p90=0.05, duplicated=38, corrupted=21, reordered=96)
     found, _ = fault(shaped(good, figures(), **asked))
@@ -218,14 +218,14 @@ def test_duplicates_corruption_and_reordering_by_their_counts():
         assert fault(shaped({**good, part: 0}, figures(), **asked))[0].effective is False
 
 
-def test_reordering_cannot_be_seen_where_nobody_can_be_overtaken():
+def test_reordering_is_unverified_if_packets_are_too_far_apart():
     thin = figures(sent=40, received=40, median=0.05, p90=0.05)
     found, _ = fault(shaped(thin, figures(), delay_s=0.05, reorder=0.25))
     assert found.effective is None
     assert "to be reordered" in found.reason
 
 
-def test_a_rate_is_what_passes_of_a_faster_train():
+def test_bandwidth_limit_is_verified_by_the_throughput_of_a_faster_burst():
     free = figures(rate_bit_s=1_500_000, offered_bit_s=1_500_000)
     narrow = figures(rate_bit_s=960_000, offered_bit_s=1_500_000)
     found, _ = fault(shaped(narrow, free, before=free, rate_bit_s=1e6))
@@ -245,19 +245,19 @@ def test_a_rate_is_what_passes_of_a_faster_train():
         (figures(rate_bit_s=990_000, offered_bit_s=1_000_000), "could send only"),
     ],
 )
-def test_a_rate_that_cannot_be_told(during, words):
+def test_unverified_bandwidth_limit_reports_the_reason(during, words):
     found, _ = fault(shaped(during, None, rate_bit_s=1e6))
     assert found.effective is None
     assert words in found.reason
 
 
-def test_a_network_that_was_narrower_before_proves_no_rate():
+def test_bandwidth_limit_is_unverified_if_the_link_was_already_slower():
     narrow = figures(rate_bit_s=960_000, offered_bit_s=1_500_000)
     assert "the limit has no effect" in fault(shaped(narrow, None, before=narrow, rate_bit_s=1e6))[0].reason
 
 
-def test_the_whole_condition_of_the_model_counts():
-    """The network's own loss of 10 % and the fault's of 30 % make 37 %."""
+def test_expected_loss_combines_the_base_link_loss_and_the_fault():
+    """A base loss of 10% and a fault of 30% combine to 37%."""
     journal = plain().step("bad", "link", 10.0, 20.0, claims=("shaped",))
     journal.model(1.0, links(loss=0.1)).model(10.0, links(loss=0.37)).model(20.0, links(loss=0.1))
     check(journal, 6.0, 8.0, trial=None, n1_n3=figures(received=360))
@@ -268,15 +268,15 @@ def test_the_whole_condition_of_the_model_counts():
     assert found.evidence[0].expected == "37%"
 
 
-def test_parts_that_another_fault_asks_for_are_not_judged():
-    """The other fault's delay is not there: that is its matter, not this one's."""
+def test_link_effects_of_another_fault_are_not_judged():
+    """The missing delay counts against the other fault only."""
     journal = plain().step("bad", "link", 10.0, 20.0, claims=("shaped",))
     journal.model(9.0, links(delay_s=0.1)).model(10.0, links(delay_s=0.1, loss=0.3)).model(20.0, {})
     check(journal, 12.0, 14.0, without={"delay_s": 0.1}, n1_n3=figures(received=281))
     assert fault(journal)[0].effective is True
 
 
-def test_a_pair_that_is_cut_or_changed_meanwhile_tells_nothing():
+def test_measurement_is_ignored_if_the_link_is_partitioned_or_changes():
     journal = shaped(None, loss=0.3)
     cut = {**links(loss=0.3), "cuts": {"blocks": SIDES, "cut": [[0, 1]]}}
     journal.model(11.0, cut).model(15.0, links(loss=0.3))
@@ -292,20 +292,20 @@ def test_a_pair_that_is_cut_or_changed_meanwhile_tells_nothing():
     assert fault(changed)[0].reason == "the affected links were not measured"
 
 
-def test_a_measurement_outside_the_fault_proves_nothing():
+def test_measurement_extending_beyond_the_fault_interval_is_ignored():
     journal = shaped(None, loss=0.3)
     check(journal, 9.5, 12.0, n1_n3=figures(received=281))
     check(journal, 19.0, 21.0, n1_n3=figures(received=281))
     assert fault(journal)[0].effective is None
 
 
-def test_another_trials_measurement_is_not_ours():
+def test_measurement_for_another_occurrence_is_ignored():
     journal = shaped(None, loss=0.3)
     check(journal, 12.0, 14.0, trial="other", n1_n3=figures(received=281))
     assert fault(journal)[0].effective is None
 
 
-def test_rules_that_disappeared_disprove_it():
+def test_lapsed_qdisc_disproves_the_fault():
     journal = shaped(figures(received=281), figures(), loss=0.3)
     journal.add("lapsed", 16.0, **{"what": "links", "from": 15.0, "to": 16.0, "detail": "no qdisc at n1"})
     found, _ = fault(journal)
@@ -313,7 +313,7 @@ def test_rules_that_disappeared_disprove_it():
     assert found.reason == "links in the kernel: missing from 10.00 s to 11.00 s (no qdisc at n1)"
 
 
-def test_a_node_that_escaped_for_longer_than_it_takes_to_follow_disproves_it():
+def test_long_injection_lag_on_a_replaced_node_disproves_the_fault():
     journal = shaped(figures(received=281), figures(), loss=0.3)
     journal.add("place", 15.0, node="n3", addresses=[], pids=[5], netns=1, why="replaced", leaked_s=0.4)
     found, _ = fault(journal)
@@ -325,7 +325,7 @@ def test_a_node_that_escaped_for_longer_than_it_takes_to_follow_disproves_it():
     assert found.reason == "fault reapplied to n3: escaped 'bad' from 10.50 s to 12.00 s"
 
 
-def test_a_strangers_move_is_nothing_to_the_fault():
+def test_node_replaced_before_the_fault_does_not_affect_its_evidence():
     journal = shaped(figures(received=281), figures(), loss=0.3)
     journal.step("other", "kill", 25.0, 26.0, targets=["n2"], claims=())
     journal.add("place", 9.0, node="n3", why="replaced", leaked_s=5.0)
@@ -333,14 +333,14 @@ def test_a_strangers_move_is_nothing_to_the_fault():
 
 
 @given(st.integers(0, 300), st.integers(1, 300))
-def test_an_interval_holds_what_was_counted(count, of):
+def test_confidence_interval_contains_the_observed_proportion(count, of):
     count = min(count, of)
     low, high = confidence_interval(count, of)
     assert 0 <= low <= count / of <= high <= 1
     assert confidence_interval(count, of, 0.9)[1] <= high
 
 
-def test_intervals_are_those_of_the_tables():
+def test_confidence_intervals_match_reference_values():
     assert confidence_interval(0, 400) == (0.0, pytest.approx(0.013158, abs=1e-6))
     assert confidence_interval(120, 400) == (
         pytest.approx(0.242432, abs=1e-6),
