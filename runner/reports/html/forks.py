@@ -26,18 +26,24 @@ class ForkTracker:
 
         Nodes that report no head are omitted.
         """
-        tips = {
-            name: point_of(node.facts["head"])
+        heads = {
+            name: head
             for name, node in nodes.items()
-            if node.answers and is_point(node.facts.get("head"))
+            if node.answers and is_point(head := node.facts.get("head"))
         }
         ledger = memory.ledgers.get("head")
-        if not tips or ledger is None:
+        if not heads or ledger is None:
             return {}
-        if not ledger.forked or len(set(tips.values())) == 1:
-            found = self._assign_ids([list(tips)])
-        else:
-            found = self._split_forks(tips, ledger, memory.looked[0])
+        reported = list(heads.values())
+        if ledger.forked and reported.count(reported[0]) < len(reported):
+            tips = {name: point_of(head) for name, head in heads.items()}
+            if len(set(tips.values())) > 1:
+                found = self._split_forks(tips, ledger, memory.looked[0])
+                self._last.update({name: chain for name, chain in found.items() if chain is not None})
+                return found
+        if len(chains := set(map(self._last.get, heads))) == 1 and None not in chains:
+            return dict.fromkeys(heads, chains.pop())
+        found = self._assign_ids([list(heads)])
         self._last.update({name: chain for name, chain in found.items() if chain is not None})
         return found
 

@@ -22,6 +22,8 @@ _LABELLED_SECRET = re.compile(
     re.IGNORECASE,
 )
 """Nodes have secrets that Seatrial does not know, and reports get shared."""
+_SECRET_HINT = re.compile("passw|secret|token|key|authorization|://")
+"""A much faster test for the lines that ``_LABELLED_SECRET`` can match, in lower case."""
 _COMPARED_CHARS = 200
 """The journal truncates the lines that it quotes."""
 
@@ -90,9 +92,10 @@ class NodeLogs:
 def printable(line: str) -> str:
     """Redact and truncate a log line, and remove its control characters."""
     line = clean(line[: 2 * MAX_LINE_CHARS]).rstrip()
-    return _LABELLED_SECRET.sub(rf"\1{MASK}", REGISTRY.text(line, MAX_LINE_CHARS)) + (
-        "…" if len(line) > MAX_LINE_CHARS else ""
-    )
+    text = REGISTRY.text(line, MAX_LINE_CHARS)
+    if not text.isascii() or _SECRET_HINT.search(text.lower()):
+        text = _LABELLED_SECRET.sub(rf"\1{MASK}", text)
+    return text + ("…" if len(line) > MAX_LINE_CHARS else "")
 
 
 def _ranges(size: int, limit: int, centres: Sequence[int]) -> list[tuple[int, int]]:

@@ -132,13 +132,13 @@ def _most_relevant(lines: Sequence[Line], examples: set[Line], focus: Focus) -> 
     """Keep the examples and the lines closest to the violation or the fault, favouring failing nodes."""
 
     def distance(i: int) -> float:
-        line = lines[i]
-        if first.get(line) == i:
+        if i in pinned:
             return -1.0
-        seconds = min(abs(line.t - t) for t in (focus.at_s, focus.fault_s, focus.healed_s))
-        return seconds / weight if line.node in focus.nodes else seconds
+        t, node, _ = lines[i]
+        seconds = min(abs(t - focus.at_s), abs(t - focus.fault_s), abs(t - focus.healed_s))
+        return seconds / weight if node in focus.nodes else seconds
 
-    first = {line: i for i, line in enumerate(lines) if line in examples}
+    pinned = set({line: i for i, line in enumerate(lines) if line in examples}.values())
     weight = len({line.node for line in lines})
     return [lines[i] for i in sorted(sorted(range(len(lines)), key=distance)[:MAX_LINES])]
 

@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from runner.judge.judge import index_of
+from runner.judge.judge import gc_disabled, index_of
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
 from runner.records.migration.verdicts import upgrade
@@ -42,6 +42,7 @@ TONES = {True: "held", False: "violated", None: "unknown"}
 """CSS classes for evidence that agrees, disagrees or was not measured."""
 
 
+@gc_disabled()
 def render_run_report(
     scenario: Scenario, journal: Iterable[Event], verdict: Mapping[str, Any], folder: str
 ) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from typing import Any
 
 from faults.bounds import is_point
@@ -66,6 +67,7 @@ class Recording:
         self._cuts: object = None
         self._chains = defaultdict[str, ForkTracker](ForkTracker)
         self._at = -1
+        self._skews: dict[str, Any] = {}
 
     def add_snapshot(self, at: int, snapshot: Snapshot, history: History) -> None:
         """Add a snapshot to the time bucket ``at``."""
@@ -78,25 +80,28 @@ class Recording:
             nodes = (
                 {n: seen for n, seen in snapshot.nodes.items() if n in members} if members else snapshot.nodes
             )
-            for node, chain in self._chains[layer].assign(nodes, memory).items():
-                self.chain.record(at, node, chain)
+            self.chain.record_all(at, self._chains[layer].assign(nodes, memory))
         self._record_edges(
             at, {"overlay": snapshot.overlay, "sockets": snapshot.sockets}, history.roster.helpers
         )
         self._record_partitions(at, snapshot)
 
     def _nodes(self, at: int, nodes: Mapping[str, NodeView], asked: Mapping[str, Track]) -> None:
-        fresh, self._at = at != self._at, at
-        for name, node in nodes.items():
-            state = _state(node)
-            if fresh or state > int(self.state.latest(name) or 0):
-                self.state.record(at, name, state)
-            facts = node.facts if node.answers else {}
-            self.height.record(at, name, _height(facts))
-            error = facts.get("clock_error")
-            self.clock.record(at, name, round(error, 2) if isinstance(error, int | float) else None)
-            for fact, track in asked.items():
-                track.record(at, name, _track_value(facts.get(fact), track))
+        # One comprehension per track, because this runs for every node in every sample.
+        states = {name: _state(node.status, node.answers) for name, node in nodes.items()}
+        if at == self._at:
+            states = {name: max(state, int(self.state.latest(name) or 0)) for name, state in states.items()}
+        self._at = at
+        self.state.record_all(at, states)
+        facts = [(name, node.facts if node.answers else {}) for name, node in nodes.items()]
+        heights = {n: h if type(h := of.get("height")) is int else _height(of) for n, of in facts}
+        self.height.record_all(at, heights)
+        if (skews := {name: of.get("clock_error") for name, of in facts}) != self._skews:
+            self._skews = skews
+            rounded = {n: round(s, 2) if isinstance(s, int | float) else None for n, s in skews.items()}
+            self.clock.record_all(at, rounded)
+        for fact, track in asked.items():
+            track.record_all(at, {name: _track_value(of.get(fact), track) for name, of in facts})
 
     def _record_crashes(self, at: int, snapshot: Snapshot, history: History) -> None:
         processes = history.memory.processes
@@ -156,8 +161,7 @@ class Recording:
         for i, members in enumerate(blocks):
             others = sum(len(blocks[j]) - (i == j) for j in range(len(blocks)) if frozenset((i, j)) in apart)
             lost.update(dict.fromkeys(members & lost.keys(), others))
-        for name, number in lost.items():
-            self.cut.record(at, name, number)
+        self.cut.record_all(at, lost)
 
     def tracks(self) -> list[Track]:
         """Return the per-node time series that have data, starting with the node states."""
@@ -186,10 +190,12 @@ def record(
     Raises JournalError.
     """
     asked = required_facts(scenario)
-    history = History(account, asked, groups=declarations(scenario.network))
     names = tuple(node.name for node in account.nodes)
     facts = tuple(fact for fact in dict.fromkeys([*violated, *sorted(asked)]) if fact not in _CHAIN)
     computed = tuple(fact for fact in facts if fact in violated and fact in COMPUTED_FACTS)
+    # Tracks come from snapshots. Only forks, derived facts and violations need a fact's history.
+    kept = asked if computed else asked & {"height", "head", *violated}
+    history = History(account, kept, groups=declarations(scenario.network))
     recording = Recording(names, facts, computed, conflicts or {})
     each, seen = max(1, -(-len(account.samples) // MAX_BUCKETS)), 0
     for event in journal:
@@ -222,12 +228,13 @@ def _membership(roster: Roster) -> dict[str, Any]:
     }
 
 
-def _state(node: NodeView) -> int:
-    if node.status != "running":
-        return STATES.index(node.status) if node.status in STATES else STATES.index("down")
-    if node.answers is None:
+@cache
+def _state(status: str, answers: bool | None) -> int:
+    if status != "running":
+        return STATES.index(status) if status in STATES else STATES.index("down")
+    if answers is None:
         return STATES.index("not observed")
-    return STATES.index("up" if node.answers else "silent")
+    return STATES.index("up" if answers else "silent")
 
 
 def _height(facts: Mapping[str, Any]) -> Value:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -28,14 +28,24 @@ class Track:
 
     def record(self, at: int, node: str, value: Value) -> None:
         """Record a node's value; the last value for a sample index wins."""
-        if self._now.get(node) == value:
+        self.record_all(at, {node: value})
+
+    def record_all(self, at: int, values: Mapping[str, Value]) -> None:
+        """Record the values of several nodes."""
+        now, known = self._now, self._changes
+        if values == now:
             return
-        self._now[node] = value
-        changes = self._changes.setdefault(node, [])
-        if changes and changes[-2] == at:
-            changes[-1] = value
-        else:
-            changes += (at, value)
+        for node, value in values.items():
+            if now.get(node) == value:
+                continue
+            changes = known.get(node)
+            if changes is None:
+                known[node] = [at, value]
+            elif changes[-2] == at:
+                changes[-1] = value
+            else:
+                changes += (at, value)
+        now.update(values)
 
     def latest(self, node: str) -> Value:
         """Return the node's latest value."""
@@ -49,15 +59,13 @@ class Track:
         thousandths (``per``).
         """
         texts: dict[str, int] = {}
-        found = [v for changes in self._changes.values() for v in changes[1::2] if v is not None]
-        per = (
-            MILLI if self.kind == "number" and any(isinstance(v, float) and v != int(v) for v in found) else 1
-        )
-        rows: dict[tuple[Any, ...], int] = {}
-        of = []
-        for node in nodes:
+        distinct: dict[tuple[Any, ...], int] = {}
+        of = [distinct.setdefault(tuple(self._changes.get(node, ())), len(distinct)) for node in nodes]
+        has_fractions = any(isinstance(v, float) and v != int(v) for row in distinct for v in row[1::2])
+        per = MILLI if self.kind == "number" and has_fractions else 1
+        rows = []
+        for changes in distinct:
             row, last, before = [], 0, 0
-            changes = self._changes.get(node, ())
             for at, value in zip(changes[::2], changes[1::2], strict=True):
                 row.append(at - last)
                 last = at
@@ -71,6 +79,6 @@ class Track:
                 )
                 row.append(number - before)
                 before = number
-            of.append(rows.setdefault(tuple(row), len(rows)))
+            rows.append(row)
         out = {"key": self.key, "label": self.label, "kind": self.kind, "unit": self.unit}
-        return {**out, "per": per, "texts": list(texts), "rows": list(rows), "of": of}
+        return {**out, "per": per, "texts": list(texts), "rows": rows, "of": of}
