@@ -25,7 +25,8 @@ def cells(group: Group, metric: Metric) -> tuple[str, ...]:
     if found is None:
         return trials, "–", "–", "–", "–"
     median, low, high, worst = (_format(metric, found, key) for key in ("median", "low", "high", "worst"))
-    return trials, median, f"{low} to {high}" if measured > 1 else "–", worst, str(found["censored"] or "–")
+    interval = "–" if measured == 1 else low if found["low"] is None else f"{low} to {high}"
+    return trials, median, interval, worst, str(found["censored"] or "–")
 
 
 def _format(metric: Metric, found: Estimate, key: str) -> str:
