@@ -37,7 +37,7 @@ def _causes(track: Track, result: Resolution) -> list[Cause]:
     details = found.causes or (Cause(kind="" if found.silent_since is None else "unresponsive"),)
     subjects = [subject(leaf) for leaf in leaves(track.that)]
     return [
-        replace(one, condition=of.condition, fact=of.fact, pattern=of.pattern)
+        replace(one, condition=of.condition, fact=of.fact, pattern=of.pattern, reason=found.reason)
         for of in subjects
         for one in details
     ]

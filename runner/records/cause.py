@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Literal
 
 BOUND = "bound"
@@ -27,6 +27,8 @@ class Cause:
     """The workload request that the reason describes."""
     output: str = ""
     """The line that a crashed node printed."""
+    reason: str = field(default="", compare=False, repr=False)
+    """This condition's part of the expectation's reason; set by the judge."""
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> Cause:

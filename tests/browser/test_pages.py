@@ -6,10 +6,14 @@ import tarfile
 
 import pytest
 
+from runner.campaigns.run_discovery import FoundRuns, RunRecord
+from runner.campaigns.summary import summarize
 from runner.records.log_times import Growth, write_log_times
+from runner.reports.html.campaign import render_runs_report
 from runner.reports.html.run import render_run_report
 from runner.scenario import load
 from tests.released.test_released import HERE, RUNS
+from tests.runner.campaigns.test_measurements import verdict as measured
 
 HOSTILE = "</script><img src=x onerror=\"document.title='taken'\">"
 
@@ -174,3 +178,29 @@ def test_dragging_zooms_and_a_link_restores_the_view(opened):
     assert texts(page, ".failure .ticks span, #moment") == zoomed
     page.find_element("id", "reset").click()
     assert texts(page, ".failure .ticks span") == whole
+
+
+@pytest.mark.parametrize("report", ["trial", "sweep"])
+def test_a_report_fits_a_phone(opened, browser, tmp_path, report):
+    browser.execute_cdp_cmd(
+        "Emulation.setDeviceMetricsOverride",
+        {"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": False},
+    )
+    try:
+        if report == "trial":
+            opened("devnet-halves-forgets-peers")
+        else:
+            runs = [
+                RunRecord(tmp_path / f"{loss}-{reach}", measured(reach=reach), {"loss": loss}, {}, {})
+                for loss in ("0%", "50%")
+                for reach in (0.1234, 1.5, None)
+            ]
+            (tmp_path / "sweep.html").write_text(render_runs_report(summarize(FoundRuns(runs)), tmp_path))
+            browser.get((tmp_path / "sweep.html").as_uri())
+            assert browser.find_element("css selector", "header + * img").size["width"] > 300
+        overflowing = """return [document.documentElement, ...document.querySelectorAll(".wide")]
+            .filter(e => e.checkVisibility() && e.scrollWidth > e.clientWidth)
+            .map(e => e.innerText.slice(0, 60))"""
+        assert browser.execute_script(overflowing) == []
+    finally:
+        browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})

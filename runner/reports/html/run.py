@@ -11,9 +11,11 @@ from typing import Any
 from runner.judge.judge import gc_disabled, index_of
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
+from runner.records.cause import Cause
 from runner.records.migration.verdicts import upgrade
 from runner.reports import blind_spots
 from runner.reports.formatting import count, format_duration, format_names, format_timestamp
+from runner.reports.html.conditions import FaultSettings, failed_conditions, parameters
 from runner.reports.html.dot_plot import MAX_NAMES, dot_plots
 from runner.reports.html.log_reading import NodeLogs
 from runner.reports.html.merged_logs import Focus, merge_logs
@@ -51,9 +53,9 @@ def render_run_report(
     prefixes = {name: load.prefix for name, load in index.loads.items()}
     verdict = upgrade(verdict, partial(subjects, scenario), prefixes)
     logs, facts = NodeLogs(Path(folder) / "logs"), violated_facts(scenario, verdict)
-    data = record(
-        scenario, logs.observe(journal), index, violated=facts, conflicts=conflict_heights(verdict, facts)
-    )
+    settings = FaultSettings(scenario)
+    events = settings.observe(logs.observe(journal))
+    data = record(scenario, events, index, violated=facts, conflicts=conflict_heights(verdict, facts))
     times, names = data["times"], data["names"]
     end = max([times[-1] if times else 1.0, *_fault_end_times(verdict)])
     scale = Scale(max(times[0] if times else 0.0, -BEFORE_S), max(end, 1.0))
@@ -73,6 +75,7 @@ def render_run_report(
         incidents=blind_spots.incident_lines(verdict),
         blind_spots=blind_spots.sections(verdict),
         about=_metadata(scenario, journal, verdict, times),
+        parameters=parameters(scenario),
         violations=violations,
         logs=merged,
         quoted=[merged["lines"][kind[0]] for kind in merged["kinds"][:MAX_QUOTED_LINES]],
@@ -87,7 +90,7 @@ def render_run_report(
         recording_graph=data["graph"],
         folder=folder,
         recording=pack_data(data),
-        **_tables(verdict, index),
+        **_tables(verdict, index, settings),
     )
 
 
@@ -117,7 +120,7 @@ def _focus(
     )
 
 
-def _tables(verdict: Mapping[str, Any], index: JournalIndex) -> dict[str, Any]:
+def _tables(verdict: Mapping[str, Any], index: JournalIndex, settings: FaultSettings) -> dict[str, Any]:
     """Return the template values for the sections below the timeline."""
     faults = verdict.get("faults", ())
     recoveries, ticks = dot_plots(_recoveries(verdict))
@@ -133,7 +136,8 @@ def _tables(verdict: Mapping[str, Any], index: JournalIndex) -> dict[str, Any]:
         "spreads": recoveries,
         "recovery_ticks": ticks,
         "recovery": recovery_by_group(verdict),
-        "faults": [_fault(f) for f in faults],
+        "faults": [_fault(f, settings.describe(f["name"])) for f in faults],
+        "failed_conditions": failed_conditions,
         "propagation_rows": propagation_rows,
         "propagation_note": propagation_note,
         "peer_summary": format_peer_comparison,
@@ -184,6 +188,7 @@ def _expectation(one: Mapping[str, Any]) -> dict[str, Any]:
         "recovered": format_duration(one.get("recovery_s")),
         "within": format_duration(one.get("within_s")),
         "reason": one.get("reason", ""),
+        "causes": [*map(Cause.from_json, one.get("causes", ()))],
         "nodes": count(len(nodes), "node"),
         "groups": [
             {"verdict": g[0], "reason": g[1], "names": format_names(groups[g], MAX_NAMES)}
@@ -206,7 +211,7 @@ def _recoveries(verdict: Mapping[str, Any]) -> dict[str, dict[tuple[float, str],
     return found
 
 
-def _fault(one: Mapping[str, Any]) -> dict[str, Any]:
+def _fault(one: Mapping[str, Any], settings: Sequence[str]) -> dict[str, Any]:
     spans = one.get("intervals") or ()
     force, gone = evidence_cells(one)
     proved = one.get("effective") is True and one.get("healed") is not False
@@ -214,6 +219,7 @@ def _fault(one: Mapping[str, Any]) -> dict[str, Any]:
     return {
         "name": one["name"],
         "kind": one["kind"] + (f", {len(spans)} times" if len(spans) > 1 else ""),
+        "settings": settings,
         "hit": format_names(one.get("targets", ()), MAX_NAMES),
         "force": force[0],
         "gone": gone[0],

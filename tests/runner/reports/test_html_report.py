@@ -16,7 +16,7 @@ from runner.reports.html.campaign import render_gate_report
 from runner.reports.html.run import render_run_report
 from runner.reports.html.tracks import Track
 from runner.scenario import load
-from tests.builders.journals import Journal, World, expect, names, scenario
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
 from tests.builders.workload_events import Load
 from tests.released.test_released import HERE, RUNS
 
@@ -142,6 +142,38 @@ def test_untrusted_text_cannot_inject_html_or_scripts(stored):
     assert not any(tag == "img" or name.startswith("on") for tag, attrs in tags for name in attrs)
     assert "\u202e" not in page
     assert "default-src 'none'" in page
+
+
+def test_parameters_and_fault_settings_are_shown():
+    given = load("""seatrial: 1
+parameters: {loss: 30%, tag: 1.10, note: "<img src=x> password=hunter2"}
+network: {driver: local, nodes: {count: 2, run: [node], env: {TAG: $tag, NOTE: $note}}}
+timeline:
+  - {at: 1s, for: 4s, link: {loss: $loss, delay: 50ms}, name: lossy}
+  - {at: 9s, for: 2s, clock: {offset: -5s..+5s}, name: skew}
+""").scenario
+    journal = Journal(World(names(2)), until=30.0).step("lossy", "link", 6, 10, claims=("shaped",))
+    events = journal.step("skew", "clock", 14, 16, targets=["n1"], claims=()).events()
+    next(e for e in events if e.get("step") == "skew")["draws"] = {"offset": {"n1": 3.25}}
+    page = render_run_report(given, events, judge(given, events).to_json(), "runs/x")
+    for text in ("loss=30%", "tag=1.10", "loss: 30%", "delay: 50ms", "for 4s", "offset +3.25s"):
+        assert text in page
+    assert "<img" not in page
+    assert "hunter2" not in page
+
+
+@pytest.mark.parametrize("window", [{"phase": "always"}, {"phase": "after", "of": "split", "within": "10s"}])
+def test_each_failed_condition_is_one_list_item(window):
+    def facts(t, node):
+        return chain(min(t, 20) if node == "n3" else t, "ab" if node == "n2" else "ef", since=10)
+
+    journal = Journal(World(names(4), facts=facts), until=60.0).split(15, 25, [["n1", "n2"], ["n3", "n4"]])
+    options = dict(window)
+    given = scenario(expect(options.pop("phase"), {"no_conflict": "finalized"}, "lag <= 3", **options))
+    page = render_run_report(given, journal.events(), judge(given, journal.events()).to_json(), "runs/x")
+    listed = re.search(r'class="violation">.*?<ul class="reasons">(.*?)</ul>', page, re.S)[1]
+    fork, lag = re.findall("<li>(.*?)</li>", listed)
+    assert ("; n2 has" in fork, "lag" in fork, "lag" in lag) == (True, False, True)
 
 
 def test_gate_report_links_to_its_trial_reports():

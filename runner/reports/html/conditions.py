@@ -1,0 +1,77 @@
+"""The conditions of a trial, for its report: parameters, fault settings and the conditions that failed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import pairwise
+from typing import Any
+
+from faults.fault import Chosen
+from runner.judge.state.occurrences import Event
+from runner.plan import descriptions
+from runner.records.cause import Cause
+from runner.reports.formatting import truncate
+from runner.reports.html.log_reading import printable
+from runner.scenario.model import Scenario
+from runner.scenario.parameters import format_scalar
+from runner.scenario.validation import RESOLVED
+
+MAX_CHARS = 240
+PREFIX_CHARS = 20
+
+
+def parameters(scenario: Scenario) -> list[str]:
+    """Return ``name=value`` for each parameter, spelt as in the tables of a sweep."""
+    values = scenario.resolved.get(RESOLVED, {}).get("parameters") or {}
+    return [_shorten(f"{name}={format_scalar(value)}") for name, value in values.items()]
+
+
+def failed_conditions(reason: str, causes: Iterable[Cause]) -> tuple[str, list[str]]:
+    """Split an expectation's reason into a common introduction and one item per condition that failed.
+
+    A condition's own reason may have semicolons, so only those in front of one separate items.
+    """
+    # A count at the end of a cause's reason may be of an earlier time, so its beginning is enough.
+    own = (one.reason if one.reason in reason else one.reason[:PREFIX_CHARS] for one in causes)
+    starts = sorted({reason.index(text) for text in own if text and text in reason})
+    cuts = [cut for a, b in pairwise(starts) if (cut := reason.rfind("; ", a, b)) >= 0]
+    if not cuts:
+        return reason, []
+    is_shared = all(cut + 2 in starts for cut in cuts)  # otherwise each item has its own time
+    first = starts[0] if is_shared else 0
+    bounds = zip([first, *(cut + 2 for cut in cuts)], [*cuts, len(reason)], strict=True)
+    return reason[:first].rstrip(), [reason[start:end] for start, end in bounds]
+
+
+class FaultSettings:
+    """Describes each fault occurrence. Pass the journal through ``observe`` first."""
+
+    def __init__(self, scenario: Scenario) -> None:
+        self._steps = {step.name: step for step in scenario.timeline}
+        self._events: dict[str, Mapping[str, Any]] = {}
+
+    def observe(self, journal: Iterable[Event]) -> Iterator[Event]:
+        """Yield the journal's events, noting each occurrence's step and random values."""
+        for event in journal:
+            if event["event"] == "step":
+                self._events[str(event.get("trial") or event.get("step"))] = event
+            yield event
+
+    def describe(self, name: str) -> list[str]:
+        """Return an occurrence's settings, the values chosen for it, and its timing.
+
+        The result is empty for a fault that was injected by hand, which is not in the scenario.
+        """
+        event = self._events.get(name, {})
+        step = self._steps.get(event.get("step", name))
+        if step is None or step.fault.kind != event.get("kind", step.fault.kind):
+            return []
+        chosen = descriptions.describe_random_values(Chosen((), draws=event.get("draws") or {}))
+        lines = [descriptions.describe_fault(step.fault).removeprefix(step.fault.kind).strip()]
+        lines += chosen or descriptions.describe_ranges(step.fault)
+        lines += [f"for {step.lasting}"] if step.lasting is not None else []
+        return [_shorten(line) for line in (*lines, *descriptions.describe_modifiers(step)) if line]
+
+
+def _shorten(text: str) -> str:
+    return truncate(printable(text), MAX_CHARS)
