@@ -3,7 +3,9 @@
 The run lasts five minutes and has 1000 nodes (see ``--nodes``). Each logs a line per sample, and all violate
 an expectation.
 
-Needs no root. Targets: under 10 MB, and loaded in 2 s.
+The run has a stored verdict, as real runs do, so the time of the report includes no judging.
+
+Needs no root. Targets: at most twice the time of judging, under 10 MB, and loaded in 2 s.
 """
 
 from __future__ import annotations
@@ -11,11 +13,13 @@ from __future__ import annotations
 import argparse
 import random
 import shutil
+import subprocess
+import sys
 import tempfile
 import time
 from pathlib import Path
 
-from bench_journal import EVERY_S, SAMPLES, cost, write_run
+from bench_journal import EVERY_S, ROOT, SAMPLES, cost, write_run
 
 from runner.records.log_times import Growth, write_log_times
 
@@ -67,10 +71,16 @@ def main() -> None:
         write_run(run, options.nodes)
         judged, _ = cost("-m", "runner.cli.main", "judge", str(run), "--json")
         add_logs_and_violation(run, options.nodes)
+        with (Path(made) / "verdict.json").open("w") as verdict:
+            judge = [sys.executable, "-m", "runner.cli.main", "judge", str(run), "--json"]
+            if subprocess.call(judge, stdout=verdict, cwd=ROOT) != 1:
+                raise SystemExit("the run is not violated")
+        shutil.move(verdict.name, run)
         cpu_s, peak = cost("-m", "runner.cli.main", "report", str(run))
         page = run / "report.html"
         print(f"{options.nodes} nodes: {page.stat().st_size / 1e6:.2f} MB")
         print(f"  made in   {cpu_s:5.1f} s of processor time, {peak:.0f} MB; judged in {judged:.1f} s")
+        print(f"  ratio     {cpu_s / judged:5.1f}")
         if shutil.which("chromedriver"):
             print(f"  shown in  {shown_s(page):5.1f} s")
 

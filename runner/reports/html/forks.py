@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Any
 
 from faults.bounds import is_point
 from runner.predicates.block_ledger import Ledger, point_of
@@ -26,7 +27,7 @@ class ForkTracker:
 
         Nodes that report no head are omitted.
         """
-        heads = {
+        heads: dict[str, Any] = {
             name: head
             for name, node in nodes.items()
             if node.answers and is_point(head := node.facts.get("head"))
