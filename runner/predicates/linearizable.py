@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
+from collections import defaultdict
 from collections.abc import Iterator
 from itertools import pairwise
 from math import inf
 from typing import ClassVar
 
-from faults.agent.workload.register_operations import OK, READ
+from faults.agent.workload.register_operations import OK, READ, origin
 from runner.predicates import workload_coverage as rules
 from runner.predicates.evidence import Coverage, Evidence, Gap
 from runner.predicates.share import names
@@ -25,6 +26,8 @@ LISTED = 8
 """The most operations of an anomaly that a reason lists."""
 READ_TURNS = 2
 """The number of its reads that a node may fail, in addition to the resolution."""
+ENOUGH_READS = 30
+"""Among this many reads at a node, some must return a value that was written at another node."""
 PROBLEMS = {
     "order": "no order of these operations is valid",
     "lost_update": "two compare-and-sets replaced the same value",
@@ -91,7 +94,7 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
             Coverage("nodes", len(load.streams) - len(unread), len(load.streams), minimum=0),
             *rules.per_fault("successful operations", during),
         ),
-        gaps=(*_failed_controls(load, history), *_silences(load, done, view)),
+        gaps=(*_failed_controls(load, history), *_unshared(load, done), *_silences(load, done, view)),
         caveats=tuple(caveats),
         distance=0.0,
         unit="keys",
@@ -123,6 +126,22 @@ def _failed_controls(load: WorkloadHistory, history: RegisterHistory) -> Iterato
     if 2 * history.clock_error_s > RESOLUTION_S:
         text = f"the hosts' clocks are only known to agree within {2 * history.clock_error_s:.1f} s"
         yield Gap(text, "run Seatrial closer to the hosts, or limit 'to' to the nodes of one host")
+
+
+def _unshared(load: WorkloadHistory, done: list[Operation]) -> Iterator[Gap]:
+    """Yield the nodes that never returned another node's write.
+
+    If responses are slow enough, all operations overlap, and even separate stores are linearizable.
+    """
+    writers = {one.node for one in done if one.kind != READ}
+    sources: dict[str, list[str | None]] = defaultdict(list)
+    for one in done:
+        if one.kind == READ and (source := origin(one.value or "")):
+            sources[one.node].append(load.nodes.get(source[0]))
+    for node, own in sources.items():
+        if writers - {node} and len(own) >= ENOUGH_READS and set(own) == {node}:
+            remedy = "check that the nodes share one store; if responses are slow, lower the 'rate'"
+            yield Gap(f"{node} never returned a value that was written at another node", remedy)
 
 
 def _silences(load: WorkloadHistory, done: list[Operation], view: View) -> Iterator[Gap]:

@@ -19,12 +19,14 @@ def test_a_program_serves_the_registers(trial, tmp_path, folder, code):
     file.write_text(f"""
 seatrial: 1
 network: {{driver: local, nodes: {{count: 2, run: [sleep, '600']}}}}
-workload: {{send: {{program: [{sys.executable}, {STORE}, {tmp_path}/{folder}]}}, register: {{}}, rate: 100/s}}
+workload: {{send: {{program: [{sys.executable}, {STORE}, {tmp_path}/{folder}]}}, register: {{}}, rate: 40/s}}
 timeline: [{{at: 1s, for: 1s, pause: n2}}]
-expect: [{{always: linearizable}}]
+expect:
+  - {{before: faults, hold: 2s, that: {{serves: {{latency: 100ms}}}}}}
+  - {{always: linearizable}}
 """)
     live = trial(file, "--json", "--allow-exec")
-    ended = live.end(60)
+    ended = live.end(100)
     assert ended.code == code, str(ended)
     assert ("non-linearizable key" in (live.directory / "report.html").read_text()) == bool(code)
     exported = seatrial("export", str(live.directory))

@@ -150,6 +150,17 @@ def test_clock_error_between_hosts_widens_the_intervals(ahead_s, error_s, change
     assert verdict != "held" or "600.0 ms" in found.caveats[0]
 
 
+def test_slow_responses_do_not_hide_a_separate_store():
+    def slow(node, t, row):
+        return [*row[:4], row[4] + 99_000_000, *row[5:]]
+
+    def separate(node, t, row):
+        is_own = (node, row[1]) == ("n4", "read")
+        return slow(node, t, [*row[:6], "s3n1"] if is_own else row)
+
+    assert [always(recorded(change)).verdict for change in (slow, separate)] == ["held", "unknown"]
+
+
 def test_one_host_needs_no_offset():
     found = always(recorded(hosts=dict.fromkeys(N, ("a", 0.0, 0.5)), drift=0.4))
     assert (found.verdict, found.caveats) == ("held", ())
