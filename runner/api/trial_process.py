@@ -42,7 +42,7 @@ def _run(task: Mapping[str, Any], stop: Stop) -> dict[str, Any]:
     try:
         with open_exports((), task.get("events")) as exports:
             over = _run_trial(request, stop, [exports.feed] if exports else [])
-            if exports and "run" in over["document"]:
+            if exports and "run" in over.get("document", ()):
                 exports.emit_verdict(over["document"])
             return over
     except SeatrialError as error:
@@ -67,19 +67,21 @@ def _run_trial(request: TrialRequest, stop: Stop, listeners: list[Listener]) -> 
         if request.verbose:
             listeners.append(stack.enter_context(diagnostic_log(scenario, out)))
         outcome = run_scenario(scenario, out=out, options=request.options, listener=listen, stop=stop)
-    if request.options.led and outcome.directory:  # the caller has added steps and expectations
-        scenario = load(RunDirectory(outcome.directory).scenario).scenario or scenario
-    result = complete_trial(scenario.name, scenario, outcome, warn=lambda text: emit(note=text))
     verdict = outcome.verdict
-    return {
-        "exit_code": result.exit_code,
-        "message": result.message,
+    over = {
+        "exit_code": outcome.exit_code,
+        "message": outcome.message,
         "problems": outcome.problems,
         "verdict": verdict.verdict if verdict else None,
         "reasons": verdict.reasons if verdict else (),
         **({"faults": fault_summary(verdict.faults)} if verdict and not verdict.expectations else {}),
-        "document": result.verdict or placeholder_verdict(result),
     }
+    if not request.reports:
+        return over
+    if request.options.led and outcome.directory:  # the caller has added steps and expectations
+        scenario = load(RunDirectory(outcome.directory).scenario).scenario or scenario
+    result = complete_trial(scenario.name, scenario, outcome, warn=lambda text: emit(note=text))
+    return {**over, "document": result.verdict or placeholder_verdict(result)}
 
 
 def _load(request: TrialRequest) -> Scenario:

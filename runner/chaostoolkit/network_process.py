@@ -22,7 +22,7 @@ class NetworkProcess(RunProcess):
     def __init__(self, scenario: Mapping[str, Any], out: str) -> None:
         # 'chaos run' already executes arbitrary code from the same experiment.
         options = RunOptions(keep="always", led=True, allow_exec=True)
-        trial = TrialRequest(scenario, out, options, label="the experiment")
+        trial = TrialRequest(scenario, out, options, label="the experiment", reports=False)
         super().__init__(CHILD, {**trial.to_json(), "orphaned": GONE})
 
     def close(self, why: str = "") -> Mapping[str, Any]:
@@ -40,7 +40,7 @@ class NetworkProcess(RunProcess):
         if not self.wait(END_WITHIN_S):
             self._process.kill()  # the agent heals by itself
             self._process.wait()
-        return {key: value for key, value in self.over.items() if key != "document"}
+        return self.over
 
 
 def main() -> None:

@@ -26,6 +26,7 @@ class TrialRequest:
     """What messages call a scenario that is given as data."""
     network_only: bool = False
     """Whether to ignore the timeline, and to accept a network file instead of a scenario."""
+    reports: bool = True
     progress: bool = False
     verbose: bool = False
 
