@@ -9,6 +9,14 @@ from typing import Any
 from runner.records import exit_codes
 from runner.reports.formatting import clean
 
+_ARGUMENTS = {
+    "--allow-exec": "allow_exec=True",
+    "--sweep NAME=VALUE,VALUE": "values={NAME: [VALUE, VALUE]}",
+    "--sweep ": "values for ",
+    "with --out": "with out=",
+}
+"""Flags in messages, and their Python spelling. ``reasons`` keeps the flags for the command line."""
+
 
 class SeatrialError(Exception):
     """The base of all exceptions. ``folder`` is the run directory, if there is one.
@@ -27,7 +35,10 @@ class SeatrialError(Exception):
 
     def __str__(self) -> str:
         where = [f"run directory: {self.folder}"] if self.folder else []
-        return "\n".join(map(clean, [*self.reasons, *where])).replace("--allow-exec", "allow_exec=True")
+        text = "\n".join(map(clean, [*self.reasons, *where]))
+        for flag, argument in _ARGUMENTS.items():
+            text = text.replace(flag, argument)
+        return text
 
 
 class InputError(SeatrialError, ValueError):

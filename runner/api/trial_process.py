@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import atexit
 import gc
+import select
 from collections.abc import Mapping
 from contextlib import ExitStack
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -116,6 +118,16 @@ def _load(request: TrialRequest) -> Scenario:
     return scenario
 
 
+def _warm_up() -> None:
+    """Use the wait for a request to load what a trial would load on demand, until the request arrives."""
+    for name in ("networks.local", "chaostoolkit.journal", "reports.junit", "reports.html.run"):
+        if select.select([0], [], [], 0)[0]:
+            return
+        import_module(f"runner.{name}")
+    import_module("runner.reports.html.rendering").compile_templates("run.html", "frame.html")
+
+
 if __name__ == "__main__":
+    _warm_up()
     atexit.register(gc.freeze)  # skips a full garbage collection at shutdown
     serve(_run, orphaned="the Python process that started the run has ended")

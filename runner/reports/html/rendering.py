@@ -38,6 +38,12 @@ def pack_data(data: Any) -> str:
     return base64.b64encode(gzip.compress(text.encode("utf-8", "replace"), mtime=0)).decode()
 
 
+def compile_templates(*names: str) -> None:
+    """Compile templates before their first use."""
+    for name in names:
+        _environment().get_template(name)
+
+
 @cache
 def _environment() -> Environment:
     return Environment(

@@ -95,8 +95,9 @@ def test_a_sweep_takes_python_values_and_has_tables(project):
     ],
 )
 def test_invalid_arguments_start_nothing(project, arguments):
-    with pytest.raises(seatrial.InputError):
+    with pytest.raises(seatrial.InputError) as raised:
         seatrial.sweep("s.yaml", **{"values": {"a": [1]}, **arguments})
+    assert "--sweep" not in str(raised.value)
     assert not (project.path / "runs").exists()
 
 
