@@ -17,7 +17,15 @@ from runner.reports.formatting import format_duration
 from runner.reports.parameter_values import Factor, factor, varied_factors
 from runner.reports.plot_axes import XAxis, x_axis
 from runner.reports.plot_panel import CHAR_WIDTH, LEFT, MAX_SERIES, RIGHT, Cell, Drawing, Panel, Row, draw
-from runner.reports.quantities import Estimate, Metric, estimates, percent, precision_notes, select
+from runner.reports.quantities import (
+    Estimate,
+    Metric,
+    estimates,
+    percent,
+    precision_notes,
+    recovery_notes,
+    select,
+)
 from runner.reports.svg_canvas import escape_svg
 from runner.reports.trials_table import label
 
@@ -59,8 +67,13 @@ def _layout(summary: Mapping[str, Any], quantities: Sequence[str]) -> _Figure:
     groups, metrics = _selection(summary, quantities)
     if len({g["scenario"] for g in groups}) > 1:
         return _side_by_side(groups, metrics)
-    has_pass_rate = not quantities and (not metrics or any(g["violated"] for g in groups))
-    return _over_parameter(groups, metrics, has_pass_rate=has_pass_rate)
+    return _over_parameter(groups, metrics, has_pass_rate=not quantities and _has_pass_rate(groups, metrics))
+
+
+def _has_pass_rate(groups: Sequence[Group], metrics: Sequence[Metric]) -> bool:
+    """Return whether the default plot shows the pass rate."""
+    is_informative = not metrics or any(g["violated"] for g in groups)
+    return is_informative and len({g["scenario"] for g in groups}) == 1
 
 
 def _selection(summary: Mapping[str, Any], quantities: Sequence[str]) -> tuple[list[Group], list[Metric]]:
@@ -159,6 +172,8 @@ def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) 
     ]
     if several := [one["confidence"] for _, one in found if one["trials"] > 1]:
         out[0] += f" with confidence intervals (at least {percent(min(several))})"
+    if not quantities and _has_pass_rate(groups, metrics):
+        out.append("The pass rate has 95% Wilson intervals")
     if censored := dict.fromkeys(m.quantity.censored for m, one in found if one["censored"]):
         out.append(f"Open triangles: {', or '.join(censored)}")
     trials = sorted({g["held"] + g["violated"] for g in groups} | {one["trials"] for _, one in found})
@@ -169,6 +184,7 @@ def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) 
     sampled = max(g["sampled_s"] for g in groups)
     if sampled and any(m.name == "recovery" for m in metrics):
         out.append(f"Sampling interval: {format_duration(sampled)}")
+        out += recovery_notes(groups)
     return ". ".join([*out, *precision_notes(groups, metrics)]) + "."
 
 

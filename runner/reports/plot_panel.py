@@ -125,7 +125,7 @@ def draw(
     top = roof + (STRIP if row.has_censored else 0)
     scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(row.uncensored(), bottom, top)
     on.text((left + right) / 2, y + 11, truncate(panel.title, int((right - left) / CHAR_WIDTH)))
-    for tick in scale.ticks():
+    for tick in scale.ticks() if row.uncensored() else ():
         on.line(left, scale.at(tick), right, scale.at(tick), FAINT, 'stroke-width=".6"')
         on.text(left - 5, scale.at(tick) + 3.5, f"{tick:g}" if tick < 1e5 else f"{tick / 1000:g}k", "end")
     if row.has_censored:

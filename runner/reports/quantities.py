@@ -153,3 +153,9 @@ def precision_notes(groups: Sequence[Group], metrics: Sequence[Metric]) -> list[
 def percent(confidence: float) -> str:
     """Format a confidence level without overstating it: 0.9375 is 93%."""
     return f"{math.floor(round(100 * confidence, 6))}%"
+
+
+def recovery_notes(groups: Sequence[Group]) -> list[str]:
+    """Warn that a check on propagation recovers later than the messages do."""
+    measured = {metric.name for group in groups for metric in estimates(group)}
+    return ["Recovery times of 'propagates' include its 'latency'"] * ({"recovery", "delivery"} <= measured)

@@ -9,7 +9,7 @@ from runner.reports import quantity_table
 from runner.reports.formatting import Paint, clean, count, format_duration, truncate
 from runner.reports.gate import escape_markdown
 from runner.reports.parameter_values import varied_factors
-from runner.reports.quantities import Metric, estimates, percent, precision_notes, select
+from runner.reports.quantities import Metric, estimates, percent, precision_notes, recovery_notes, select
 
 HEADING = ("trials", "held", "pass rate", "expectation", "recovered after", "never")
 MAX_SKIPPED = 8
@@ -156,6 +156,8 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
     if sampled and any(g["recoveries"] for g in groups):
         out.append(f"recovery times are accurate to the sampling interval, {format_duration(sampled)}")
     out += _quantity_notes(groups, _tabulated(summary, quantities))
+    if 0 < (empty := sum(not g["held"] + g["violated"] for g in groups)) < len(groups):
+        out.append(f"incomplete: {empty} of {len(groups)} combinations had no conclusive trial")
     if silent:
         out.append(f"inconclusive: {count(silent, 'trial')}, shown as +N and left out of all figures")
     return out
@@ -163,7 +165,9 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
 
 def _quantity_notes(groups: Sequence[Mapping[str, Any]], metrics: Sequence[Metric]) -> list[str]:
     found = [(m, one) for g in groups for m, one in estimates(g).items() if m in metrics]
-    out = [text[0].lower() + text[1:] for text in precision_notes(groups, metrics)]
+    out = [
+        text[0].lower() + text[1:] for text in (*recovery_notes(groups), *precision_notes(groups, metrics))
+    ]
     if several := [one["confidence"] for _, one in found if one["trials"] > 1]:
         out.append(
             f"interval: confidence interval of the median over trials (at least {percent(min(several))})"

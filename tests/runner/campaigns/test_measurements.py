@@ -112,6 +112,7 @@ def test_a_combination_without_a_conclusive_trial_keeps_its_row(store):
     table = store("2", verdict(outcome="inconclusive")).table("delivery")
     assert table[["x", "trials", "inconclusive"]].values.tolist() == [[1, 1, 0], [2, 0, 1]]
     assert list(table["median"].isna()) == [False, True]
+    assert "1 of 2 combinations" in summary(store("3")).stdout
 
 
 @pytest.mark.parametrize(
@@ -138,6 +139,7 @@ def test_the_figure_shows_the_selected_quantities(study, tmp_path):
     assert "recovery" not in figure.svg
     assert (figure.svg.count('r="1.9"'), figure.svg.count("l3 5.4h-6z")) == (11, 1)
     assert "Inconclusive trials: 1" in figure.caption
+    assert "'latency'" in study.plot("recovery").caption
     assert "Rings" not in study.plot("delivery", caption=False).svg
     figure.save(tmp_path / "paper" / "a.svg")
     assert (tmp_path / "paper" / "a.svg").read_text() == figure.svg

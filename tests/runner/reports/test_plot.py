@@ -25,6 +25,7 @@ def test_plot_shows_every_trial_including_those_that_never_recovered():
     svg, words = drawn(group({"lasting": "10s"}), group({"lasting": "30s"}, (4.0, None, None)))
     assert (svg.count(RING), svg.count(NEVER), svg.count(">×2<")) == (4, 1, 1)
     assert "> 15" in words
+    assert "Wilson" in svg
     assert {"recovery after split (s)", "lasting (s)", "10", "30", "trials that held (%)"} <= set(words)
     note = " ".join(words[-4:])
     assert "3 trials for each value" in note
