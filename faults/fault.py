@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from pydantic import model_validator
 
@@ -22,9 +22,6 @@ from faults.participants import Participants
 from faults.plugins import PluginError
 from faults.registry import LazyRegistry, Registry
 from faults.select import select
-
-if TYPE_CHECKING:
-    from faults.request import Request
 
 __all__ = [
     "ChoiceError",
@@ -209,7 +206,7 @@ class Fault(Values):
         """Return the Chaos Toolkit activity that the step runs, if any."""
         return None
 
-    def admin_request(self) -> Request | None:
+    def admin_request(self) -> Any:
         """Return the request that the step sends to its targets, if any."""
         return None
 

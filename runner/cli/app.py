@@ -39,11 +39,25 @@ COMMANDS = tuple(command for group in GROUPS.values() for command in group)
 """The commands in the order of the help text. Each has a module of the same name."""
 
 
-class _GroupedCommands(TyperGroup):
-    """Lists the commands by task. Typer's own panels need Rich, which is slow to import."""
+class _Commands(TyperGroup):
+    """Lists the commands by task, and reports the errors of the API that they call."""
+
+    def invoke(self, ctx: Any) -> Any:
+        """Run the command, and turn an error of the API into its message and exit code."""
+        try:
+            return super().invoke(ctx)
+        except typer.Exit:
+            raise
+        except Exception as error:
+            from runner.api.errors import SeatrialError
+
+            if not isinstance(error, SeatrialError):
+                raise
+            console.print_error(error)
+            raise typer.Exit(error.exit_code) from error
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
-        """Write one section of the help text per task."""
+        """Write one section per task. Typer's own panels need Rich, which is slow to import."""
         width = max(map(len, COMMANDS))
         limit = formatter.width - width - 6
         for title, names in GROUPS.items():
@@ -84,7 +98,7 @@ def app_with_commands(names: Sequence[str]) -> typer.Typer:
     """
     app = typer.Typer(
         name="seatrial",
-        cls=_GroupedCommands,
+        cls=_Commands,
         no_args_is_help=True,
         rich_markup_mode=None,
         pretty_exceptions_enable=False,

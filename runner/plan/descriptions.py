@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from pydantic import BaseModel
 
+from faults import name_lists
 from faults.fault import Chosen, Fault
 from faults.fields import Range, Targets
-from faults.name_lists import ranges
 from faults.quantities import FORMATTERS
 from faults.select import describe
 from runner.plan.changes import honest_quorum
@@ -42,7 +42,7 @@ def tick_intervals() -> Iterator[float]:
 
 def format_names(nodes: Iterable[str]) -> str:
     """Join node names in the given order, collapsing consecutive numbers: ``n1…n4, n7``."""
-    return ", ".join(item for item, _ in ranges(nodes, "…"))
+    return ", ".join(item for item, _ in name_lists.ranges(nodes, "…"))
 
 
 def describe_fault(fault: Fault) -> str:

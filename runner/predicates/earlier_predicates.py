@@ -16,7 +16,6 @@ from runner.predicates import observations, soundness
 from runner.predicates.block_interval import INTERVALS
 from runner.predicates.custom import NetworkCheck, NodeCheck
 from runner.predicates.evidence import Evidence, Gap, NodeEvidence, Observed
-from runner.predicates.logic import conjunction
 from runner.predicates.predicate import Answer, Finding, Predicate
 from runner.predicates.share import grouped, parse_share
 from runner.predicates.snapshot import Snapshot
@@ -27,14 +26,6 @@ REMEDY = "check that 'observe' gets the facts that the predicate reads"
 EARLY_HOLDS = 2
 """The number of default holds after a window opens for which a predicate may say that it is too early."""
 _OUTCOMES = {Answer.HELD: Observed.MATCH, Answer.VIOLATED: Observed.MISMATCH, Answer.UNKNOWN: Observed.GAP}
-
-
-def judge_by_evidence(predicate: Predicate, view: View) -> Finding:
-    """Return a built-in predicate's result, for a subclass that calls ``super().judge``."""
-    view = view._view if isinstance(view, _EarlierView) else view
-    found = predicate.examine(view)
-    parts = [found] if isinstance(found, Evidence) else found or [Evidence()]
-    return conjunction([soundness.decide(part, view, predicate.needs()) for part in parts])
 
 
 @cache

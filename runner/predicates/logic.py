@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from runner.predicates.predicate import Answer, Finding
+from runner.predicates.finding import Answer, Finding
 
 SEVERITY = {Answer.VIOLATED: 0, Answer.UNKNOWN: 1, Answer.HELD: 2}
 _OPPOSITE = {Answer.HELD: Answer.VIOLATED, Answer.VIOLATED: Answer.HELD, Answer.UNKNOWN: Answer.UNKNOWN}

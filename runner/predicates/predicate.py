@@ -7,8 +7,6 @@ the class registers it.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from enum import Enum
-from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, NamedTuple
 
 from pydantic import model_validator
@@ -16,8 +14,9 @@ from pydantic import model_validator
 from faults.fields import Values
 from faults.plugins import PluginError
 from faults.registry import LazyRegistry, Registry
-from runner.predicates.evidence import Coverage, Evidence, Needs
-from runner.records.cause import Cause
+from runner.predicates.evidence import Evidence, Needs
+from runner.predicates.finding import Answer as Answer
+from runner.predicates.finding import Finding as Finding
 
 if TYPE_CHECKING:
     from runner.predicates.fact_history import FactHistory
@@ -26,51 +25,6 @@ if TYPE_CHECKING:
 
 _NOT_CUSTOM = "it must be a subclass of seatrial.NodeCheck or seatrial.NetworkCheck"
 _names: dict[str, type[Predicate]] = {}
-
-
-class Answer(Enum):
-    """A three-valued result. Unknown never passes."""
-
-    HELD = "held"
-    VIOLATED = "violated"
-    UNKNOWN = "unknown"
-
-    __hash__ = object.__hash__  # Enum's own hash is a Python function, and results are counted per node
-
-
-class Finding(NamedTuple):
-    """The result of an expression at one instant. Only ``soundness`` derives one from evidence."""
-
-    answer: Answer
-    reason: str
-    distance: float | None = None
-    """The distance from the bound in ``unit``; positive if the bound was missed."""
-    unit: str = ""
-    nodes: Mapping[str, tuple[Answer, str]] = MappingProxyType({})
-    """The result and reason for each target, if targets are examined separately."""
-    neutral: bool = False
-    """Unknown, but not a coverage gap: no target is running, or ``early`` is set."""
-    early: bool = False
-    """The window has not been open for long enough to give a result."""
-    overall: bool = False
-    """The result is about the whole run rather than this instant."""
-    per_node: bool = False
-    """Each node should meet the condition itself, unlike in "exactly one leader"."""
-    coverage: tuple[Coverage, ...] = ()
-    caveats: tuple[str, ...] = ()
-    remedy: str = ""
-    """How to close the gap that makes the result unknown."""
-    silent_since: float | None = None
-    """When the silence began on which the result depends."""
-    polled: float | None = None
-    """When the facts were requested, if they are polled less often than the samples."""
-    confirmed: float | None = None
-    """For progress: the latest start of a hold that the observed rises confirm."""
-    error: str = ""
-    """A failure of custom code. Unlike a coverage gap it is never excused, so its window cannot hold."""
-    causes: tuple[Cause, ...] = ()
-    measured_from: float | None = None
-    """For a rate: the start of the period over which it was measured."""
 
 
 class RequiredRise(NamedTuple):
@@ -131,9 +85,12 @@ class Predicate(Values):
 
     def judge(self, view: View) -> Finding:
         """Return the result. Predicates of early releases override this instead of ``examine``."""
-        from runner.predicates.earlier_predicates import judge_by_evidence
+        from runner.predicates import logic, soundness
 
-        return judge_by_evidence(self, view)
+        view = getattr(view, "_view", view)  # such a predicate may pass its own view to ``super().judge``
+        found = self.examine(view)
+        parts = [found] if isinstance(found, Evidence) else found or [Evidence()]
+        return logic.conjunction([soundness.decide(part, view, self.needs()) for part in parts])
 
     def needs(self) -> Needs:
         """Return the observations that the evidence depends on: by default, those of the ``fact`` field."""

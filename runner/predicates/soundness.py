@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from runner.predicates import observations, time_alignment
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
-from runner.predicates.predicate import Answer, Finding
+from runner.predicates.finding import Answer, Finding
 from runner.predicates.share import Share, grouped, parse_share
 from runner.predicates.view import View
 from runner.predicates.visibility import exceeds_resolution

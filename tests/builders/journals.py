@@ -210,6 +210,8 @@ class Journal:
                 if said is None:
                     continue
                 entry = {"answers": not isinstance(said, str), "why": said if isinstance(said, str) else ""}
+                if entry["why"].startswith(("status ", "its response")) and entry["why"] != "status 429":
+                    entry["response"] = "error" if said.startswith("status") else "invalid"
                 if isinstance(said, dict):
                     old = before.get(node, {})
                     gone = {k: None for k in old if k not in said}

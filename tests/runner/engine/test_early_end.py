@@ -30,7 +30,10 @@ def journal(archive, name, every):
                 if key in old and key in entry:
                     merged[key] = {**old[key], **entry[key]}
             nodes[node] = merged
-        kept = {**kept, **event, "nodes": nodes}
+        deltas = {
+            key: kept[key] | event[key] for key in ("processes", "born") if key in kept and key in event
+        }
+        kept = {**kept, **event, **deltas, "nodes": nodes}
         if event.get("key") or number % every == 0:
             yield kept
             kept = {}

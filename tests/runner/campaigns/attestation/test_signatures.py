@@ -76,14 +76,14 @@ def test_manifest_signed_directly_with_ssh_keygen_verifies(run, signers, verify)
     assert verify(run, "--no-judge", "--signers", signers)[0] == 0
 
 
-def test_locked_or_missing_signing_key_is_reported_up_front(tmp_path, capsys):
+def test_locked_or_missing_signing_key_is_reported_up_front(tmp_path):
     locked = key(tmp_path / "locked", "secret")
     with pytest.raises(SignatureError, match=f"the key has a passphrase: .* 'ssh-add {locked}'"):
         sign(b"", locked)
     with pytest.raises(Exception) as ended:
         manifest.validate_key(tmp_path / "none")
     assert ended.value.exit_code == 2
-    assert "none: signing key not found" in capsys.readouterr().err
+    assert "none: signing key not found" in str(ended.value)
 
 
 def test_missing_openssh_is_reported_with_the_fix(run, signers, verify, monkeypatch):
