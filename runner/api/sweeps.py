@@ -15,6 +15,7 @@ from runner.api.errors import InputError
 from runner.campaigns import sweep_setup
 from runner.campaigns.chart_pins import ChartPins
 from runner.campaigns.gate.gate_file import shared_network
+from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import Gate, Result
 from runner.campaigns.scheduler import TIME_LIMIT_REACHED, CampaignScheduler
 from runner.campaigns.sweep import Sweep, SweepFolder
@@ -151,4 +152,8 @@ def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> 
     html_reports.write_summary(path, result.summary)
     if ended:
         output.warn(f"{ended}; {'start a new sweep' if invalid else f'to resume: seatrial sweep {path}'}")
+    elif code == exit_codes.INCONCLUSIVE:
+        conclusive = {trial.trial.series for trial in scheduler.results if trial.counts}
+        lacking = [series.name for series in gate.series if series.name not in conclusive]
+        output.warn(f"no conclusive trial for {short_list(lacking)}; the report gives the reasons")
     return result

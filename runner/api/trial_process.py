@@ -8,8 +8,9 @@ from __future__ import annotations
 import atexit
 import gc
 import select
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,7 @@ from runner.engine.exec_policy import exec_problems
 from runner.engine.run import Listener, run_scenario
 from runner.engine.stop_signals import Stop
 from runner.engine.trial_request import TrialRequest
+from runner.judge.claims.claim import claims
 from runner.judge.outcome import fault_summary
 from runner.networks import drivers
 from runner.networks.base import NetworkError
@@ -36,6 +38,17 @@ from runner.reports.progress import ProgressReporter
 from runner.scenario import load
 from runner.scenario.file_kinds import top_level_keys
 from runner.scenario.model import Scenario
+
+_LATE_IMPORTS = (
+    *("runner.networks.local", "runner.chaostoolkit.journal", "runner.reports.junit"),
+    *("runner.reports.html.run", "msgspec"),
+)
+_TEMPLATES = ("run", "frame", "spread", "list", "logs", "propagation", "peers")
+_SAMPLE = {
+    "seatrial": 1,
+    "network": {"driver": "local", "nodes": {"count": 2, "run": ["true"]}},
+    "expect": [{"always": "no_crash"}],
+}
 
 
 def _run(task: Mapping[str, Any], stop: Stop) -> dict[str, Any]:
@@ -120,11 +133,22 @@ def _load(request: TrialRequest) -> Scenario:
 
 def _warm_up() -> None:
     """Use the wait for a request to load what a trial would load on demand, until the request arrives."""
-    for name in ("networks.local", "chaostoolkit.journal", "reports.junit", "reports.html.run"):
+    steps: list[Callable[[], object]] = [
+        *(partial(import_module, name) for name in _LATE_IMPORTS),
+        claims,
+        partial(load, _SAMPLE),  # builds the validators
+        *(partial(_compile_template, f"{name}.html") for name in _TEMPLATES),
+    ]
+    for step in steps:
         if select.select([0], [], [], 0)[0]:
             return
-        import_module(f"runner.{name}")
-    import_module("runner.reports.html.rendering").compile_templates("run.html", "frame.html")
+        step()
+
+
+def _compile_template(name: str) -> None:
+    from runner.reports.html.rendering import compile_templates
+
+    compile_templates(name)
 
 
 if __name__ == "__main__":

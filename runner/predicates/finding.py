@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import make_dataclass
 from enum import Enum
 from types import MappingProxyType
 from typing import NamedTuple
@@ -54,3 +55,7 @@ class Finding(NamedTuple):
     causes: tuple[Cause, ...] = ()
     measured_from: float | None = None
     """For a rate: the start of the period over which it was measured."""
+
+
+# It was a dataclass in commit 655a1e8, so predicates may pass it to ``dataclasses.replace``.
+Finding.__dataclass_fields__ = vars(make_dataclass("Finding", Finding._fields))["__dataclass_fields__"]  # type: ignore[attr-defined]

@@ -1,5 +1,6 @@
 """Predicates and reconcilers that were written for commit 655a1e8 run, under today's soundness rules."""
 
+from dataclasses import replace
 from typing import ClassVar
 
 import pytest
@@ -43,7 +44,7 @@ class Stale(Predicate):
 
 class Undecided(Predicate):
     def judge(self, view):
-        return Stale().judge(view)._replace(answer=Answer.UNKNOWN)
+        return replace(Stale().judge(view), answer=Answer.UNKNOWN)
 
 
 class Rising(Predicate):
@@ -219,3 +220,8 @@ def test_look_and_can_of_a_holder_are_called(base, monkeypatch):
     monkeypatch.setattr(registry, "KINDS", (ConditionKind(lambda host: Own(), {}),))
     (holder,) = registry.make_reconcilers(None)
     assert (holder.find_drift(2), holder.capabilities()) == ({"n1": "gone at 2"}, {"own": True})
+
+
+def test_a_finding_can_be_replaced_like_the_dataclass_that_it_was():
+    changed = replace(Finding(Answer.HELD, "fine", unit="s"), reason="also fine")
+    assert changed == Finding(Answer.HELD, "also fine", unit="s")

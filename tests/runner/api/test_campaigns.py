@@ -105,3 +105,9 @@ def test_heal_reports_on_one_folder(tmp_path):
     assert seatrial.heal(tmp_path).exit_code == 0
     with pytest.raises(seatrial.InputError):
         seatrial.heal(tmp_path / "missing")
+
+
+def test_a_sweep_names_the_combinations_without_a_conclusive_trial(project, capsys):
+    project.script = lambda: "down"
+    assert CALLS["sweep"]().exit_code == 3
+    assert "a=1" in capsys.readouterr().err.splitlines()[-1].partition("no conclusive trial")[2]
