@@ -193,9 +193,7 @@ def record(
     names = tuple(node.name for node in account.nodes)
     facts = tuple(fact for fact in dict.fromkeys([*violated, *sorted(asked)]) if fact not in _CHAIN)
     computed = tuple(fact for fact in facts if fact in violated and fact in COMPUTED_FACTS)
-    # Tracks come from snapshots. Only forks, derived facts and violations need a fact's history.
-    kept = asked if computed else asked & {"height", "head", *violated}
-    history = History(account, kept, groups=declarations(scenario.network))
+    history = History(account, asked, groups=declarations(scenario.network))
     recording = Recording(names, facts, computed, conflicts or {})
     each, seen = max(1, -(-len(account.samples) // MAX_BUCKETS)), 0
     for event in journal:

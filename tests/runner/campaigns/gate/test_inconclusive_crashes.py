@@ -11,6 +11,7 @@ from runner.campaigns.trial_results import read_result
 from tests.builders.simulated_engine import simulated_run
 from tests.runner.campaigns.builders import gate, results
 
+RUN = {"event": "run", "schema": 0}
 END = {"event": "end", "why": "plan"}
 FAILED = {"event": "end", "why": "error"}
 JOURNALS = {
@@ -38,7 +39,7 @@ def gaps_of(folder):
 
 @pytest.mark.parametrize(("events", "gaps"), JOURNALS.values(), ids=JOURNALS)
 def test_an_unexpected_exit_in_an_inconclusive_trial_is_a_gap(tmp_path, events, gaps):
-    store(tmp_path, events)
+    store(tmp_path, [RUN, *events])
     assert gaps_of(tmp_path) == gaps
     (tmp_path / "verdict.json").unlink()
     assert gaps_of(tmp_path) == gaps
@@ -54,12 +55,11 @@ DAMAGES = {
 
 @pytest.mark.parametrize("damage", DAMAGES.values(), ids=DAMAGES)
 def test_an_unreadable_journal_is_a_gap(tmp_path, damage):
-    store(tmp_path, [END])
+    store(tmp_path, [RUN, END])
     damage(tmp_path / "journal.jsonl")
     assert gaps_of(tmp_path) == 1
 
 
-RUN = {"event": "run", "schema": 0}
 BEYOND_REPAIR = DAMAGES | {
     "truncated": lambda file: file.write_text(file.read_text().splitlines(keepends=True)[0]),
     "last line": lambda file: file.write_text(file.read_text() + "garbage\n"),
@@ -105,7 +105,7 @@ def test_a_crash_at_start_up_must_fit_the_allowed_failures(tmp_path, events, hel
 
 
 def test_a_killed_runner_without_a_crash_is_excused(tmp_path):
-    (tmp_path / "journal.jsonl").write_text('{"t": 0, "event": "run"}\n{"t": 1, "ev')
+    (tmp_path / "journal.jsonl").write_text('{"t": 0, "event": "run", "schema": 0}\n{"t": 1, "ev')
     assert gaps_of(tmp_path) == 0
 
 
@@ -114,5 +114,5 @@ def test_a_node_that_exits_before_the_steady_state_is_a_gap(monkeypatch, tmp_pat
         monkeypatch.setattr(run.hosts, "_members", lambda nodes: {n: [] for n in nodes})
         run.clock.at(1.0, lambda: run.hosts.tell("exited", node="n2", code=1))
         run.end()
-    store(tmp_path, [{**run.events("end")[0], "detail": "reworded"}])
+    store(tmp_path, [RUN, {**run.events("end")[0], "detail": "reworded"}])
     assert gaps_of(tmp_path) == 1
