@@ -12,6 +12,11 @@ def variants(test: str, parameters: str) -> list[str]:
     return [f"{test}[{one}]" for one in parameters.split()]
 
 
+def starting(file: str, prefixes: str) -> list[str]:
+    """Return the patterns for a file's tests whose names begin with ``test_`` and one of the ``prefixes``."""
+    return [f"{file}::test_{prefix}" for prefix in prefixes.split()]
+
+
 def matcher(patterns: Iterable[str]) -> re.Pattern[str]:
     """Compile prefixes of test IDs below ``tests/``. Only ``*`` is special."""
     return re.compile("|".join("tests/" + re.escape(one).replace(r"\*", ".*") for one in patterns))
@@ -40,7 +45,7 @@ FULL_ONLY = (
         "system/test_scenarios.py::test_bundled_scenario_holds_unmodified",
         "alone boot-loss bridge churn-in-partition clock-slight clock-strobe crash-loop eclipse explore "
         "flapping join-in-partition lopsided lossy one-way ring rolling slow-link slow-nodes starved swizzle "
-        "thirds upgrade upgrade-in-partition ../halves ../gossip",
+        "thirds upgrade upgrade-in-partition ../halves ../gossip blackout clock-far pause wan",
     ),
     "system/test_examples.py",
     "system/test_compose_on_ci.py",
@@ -115,6 +120,52 @@ FULL_ONLY = (
     "cluster/test_devnet_manifest.py",
     "cluster/test_scenarios.py::test_restart_mode_pod_replaces_only_the_target_pod",
     "cluster/test_chaos_mesh.py",
+    # Features whose main path has a trial in .ci/run, which must also fit the limit on a slow machine.
+    *variants("conformance/test_contract.py::*", "docker kubernetes ssh"),
+    "uml/",
+    *starting("cluster/test_driver.py", "agent_pod_starts cluster_is_restored"),
+    "cluster/test_kubernetes_gate.py::test_leftover_faults",
+    "cluster/test_scenarios.py::test_heal_does_not_disturb",
+    "networks/test_cometbft.py::test_shipped_scenario_holds",
+    "networks/test_litecoin.py::test_disk_loss_scenario",
+    "networks/test_tls_and_grpc.py::test_etcd_with_client_certificates",
+    "system/test_alertmanager.py",
+    "system/test_custom_node_programs.py",
+    "system/test_dashboard.py",
+    "system/test_network_setup.py",
+    *starting(
+        "system/test_attach.py",
+        "next_run_heals heal_reports concurrent_run agent_disconnect killed_node up_exec",
+    ),
+    *starting(
+        "system/test_chaostoolkit.py",
+        "dry_run bug_fails signal_ abort_fails sigterm_ network_started control_schedules "
+        "step_that_matches handwritten",
+    ),
+    *starting(
+        "system/test_chaostoolkit_activities.py",
+        "ctrl_c failed_rollback service_started unrunnable missing_chaoslib killing_the_worker modules_and",
+    ),
+    *starting(
+        "system/test_churn_and_upgrade.py",
+        "roll_advances node_ successive partial departed joining churn_rate",
+    ),
+    *starting("system/test_cloud_hosts.py", "pause_and_kill heal_uses doctor"),
+    *starting(
+        "system/test_deploy.py", "ctrl_c a_restart_policy_does_not_disturb a_failed_pull the_down_command"
+    ),
+    *starting("system/test_docker.py", "faults_heal containerised_agent killed_container"),
+    *starting("system/test_interruption.py", "sigterm_ sigint_before second_sigint sigkill_of_both"),
+    *starting(
+        "system/test_manual_injection.py",
+        "exec_ invalid_inject injected_step await_request up_does_not concurrent_networks a_run_that_held",
+    ),
+    *starting(
+        "system/test_scenario_language.py",
+        "roll_ until_ onset_ a_flap standby supervisor kill_with_wipe saved_setup where_leader",
+    ),
+    "system/test_ssh_host_failures.py::test_heal_restores",
+    *starting("system/test_unprivileged_user.py", "custom_node activities checkout"),
     # CPU emulation, guided fuzzing, large third-party servers and benchmarks.
     "emulated/",
     "fuzz/test_fuzz.py::test_coverage_guided_fuzzing_finds_no_failure",
