@@ -8,6 +8,7 @@ import json
 import shutil
 import signal
 import tempfile
+import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -106,10 +107,27 @@ def test_a_failed_delete_hook_prevents_held(
     chart.call("judge", str(verdict.parent), code=code)
 
 
+def await_admission_policy(account: api.Cluster, namespace: str, agents: str) -> None:
+    """Wait until the API server has loaded the account's new policy, which it does in the background."""
+    binding = {
+        "metadata": {"name": "trial"},
+        "roleRef": {"kind": "ClusterRole", "name": trial_access.role(agents)},
+    }
+    for _ in range(120):
+        try:
+            account.create(trial_access.BINDINGS, binding, namespace, dry=True)
+        except api.ApiError as error:
+            if "ValidatingAdmissionPolicy" in str(error):
+                return
+        time.sleep(0.5)
+    pytest.fail("the admission policy never refused a binding outside of a trial")
+
+
 def test_the_account_has_no_access_outside_of_trials(chart: Project, cluster: Cluster) -> None:
     with kubeconfig.preferring(str(chart.folder / "kubeconfig")):
         account = api.Cluster(cluster.context)
     with cluster.namespace("other") as other:
+        await_admission_policy(account, other, chart.agents)
         for request in (
             lambda: account.list(api.SECRETS, other),
             lambda: account.create(api.PODS, {"metadata": {"name": "p"}}, other, dry=True),
