@@ -45,7 +45,8 @@ FULL_ONLY = (
         "system/test_scenarios.py::test_bundled_scenario_holds_unmodified",
         "alone boot-loss bridge churn-in-partition clock-slight clock-strobe crash-loop eclipse explore "
         "flapping join-in-partition lopsided lossy one-way ring rolling slow-link slow-nodes starved swizzle "
-        "thirds upgrade upgrade-in-partition ../halves ../gossip blackout clock-far pause wan",
+        "thirds upgrade upgrade-in-partition ../halves ../gossip blackout clock-far pause wan "
+        "churn kill-f",
     ),
     "system/test_examples.py",
     "system/test_compose_on_ci.py",
@@ -123,6 +124,11 @@ FULL_ONLY = (
     # Features whose main path has a trial in .ci/run, which must also fit the limit on a slow machine.
     *variants("conformance/test_contract.py::*", "docker kubernetes ssh"),
     "uml/",
+    "agent/discovery/test_random_faults.py",
+    "agent/host/test_crash_cleanup.py::test_killing_agent_processes_at_random_times",
+    "cluster/test_incluster.py::test_in_cluster_trial_continues",
+    "fuzz/test_fuzz.py::test_seeded_fuzzing",
+    "runner/devnet/test_simulation.py::test_random_faults_never_finalize_conflicts",
     *starting("cluster/test_driver.py", "agent_pod_starts cluster_is_restored"),
     "cluster/test_kubernetes_gate.py::test_leftover_faults",
     "cluster/test_scenarios.py::test_heal_does_not_disturb",

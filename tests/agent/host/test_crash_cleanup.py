@@ -385,6 +385,7 @@ def one_kill(host: Host, victims: Victims, draw: random.Random) -> str:
     return kind
 
 
+@pytest.mark.timeout(400)
 def test_killing_agent_processes_at_random_times_leaves_no_fault_behind(host: Host, victims: Victims) -> None:
     draw = random.Random(SEED)
     for number in range(KILLS):
