@@ -106,6 +106,28 @@ def topics_page(title: str, about: str, *kinds: str) -> str:
     return "\n\n".join([f"# {title}", NOTE, about, *entries]) + "\n"
 
 
+def gates() -> str:
+    """Build the page of the keys of a gate file."""
+    from runner.campaigns.gate import gate_file
+    from runner.scenario.docstrings import docstring
+    from runner.scenario.field_table import field_rows
+
+    models = {
+        "gate": gate_file.GateFields,
+        "scenarios": gate_file.SeriesFields,
+        "pass": gate_file.RuleFields,
+        "reset": gate_file.ResetFields,
+        "limits": gate_file.LimitFields,
+    }
+    names = {model.__name__: topic for topic, model in models.items()}
+    entries = (
+        entry({"topic": topic, "about": docstring(model), "fields": field_rows(model, names)})
+        for topic, model in models.items()
+    )
+    about = "The keys of a gate file. [Release gates](../ci.md) explains how to use one."
+    return "\n\n".join(["# Gate files", NOTE, about, *entries]).replace("(scenarios.md#", "(#") + "\n"
+
+
 def observers() -> str:
     """Build the page of observer presets."""
     from runner.scenario.observe import all_presets
@@ -266,6 +288,7 @@ PAGES: dict[str, Callable[[], str]] = {
         "jitter, add another item to `links`.",
         "regions",
     ),
+    "reference/gates.md": gates,
     "reference/observers.md": observers,
     "reference/workloads.md": workloads,
     "reference/devnet.md": devnet,

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 import typer.main
-import yaml
 
 from runner.cli.app import app
+from tests.builders.ci_recipes import read_recipe
 
 ROOT = Path(__file__).resolve().parents[1]
 README = (ROOT / "README.md").read_text()
@@ -69,8 +69,7 @@ def test_documented_file_paths_exist(page):
 
 
 def test_ci_recipes_need_no_checkout():
-    blocks = re.findall(r"```yaml\n(.+?)```", (ROOT / "docs/ci.md").read_text(), re.S)
-    github, gitlab = (yaml.safe_load(block) for block in blocks if "pip install" in block)
+    github, gitlab = read_recipe("github"), read_recipe("gitlab")
     steps = github["jobs"]["gate"]["steps"]
     install = gitlab["gate"]["script"][0]
     assert install.endswith('pip install -q "seatrial @ $SEATRIAL_SOURCE"')
@@ -112,14 +111,19 @@ def test_documented_gate_file_is_valid(tmp_path):
 def shown(page):
     """What a page's examples and sentences call ``seatrial`` with, as lists of words."""
     text = page.read_text()
+    if page.suffix == ".yml":
+        text = f"```yaml\n{text}```"
     places = re.findall(r"```(?:sh|console|yaml)\n(.+?)```", text, re.S)
     places += re.findall(r"`([^`\n]+)`", re.sub(r"```.*?```", "", text, flags=re.S))
     for line in "\n".join(places).splitlines():
-        for found in re.finditer(r"(?<![\w/.-])(?<!-n )(?:\S*venv/bin/)?seatrial ([a-z][^#;|>&]*)", line):
+        for found in re.finditer(r"(?<![\w/.-])(?<!-n )(?:\S*/bin/)?seatrial ([a-z][^#;|>&]*)", line):
             yield found[1].split()
 
 
-@pytest.mark.parametrize("page", [p for p in PAGES if "reference" not in p.parts], ids=named)
+RECIPES = sorted(ROOT.glob("scenarios/gates/*.yml"))
+
+
+@pytest.mark.parametrize("page", [p for p in PAGES + RECIPES if "reference" not in p.parts], ids=named)
 def test_documented_commands_exist(page):
     """Their options and the scenario files that they name must also exist."""
     for words in shown(page):

@@ -1,4 +1,22 @@
-"""Hash the files and shell variables that a scenario uses, and record them in a run's ``inputs.json``."""
+"""Hash the files and shell variables that a scenario uses, and record them in a run's ``inputs.json``.
+
+The inputs are:
+
+- files named in the commands and ``env`` of local nodes, set-up steps, workloads and activities, observer
+  scripts, and the sources of ``files`` and ``copy``;
+- files that those shell scripts name or source, also after a ``cd``;
+- modules that Python imports or runs with ``-m``, from the project or a ``PYTHONPATH`` that the scenario or a
+  script sets;
+- folders that node commands name, except top-level folders and those that contain the scenario. Up to 10,000
+  files are hashed. If a folder changes during a trial, only its first 100 files are compared, up to 1 MiB
+  each;
+- the files of ``deploy``, Compose's ``.env``, the mounts, configs and environment files that ``docker compose
+  config`` resolves, and files included by a relative path without variables;
+- each shell variable that Compose files use and that ``deploy.env`` does not set. Only its hash is stored.
+
+Credential files, Compose secrets, a mount of the whole project and the host's state (``/proc``, ``/var/log``)
+are not inputs. Neither is a data file that every trial writes, unless its content never changes.
+"""
 
 from __future__ import annotations
 

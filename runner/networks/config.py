@@ -101,7 +101,8 @@ class DiscoveredGroup(Values):
     find: Any
     """Selector for the group's nodes."""
     zone: MetadataSource | None = None
-    """Label or pod annotation that holds each node's zone."""
+    """Label or pod annotation that holds each node's zone. With ``deploy``, the labels of hosts cannot supply
+    ``zone`` or ``stake``."""
     stake: MetadataSource | None = None
     """Label or pod annotation that holds each node's stake. By default, every node has stake 1."""
     ports: dict[Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")], PortField] | None = None
@@ -109,9 +110,12 @@ class DiscoveredGroup(Values):
     ready: Ready | None = None
     """Readiness check, which decides when a node has started."""
     names: Annotated[list[Text], Field(min_length=1)] | None = None
-    """Names of the nodes that ``deploy`` creates. Required only if its files do not show them."""
+    """Names of the nodes that ``deploy`` creates. Required only if its files do not show them: with ``up``,
+    or if an operator or a DaemonSet creates the pods."""
     waits: bool = False
-    """Whether the nodes stay stopped until a ``start`` or ``churn`` step. Requires ``deploy``."""
+    """Whether the nodes stay stopped until a ``start`` or ``churn`` step. Requires ``deploy``. With Compose,
+    a node's sidecars wait with it, and no other service may depend on it. In a StatefulSet, use the last
+    ordinals or ``podManagementPolicy: Parallel``."""
     version: NameField | None = None
     """Name of the initial version. Requires ``deploy``."""
     versions: dict[NameField, ImageVersion] | None = None

@@ -29,4 +29,6 @@ class ContainerFailure:
     """Why the run can still hold: a later attempt succeeded, ``deploy.may_fail`` names the container, or it
     is unfinished but need not be a task."""
     may_retry: bool = False
-    """Whether the run ended before the task had succeeded or was given up."""
+    """Whether the run ended before the task had succeeded or was given up. A gate ignores a failure between
+    two attempts only in an interrupted trial. A task that an aborted run could not wait for makes an ordinary
+    inconclusive trial."""

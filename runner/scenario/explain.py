@@ -19,6 +19,7 @@ from faults.fields import Targets
 from faults.plugins import source_of
 from faults.registry import Registry
 from runner.networks.config import Agent, DiscoveredNode, MetadataSource, SecretFields
+from runner.networks.deploy.config import Deploy
 from runner.networks.description import NodeList, Version
 from runner.networks.docker.config import ContainerFind
 from runner.networks.inventory.config import ConsulService, TerraformState
@@ -73,6 +74,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "agent": Agent,
     "chaostoolkit": ToolkitFields,
     "consul": ConsulService,
+    "deploy": Deploy,
     "expect": ExpectationFields,
     "flap": Flap,
     "heal": Spread,

@@ -1,4 +1,4 @@
-"""The CI recipes of ``docs/ci.md``: their shell steps, and the files that they upload."""
+"""The CI recipes in ``scenarios/gates``: their shell steps, and the files that they upload."""
 
 import base64
 import re
@@ -10,7 +10,7 @@ import yaml
 
 from runner.records.compression import open_content
 
-PAGE = Path(__file__).parents[2] / "docs/ci.md"
+FOLDER = Path(__file__).parents[2] / "scenarios/gates"
 PROGRAM = "/tmp/venv/bin/seatrial"
 CANARY = "canary-7f3a9c51e8d2b640"
 
@@ -31,9 +31,12 @@ class Recipe:
         return to
 
 
+def read_recipe(name: str) -> dict:
+    return yaml.safe_load((FOLDER / f"{name}.yml").read_text())
+
+
 def recipes() -> dict[str, Recipe]:
-    blocks = re.findall(r"```yaml\n(.+?)```", PAGE.read_text(), re.S)
-    github, gitlab = (yaml.safe_load(block) for block in blocks if "pip install" in block)
+    github, gitlab = read_recipe("github"), read_recipe("gitlab")
     steps, job = github["jobs"]["gate"]["steps"], gitlab["gate"]
     (upload,) = (step for step in steps if "upload-artifact" in step.get("uses", ""))
     scripts = {

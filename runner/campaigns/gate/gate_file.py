@@ -93,47 +93,60 @@ ClockField = Annotated[DurationField, AfterValidator(_require_wall_clock)]
 
 
 class RuleFields(Values):
-    """The criteria that a release must meet.
-
-    ``held``: minimum fraction of each scenario's trials that must hold. ``never``: predicates that no trial
-    may violate, regardless of ``held``. ``inconclusive``: maximum number or percentage of inconclusive trials
-    in the gate; each is retried. ``slower``: maximum increase in median recovery time over the baseline.
-    ``covers``: defects, such as ``crash`` or ``halt``, that must not be a blind spot of any held trial.
-    """
+    """The criteria that a release must meet."""
 
     held: Annotated[
         Fraction,
         BeforeValidator(_parse_held),
         WithJsonSchema({"type": "string", "examples": ["19 of 20", "95%"]}),
     ] = Fraction(1)
+    """Minimum fraction of each scenario's trials that must hold. With 10 trials, ``19 of 20`` allows no
+    violation. The rule is not evaluated if too few trials were conclusive, or if counting crashes at start-up
+    as violations would fail it. Default: all."""
     never: NamesField = ()
+    """Predicates that no trial may violate, regardless of ``held``. In a scenario that uses them,
+    ``no_conflict``, ``never_back``, ``no_crash`` and forbidden ``log`` lines are checked over the whole
+    trial; other predicates only in the windows of their expectations. The rule is not evaluated if a counted
+    trial was cut short or could not check the predicate. For ``no_crash``, an unexpected exit in an
+    inconclusive trial has the same effect."""
     covers: NamesField = ()
+    """Defects, such as ``crash``, ``halt`` or ``fork``, that every held trial must have been able to detect,
+    at any node and in any period. Control trials are exempt. Large trials are analysed too, which can take
+    minutes each, and ``seatrial verify`` repeats the analysis. The rule is not evaluated if a scenario has no
+    held trial, or if a held trial was not analysed."""
     inconclusive: Annotated[
         Fraction | int,
         BeforeValidator(_parse_inconclusive),
         WithJsonSchema({"type": ["string", "integer"], "examples": ["5%", 2]}),
     ] = 0
+    """Maximum number or percentage of inconclusive trials in the gate. Each is replaced by another trial.
+    With more, the decision is *cannot tell*."""
     slower: (
         Annotated[
             float, BeforeValidator(_parse_slower), WithJsonSchema({"type": "string", "examples": ["50%"]})
         ]
         | None
     ) = None
+    """Maximum increase in median recovery time over the baseline. A regression must also exceed one sampling
+    interval, with p < 0.01 (one-sided Mann–Whitney U test). Each side needs five conclusive trials; use more
+    if recovery times are noisy."""
 
 
 class SeriesFields(Values):
-    """A scenario and its number of trials (``times``).
-
-    ``set`` overrides parameters or paths in the scenario file. ``sweep: true`` runs ``times`` trials for each
-    combination of the values in the scenario's ``sweep``.
-    """
+    """A scenario and its number of trials."""
 
     file: str
+    """Scenario file, relative to the gate file."""
     times: Annotated[int, Field(ge=1, le=MAX_GATE_TRIALS)] = 1
+    """Number of conclusive trials to run."""
     set: dict[str, Any] = Field(default_factory=dict)
+    """Values for the scenario's parameters, or for paths in its file."""
     sweep: bool = False
+    """Whether to run ``times`` trials for each combination of the values in the scenario's ``sweep``."""
     network: str | None = None
+    """Network file to use instead of the scenario's own."""
     name: Annotated[str, Field(pattern=f"^{TITLE}$")] | None = None
+    """Name in reports, which must be unique in the gate. Default: the scenario's name."""
 
 
 def _command(value: Any) -> Any:
@@ -150,41 +163,58 @@ def _command(value: Any) -> Any:
 
 
 class ResetFields(Values):
-    """A command (``run``) that restores an existing network's initial state, and its timeout (``within``).
+    """A command that restores an existing network's initial state before every trial except the first.
 
-    The command runs before every trial except the first.
+    If the command fails or times out, the gate stops and counts an inconclusive trial. If the network does
+    not reach its steady state after a reset, that trial counts as violated.
     """
 
     run: Annotated[
         tuple[Annotated[str, Field(min_length=1)], ...], BeforeValidator(_command), Field(min_length=1)
     ]
+    """Command, as a list of arguments. It runs in the gate file's folder."""
     within: ClockField = Duration(10, "m")
+    """Timeout of the command."""
 
 
 class LimitFields(Values):
-    """The time limit of the whole gate (``time``), and the number of concurrent trials (``parallel``)."""
+    """The limits on a gate's duration and concurrency."""
 
     time: ClockField | None = None
+    """Time limit for each invocation of the gate."""
     parallel: Annotated[int, Field(ge=1, le=MAX_JOBS)] = 1
+    """Number of concurrent trials. ``--jobs`` overrides it."""
 
 
 class GateFields(Values):
-    """A release gate: scenarios, their trial counts and the pass criteria.
-
-    ``network`` is the default network file for scenarios that do not define a network.
-    """
+    """A release gate: scenarios, their trial counts and the pass criteria."""
 
     seatrial: Literal[1]
+    """Version of the file format."""
     gate: Annotated[str, Field(pattern=f"^{TITLE}$")]
+    """Name of the gate."""
     about: str = ""
+    """Description for reports."""
     network: str | None = None
+    """Network file for the scenarios that do not define a network."""
     scenarios: Annotated[list[SeriesFields], Field(min_length=1)]
+    """Scenarios to run."""
     baseline: str | None = None
+    """An earlier gate's folder or ``gate.json``, for the ``slower`` rule. ``last`` is the latest gate of the
+    same name in ``--out`` that launched. ``--baseline`` overrides this key. The baseline may differ only in
+    the release: node programs or images, the nodes' ``run``, ``env``, ``files``, ``bugs`` and ``versions``,
+    ``setup``, and the files that these name."""
     rules: Annotated[RuleFields, Field(alias="pass")] = RuleFields()
+    """Rules that the release must pass. Default: every trial must hold."""
     undisturbed: Annotated[int, Field(ge=0, le=MAX_GATE_TRIALS)] = 0
+    """Number of control trials per scenario. They run first, without faults, and must all hold."""
     brief: bool = False
+    """Whether to end a trial once every ``after`` expectation has held, which can miss a relapse. It is not
+    used for scenarios that check a ``never`` predicate."""
     reset: ResetFields | None = None
+    """Command that resets an existing network between trials."""
     limits: LimitFields = LimitFields()
+    """Limits on time and concurrency. Default: one trial at a time, without a time limit."""
 
 
 @dataclass(frozen=True)

@@ -76,38 +76,59 @@ class Deploy(Values):
     """
 
     compose: Paths | None = None
-    """Compose file, or a list of files to merge (``driver: docker``)."""
+    """Compose file, or a list of files to merge in order (``driver: docker``). Each trial is a project named
+    ``$deployment``. A ``container_name`` gets that prefix; the original remains the node's name, and still
+    resolves in DNS. Volumes and networks with a fixed ``name`` are replaced by new ones."""
     manifests: Paths | None = None
-    """Manifest files, folders or kustomizations (``driver: kubernetes``). ``env`` fills in ``${NAME}``."""
+    """Manifest files, folders or kustomizations (``driver: kubernetes``). ``${NAME}`` is replaced for the
+    names in ``env``, and ``${SEATRIAL_DEPLOYMENT}`` by the namespace; other references stay. In manifests
+    rendered from a chart, install hooks only set the order of creation and must succeed. Other hooks are left
+    out."""
     helm: Annotated[Word, Field(min_length=1)] | None = None
-    """Helm chart: a path, ``repo/chart`` or an OCI reference (``driver: kubernetes``)."""
+    """Helm chart: a path, ``repo/chart`` or an OCI reference (``driver: kubernetes``). ``lookup`` can read
+    the trial's namespace; with Helm 3 it finds nothing. Objects with ``helm.sh/resource-policy: keep`` are
+    deleted with the namespace. If a delete hook is cluster-scoped or names another namespace, no delete hook
+    runs. ``HELM_DRIVER``, ``HELM_DEBUG`` and the ``HELM_KUBE…`` variables that select a cluster or user are
+    ignored."""
     chart_version: Word | None = None
-    """Version of a chart from a repository. Default: the latest."""
+    """Version or version range of a chart from a repository. A gate or sweep resolves it once, and stores the
+    result in ``charts.json``. Default: the latest."""
     release: Word = "seatrial"
     """Helm release name, which most charts put into the names of their workloads."""
     values: Paths | None = None
-    """Helm values files."""
+    """Helm values files. A run stores only their hashes. In Helm's errors, values of eight or more characters
+    are masked."""
     set: dict[str, Word] = Field(default_factory=dict)
-    """Helm values, as for ``--set``: ``{image.tag: $tag}``."""
+    """Helm values, as for ``--set``: ``{image.tag: $tag}``. They are stored with the run, so keep secrets
+    out."""
     skip: Paths | None = None
     """Kubernetes objects not to create, each as ``Kind`` or ``Kind/name``."""
     replace_namespace: Word | None = None
-    """Namespace that the manifests hard-code, to be replaced by the trial's namespace."""
+    """Namespace that the manifests hard-code, to be replaced by the trial's namespace. With ``prod``,
+    ``namespace: prod`` fields and ``.prod.svc`` DNS names are rewritten, and the labels of ``Namespace/prod``
+    are kept."""
     copy_secrets: Paths | None = None
     """Secrets to copy from the agents' namespace into the trial's, such as image pull secrets."""
     up: Words | None = None
-    """Command that creates the network and then exits. Requires ``down`` and ``--allow-exec``."""
+    """Command that creates the network, and exits once the nodes run. It runs in the network file's folder,
+    with ``env`` and ``SEATRIAL_DEPLOYMENT`` in its environment. Requires ``down`` and ``--allow-exec``. With
+    ``up``, all ``setup`` steps run on the runner's machine, ``wipe`` needs the group's ``data``, and
+    ``versions`` and ``waits`` are not supported."""
     down: Words | None = None
-    """Command that removes the network. It must also succeed if the network is incomplete or absent."""
+    """Command that removes the network. It also runs after a failed or interrupted ``up``, and must succeed
+    if the network is incomplete or absent."""
     logs: Words | None = None
-    """Command that prints the network's logs. It runs before ``down``."""
+    """Command that prints the network's logs. It runs before ``down``, and its output is stored as
+    ``logs/network.log``."""
     env: dict[Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$")], Word] = Field(default_factory=dict)
     """Variables for the deployment's files and commands, such as an image tag."""
     within: DurationField = Duration(300)
-    """Timeout for deploying the network, including image pulls, and for removing it."""
+    """Timeout for each image pull, for the start of the network, for tasks that outlast the timeline, and for
+    the removal. With Helm, it limits each install hook, and all delete hooks together (60 s after Ctrl-C)."""
     may_fail: Paths | None = None
     """Containers other than nodes whose failure is only a warning. Each is a Compose service, or a Kubernetes
-    container, workload or ``workload/container``; ``*`` matches any text."""
+    container, workload or ``workload/container``; ``*`` matches any text. A CronJob's name covers its Jobs,
+    and ``helm/uninstall`` covers a failed uninstall that no hook explains."""
 
     def allows_failure(self, name: str, owner: str = "") -> bool:
         """Check whether ``may_fail`` matches a container, or the workload ``owner`` that it belongs to."""
