@@ -237,9 +237,11 @@ class _ScheduleBuilder:
         self._stake = {n.name: Fraction(str(n.stake)) for n in self.pool.nodes}
         left = self.pool.left or frozenset()
         participants, left = self.pool.participants, frozenset(self.pool.participants.whole(left))
-        there = participants.representatives(n for n in self._stake if n not in self.pool.absent or n in left)
-        self._total = sum((self._stake[n] for n in there), Fraction(0))
-        self._run = sum((self._stake[n] for n in there if n not in left), Fraction(0))
+        present = participants.representatives(
+            n for n in self._stake if n not in self.pool.absent or n in left
+        )
+        self._total = sum((self._stake[n] for n in present), Fraction(0))
+        self._run = sum((self._stake[n] for n in present if n not in left), Fraction(0))
         self._quorum = Fraction(self.pool.quorum).limit_denominator(1000)
 
     def touched(self) -> Iterator[str]:

@@ -302,12 +302,12 @@ class NetworkModel:
             if key in node_condition_kinds():
                 section = {n: d for n, c in self.conditions.get(key, {}).items() if (d := c.describe())}
             else:
-                section = self._links_told(link_condition_kinds()[key])
+                section = self._link_fields(link_condition_kinds()[key])
             if section:
                 state[key] = section
         return state
 
-    def _links_told(self, kind: type[OnLinks]) -> dict[str, Any]:
+    def _link_fields(self, kind: type[OnLinks]) -> dict[str, Any]:
         if not any(isinstance(r.condition, kind) for r in self.rules):
             return {}
         if kind is LinkCut:  # fast path: there may be thousands of pairs, and they have no value

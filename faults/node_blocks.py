@@ -41,7 +41,7 @@ def group_by_cuts(sizes: list[int], rows: list[int]) -> list[list[int]]:
     for i, row in enumerate(rows):
         for j in bits(row):
             columns[j] |= 1 << i
-    alike: dict[tuple[bool, int, int], list[int]] = {}
+    groups_by_key: dict[tuple[bool, int, int], list[int]] = {}
     keys = []
     for i, size in enumerate(sizes):
         itself = 1 << i
@@ -49,10 +49,10 @@ def group_by_cuts(sizes: list[int], rows: list[int]) -> list[list[int]]:
         joined = (False, rows[i] & ~itself, columns[i] & ~itself)
         keys.append([apart, joined] if size == 1 else [apart] if rows[i] & itself else [joined])
         for key in keys[i]:
-            alike.setdefault(key, []).append(i)
+            groups_by_key.setdefault(key, []).append(i)
     groups: dict[tuple[bool, int, int], list[int]] = {}
     for i, possible in enumerate(keys):
-        groups.setdefault(max(possible, key=lambda key: len(alike[key])), []).append(i)
+        groups.setdefault(max(possible, key=lambda key: len(groups_by_key[key])), []).append(i)
     return list(groups.values())
 
 

@@ -38,17 +38,17 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
         first = [n for n in one if n in chosen.targets]
         both = [n for n in first if n in two]
         blocks = [[n for n in first if n not in both], both, [n for n in two if n not in both]]
-        there = [i for i, block in enumerate(blocks) if block]
-        pairs = [p for p in _PAIRS if set(p) <= set(there)]
+        occupied = [i for i, block in enumerate(blocks) if block]
+        pairs = [p for p in _PAIRS if set(p) <= set(occupied)]
         pairs = [p for p in pairs if p != (1, 1) or len(both) > 1]
         if chosen.participants.spares_internal_links(one, two):
             blocks, pairs = _between_participants(blocks, chosen.participants)
-            there = list(range(len(blocks)))
+            occupied = list(range(len(blocks)))
         return {
             "do": "reset",
             "pairs": {
-                "blocks": [blocks[i] for i in there],
-                "pairs": [[there.index(i), there.index(j)] for i, j in pairs],
+                "blocks": [blocks[i] for i in occupied],
+                "pairs": [[occupied.index(i), occupied.index(j)] for i, j in pairs],
             },
         }
 

@@ -72,7 +72,7 @@ class Clocks:
     def __init__(
         self, loop: Loop, keeper: ClockTracer | None, why_not: str, emit: Emit, undo: UndoLog
     ) -> None:
-        self._keeper = keeper
+        self._tracer = keeper
         self._why_not = why_not
         self._emit = emit
         self._undo = undo
@@ -92,7 +92,7 @@ class Clocks:
 
     def adopt(self, node: str, pid: int, then: Callable[[], None]) -> None:
         """Attach the clock tracer to a process, then call ``then``. Emit ``problem`` on failure."""
-        assert self._keeper
+        assert self._tracer
         assert self._worker
 
         def adopted(result: Any, error: Exception | None) -> None:
@@ -102,7 +102,7 @@ class Clocks:
                 self._emit("problem", text=text, node=node, pid=pid)
             then()
 
-        self._worker.ask(partial(self._keeper.adopt, node, pid, dict(self._lines[node])), adopted)
+        self._worker.ask(partial(self._tracer.adopt, node, pid, dict(self._lines[node])), adopted)
 
     def reconcile(
         self,
@@ -142,7 +142,7 @@ class Clocks:
         except ValueError as problem:
             one(f"the clock of {node.name}: {problem}")
             return
-        if self._keeper is None or self._worker is None:
+        if self._tracer is None or self._worker is None:
             one(f"the clock of {node.name}: {self._why_not}")
             return
         try:
@@ -177,11 +177,11 @@ class Clocks:
 
     def _job(self, node: Node, line: SkewFormula | None) -> Callable[[], dict[str, Any]]:
         """Return the clock tracer call that sets or restores a node's clock."""
-        assert self._keeper
+        assert self._tracer
         where, pids = (node.name, node.place.inode), self.pids_of(node)
         if line is None:
-            return partial(self._restore, self._keeper, *where, pids)
-        return partial(self._keeper.set, *where, dict(line), pids)
+            return partial(self._restore, self._tracer, *where, pids)
+        return partial(self._tracer.set, *where, dict(line), pids)
 
     def follow(self, node: Node, done: Callable[[], None]) -> None:
         """Apply a node's active skew to its new processes, then call ``done``."""
@@ -219,10 +219,10 @@ class Clocks:
 
     def _record_undo(self, node: Node) -> None:
         """Write the undo record for clock skew in the node's namespace. Raises OSError."""
-        assert self._keeper
+        assert self._tracer
         noted, inode = self._noted.setdefault(node.name, {}), node.place.inode
         if inode not in noted:
-            noted[inode] = self._undo.record_undo(KIND, node=node.name, inode=inode, keeper=self._keeper.pid)
+            noted[inode] = self._undo.record_undo(KIND, node=node.name, inode=inode, keeper=self._tracer.pid)
 
     def _restore(
         self, keeper: ClockTracer, node: str, inode: int, pids: Sequence[int] | None
@@ -255,10 +255,10 @@ class Clocks:
 
     def measure(self, nodes: list[Node], done: Done) -> None:
         """Measure each process's clock. Call ``done({name: rows}, None)`` or ``done(None, error)``."""
-        if self._keeper is None or self._worker is None:
+        if self._tracer is None or self._worker is None:
             done(None, RuntimeError(self._why_not))
             return
-        tracer = self._keeper
+        tracer = self._tracer
         targets = [(n.name, n.place.inode, self.pids_of(n)) for n in nodes]
 
         def measured(rows: Any, error: Exception | None) -> None:
@@ -271,8 +271,8 @@ class Clocks:
 
     def close(self) -> None:
         """Stop the clock tracer, which restores all remaining clocks."""
-        if self._keeper is not None:
-            self._keeper.close()
+        if self._tracer is not None:
+            self._tracer.close()
 
 
 def _by_namespace(node: Node) -> None:
@@ -284,7 +284,7 @@ class _Worker:
 
     def __init__(self, loop: Loop) -> None:
         self._jobs: queue.SimpleQueue[tuple[Callable[[], Any], Done]] = queue.SimpleQueue()
-        self._answers: deque[tuple[Done, Any, Exception | None]] = deque()
+        self._results: deque[tuple[Done, Any, Exception | None]] = deque()
         self._wake, self._woken = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
         loop.when_readable(self._wake, self._deliver)
         self._thread: threading.Thread | None = None
@@ -300,13 +300,13 @@ class _Worker:
         while True:
             job, done = self._jobs.get()
             try:
-                self._answers.append((done, job(), None))
+                self._results.append((done, job(), None))
             except Exception as problem:
-                self._answers.append((done, None, problem))
+                self._results.append((done, None, problem))
             os.write(self._woken, b"w")
 
     def _deliver(self) -> None:
         os.read(self._wake, 4096)
-        while self._answers:
-            done, result, error = self._answers.popleft()
+        while self._results:
+            done, result, error = self._results.popleft()
             done(result, error)

@@ -28,7 +28,7 @@ class LineReader:
         self._fd = fd
         self._line = line
         self._end = end
-        self._rest: list[bytes] = []
+        self._partial_line: list[bytes] = []
         os.set_blocking(fd, False)
         loop.when_readable(fd, self._read)
 
@@ -44,10 +44,10 @@ class LineReader:
             self._end()
             return
         first, *more = block.split(b"\n")
-        self._rest.append(first)
+        self._partial_line.append(first)
         for part in more:
-            whole = b"".join(self._rest)
-            self._rest = [part]
+            whole = b"".join(self._partial_line)
+            self._partial_line = [part]
             if whole.strip():
                 self._line(whole)
 
@@ -64,12 +64,12 @@ class LineWriter:
         self._broken = broken
         self._queue: deque[bytes] = deque()
         self._waiting = 0
-        self._gone = False
+        self._disconnected = False
         os.set_blocking(fd, False)
 
     def write(self, line: bytes) -> None:
         """Send a line, adding the newline if it is missing."""
-        if self._gone:
+        if self._disconnected:
             return
         self._queue.append(line if line.endswith(b"\n") else line + b"\n")
         self._waiting += len(line)
@@ -96,7 +96,7 @@ class LineWriter:
         self._loop.when_writable(self._fd, self._flush if self._queue else None)
 
     def _lost(self) -> None:
-        self._gone = True
+        self._disconnected = True
         self._queue.clear()
         self._loop.forget(self._fd)
         self._broken()
@@ -106,6 +106,6 @@ class LineWriter:
         until = now() + within
         poll = select.poll()
         poll.register(self._fd, select.POLLOUT)
-        while self._queue and not self._gone and (left := until - now()) > 0:
+        while self._queue and not self._disconnected and (left := until - now()) > 0:
             poll.poll(left * 1000)
             self._flush()

@@ -32,7 +32,7 @@ FORBIDDEN = 69
 
 _ALL = CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET
 # How long PID 1 waits for the agent to exit after EOF on stdin.
-_PATIENCE_S = 1.0
+_TIMEOUT_S = 1.0
 _LOCK_S, _AGAIN_S = 2.0, 0.02
 """Timeout and retry interval for locking the state directory."""
 
@@ -208,7 +208,7 @@ def _reap(child: int, wake: int, alive: int) -> int:
             return 1
         if 0 in ready:
             poll.unregister(0)
-            deadline_ms = int(_PATIENCE_S * 1000)
+            deadline_ms = int(_TIMEOUT_S * 1000)
         with contextlib.suppress(BlockingIOError):
             os.read(wake, 4096)
 

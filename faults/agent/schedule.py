@@ -50,7 +50,7 @@ class Schedule:
     def __init__(self) -> None:
         self.generation = -1
         self._pending: list[Change] = []
-        self._begun: dict[str, Change] = {}
+        self._started: dict[str, Change] = {}
         """The started changes of the current generation, by key."""
 
     def replace(self, generation: int, changes: Sequence[Change]) -> None:
@@ -62,10 +62,10 @@ class Schedule:
         self.check(generation)
         self.generation = generation
         self._pending = sorted(changes, key=lambda c: c.at)
-        before, self._begun = self._begun, {}
+        before, self._started = self._started, {}
         while self._pending and _is_same(self._pending[0], before.get(self._pending[0].key)):
             done = self._pending.pop(0)
-            self._begun[done.key] = done
+            self._started[done.key] = done
 
     def check(self, generation: int) -> None:
         """Raise StaleGeneration unless the generation is newer than the current generation."""
@@ -81,7 +81,7 @@ class Schedule:
         """Pop the first change if it is due."""
         if self._pending and self._pending[0].at <= now:
             change = self._pending.pop(0)
-            self._begun[change.key] = change
+            self._started[change.key] = change
             return change
         return None
 
@@ -92,7 +92,7 @@ class Schedule:
     def clear(self) -> None:
         """Drop the pending changes and forget the started changes."""
         self._pending = []
-        self._begun = {}
+        self._started = {}
 
 
 def _is_same(change: Change, begun: Change | None) -> bool:

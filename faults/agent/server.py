@@ -46,7 +46,7 @@ from faults.agent.undo_handlers import undo_all
 
 VERSION = 1
 _SWITCH = "@switch"
-_FOR_EYE = (b'"eye":true}', b'"eye": true}')
+_MONITOR_SUFFIXES = (b'"eye":true}', b'"eye": true}')
 """Line suffixes that identify a request for the monitor process without parsing it."""
 _OWN_REPLIES = (b'{"id":0,', b'{"id": 0,')
 """Prefixes of the monitor process's replies to the agent's own requests (ID 0)."""
@@ -75,7 +75,7 @@ class Server:
     ) -> None:
         self._claims = claims
         self._rootless = rootless
-        self._has_keeper = keeper is not None
+        self._has_tracer = keeper is not None
         self._loop = loop
         self._channel = channel
         self._undo = undo
@@ -99,10 +99,10 @@ class Server:
         )
         self._clocks.pids_of = self._nodes.listed_pids
         self._ended = False
-        self._eye: LineWriter | None = None
-        self._no_eye = no_eye
+        self._monitor: LineWriter | None = None
+        self._no_monitor_reason = no_eye
         if eye is not None:
-            self._eye = LineWriter(self._loop, eye, self._monitor_exited)
+            self._monitor = LineWriter(self._loop, eye, self._monitor_exited)
             LineReader(self._loop, eye, self._from_monitor, self._monitor_exited)
         channel.open(self._line, loop.stop)
 
@@ -131,8 +131,8 @@ class Server:
     # --- request dispatch
 
     def _line(self, line: bytes) -> None:
-        if line.endswith(_FOR_EYE) and self._eye:
-            self._eye.write(line)
+        if line.endswith(_MONITOR_SUFFIXES) and self._monitor:
+            self._monitor.write(line)
             return
         try:
             request, odd = read_line(line)
@@ -144,10 +144,10 @@ class Server:
             reply.error(f"{do}: {odd} is not a finite number", "refused")
         elif request.get("eye") is not True:
             self._dispatch(do, request, reply)
-        elif self._eye:
-            self._eye.write(line)
+        elif self._monitor:
+            self._monitor.write(line)
         else:
-            reply.error(f"the monitor process is unavailable: {self._no_eye}", "missing")
+            reply.error(f"the monitor process is unavailable: {self._no_monitor_reason}", "missing")
 
     def _dispatch(self, do: str, request: Mapping[str, Any], reply: Reply) -> None:
         handler: Callable[..., Any] | None = getattr(self, f"_do_{do}", None)
@@ -177,7 +177,7 @@ class Server:
 
     def _do_hello(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         self._facts = self._facts or machine_facts(self._holders)
-        features = {"nft": self._timeline.can_cut, "vdso": self._has_keeper, "eye": self._eye is not None}
+        features = {"nft": self._timeline.can_cut, "vdso": self._has_tracer, "eye": self._monitor is not None}
         return {
             "version": VERSION,
             "pid": os.getpid(),
@@ -415,7 +415,7 @@ class Server:
             self._channel.send(line)
 
     def _send_nodes_to_monitor(self) -> None:
-        if self._eye is None:
+        if self._monitor is None:
             return
         pid = os.getpid()
         nodes = [
@@ -432,9 +432,9 @@ class Server:
         }
         ports = {name: dict(location.ports) for name, location in self._nodes.places.items()}
         request = {"do": "nodes", "nodes": nodes, "far": remote, "ports": ports}
-        self._eye.write(encode({"id": 0, "eye": True, **request}))
+        self._monitor.write(encode({"id": 0, "eye": True, **request}))
 
     def _monitor_exited(self) -> None:
-        if self._eye is not None:
-            self._eye, self._no_eye = None, "it has exited"
+        if self._monitor is not None:
+            self._monitor, self._no_monitor_reason = None, "it has exited"
             self.emit("problem", text="the monitor process has exited: the nodes are no longer observed")

@@ -28,8 +28,8 @@ from faults.agent.storage.operations import check_operations
 from faults.agent.tcp_resets import read_pairs, reset
 
 _TICK_S = 0.1
-_LOOK_EVERY_S = 0.25
-_LOOK_SHARE = 0.02
+_SCAN_INTERVAL_S = 0.25
+_SCAN_CPU_SHARE = 0.02
 """The maximum fraction of one CPU core spent scanning for processes that should not run."""
 _FIRST_LEASE_S = 5.0
 """The default lease, used if the client has not requested a lease."""
@@ -62,12 +62,12 @@ class Timeline:
         self._holders = holders
         self._schedule = Schedule()
         self._lease = Lease()
-        self._moment: Timer | None = None
+        self._change_timer: Timer | None = None
         self._state: Mapping[str, Any] = {}
         self._lapsed = {
             what: Lapses(what, emit) for what in (_CUTS, PAUSED, DOWN, *(h.part for h in holders))
         }
-        self._next_look = 0.0
+        self._next_scan = 0.0
         nodes.started = self.follow
         loop.after(_TICK_S, self._tick)
 
@@ -156,7 +156,7 @@ class Timeline:
         """Update the cuts after nodes have changed namespace or address."""
         if self._cuts:
             try:
-                self._cuts.follow(self._places(), now())
+                self._cuts.follow(self._locations(), now())
             except (OSError, ValueError, KeyError) as problem:
                 self._emit(
                     "problem", text=f"the partitions could not be updated after a node moved: {problem}"
@@ -232,9 +232,9 @@ class Timeline:
 
     def _prepare(self, cuts: DesiredPartitions) -> PreparedTransaction | receiver_tables.PreparedSets:
         assert self._cuts
-        return self._cuts.prepare(cuts, self._places(), now())
+        return self._cuts.prepare(cuts, self._locations(), now())
 
-    def _places(self) -> Any:
+    def _locations(self) -> Any:
         """Return the nodes' locations, which are all of the type that ``self._cuts`` expects."""
         return self._nodes.places
 
@@ -251,10 +251,10 @@ class Timeline:
     # --- applying changes
 
     def _arm_timer(self) -> None:
-        if self._moment:
-            self._moment.cancel()
+        if self._change_timer:
+            self._change_timer.cancel()
         at = self._schedule.next_at
-        self._moment = self._loop.at(at, self._due) if at is not None else None
+        self._change_timer = self._loop.at(at, self._due) if at is not None else None
 
     def _due(self) -> None:
         while change := self._schedule.due(now()):
@@ -273,13 +273,13 @@ class Timeline:
             problems.extend(more)
             left -= 1
             if not left:
-                self._begun(change, began, problems, done)
+                self._report_began(change, began, problems, done)
 
         self._begin_holders(change, since, finished)
         for event in change.events:
             if event["do"] == "reset":
                 problems += self._reset(event)
-        wanted = self._wanted(change.state)
+        wanted = self._desired_states(change.state)
         self._nodes.reconcile(wanted, since)
         for event in change.events:
             if event["do"] == "restart":
@@ -293,7 +293,7 @@ class Timeline:
                 for name in event["nodes"]:
                     self._nodes.start(name, "first")
 
-    def _wanted(self, state: Mapping[str, Any]) -> dict[str, DesiredState]:
+    def _desired_states(self, state: Mapping[str, Any]) -> dict[str, DesiredState]:
         """Extract the desired process states. A node's initial version is normalised to None."""
         status, versions = state.get("status") or {}, state.get("versions") or {}
         desired = {}
@@ -338,7 +338,7 @@ class Timeline:
         if not changed:
             done(problems)
 
-    def _begun(
+    def _report_began(
         self, change: Change, began: float, problems: list[str], done: Callable[[list[str]], None]
     ) -> None:
         times = {"at": round(began, 6), "done": round(now(), 6), "asked": change.at}
@@ -377,13 +377,13 @@ class Timeline:
             # Removing a chain drops the namespace's queued packets, so link faults must have ended.
             with contextlib.suppress(OSError):  # tried again at the next tick
                 self._cuts.rest()
-        if instant >= self._next_look:
+        if instant >= self._next_scan:
             self._check_processes()
             for holder in self._holders:
                 self._lapsed[holder.part].record_check(
                     holder.find_drift(instant) if self._state.get(holder.part) else {}, instant
                 )
-            self._next_look = instant + max(_LOOK_EVERY_S, (now() - instant) / _LOOK_SHARE)
+            self._next_scan = instant + max(_SCAN_INTERVAL_S, (now() - instant) / _SCAN_CPU_SHARE)
 
     def _check_partitions(self, instant: float) -> None:
         if self._cuts is None or not self._cuts.cutting:

@@ -60,7 +60,7 @@ class UndoLog:
         self._records: dict[int, Record] = {}
         self._last = 0
         self._closed = 0
-        self._untold: list[int] = []
+        self._unreported: list[int] = []
         self._fd = -1
         if self._path is not None:
             self._records, self._last, whole = _read(self._path)
@@ -90,7 +90,7 @@ class UndoLog:
         """Close a record. This never raises: a failed write is retried with the next write."""
         if self._records.pop(number, None) is None:
             return
-        self._untold.append(number)
+        self._unreported.append(number)
         self._closed += 1
         with contextlib.suppress(OSError):
             if self._closed > _MOST_CLOSED:
@@ -110,7 +110,7 @@ class UndoLog:
 
     def _append(self, line: bytes) -> None:
         """Append pending closures and ``line``, rolling back a partial write."""
-        data = b"".join(_line({"done": n}) for n in self._untold) + line
+        data = b"".join(_line({"done": n}) for n in self._unreported) + line
         before = os.fstat(self._fd).st_size
         try:
             if os.write(self._fd, data) < len(data):
@@ -118,7 +118,7 @@ class UndoLog:
         except OSError:
             os.ftruncate(self._fd, before)
             raise
-        self._untold.clear()
+        self._unreported.clear()
 
     def _renew(self) -> None:
         assert self._path is not None
@@ -132,7 +132,7 @@ class UndoLog:
         os.replace(fresh, self._path)
         os.close(self._fd)
         self._fd = fd
-        self._untold.clear()
+        self._unreported.clear()
 
 
 _FLAGS = os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW

@@ -112,34 +112,34 @@ def _drop_copies(found: FoundRuns) -> None:
 
 
 def _search_folder(
-    folder: Path, found: FoundRuns, seen: set[Path], told: Mapping[str, Result] | None, depth: int
+    folder: Path, found: FoundRuns, seen: set[Path], known_results: Mapping[str, Result] | None, depth: int
 ) -> None:
-    """Search a folder recursively. ``told`` holds the enclosing campaign's runs; no others count."""
+    """Search a folder recursively. ``known_results`` holds the enclosing campaign's runs; no others count."""
     try:
-        subfolders, told = _read_run_or_list(folder, found, seen, told)
+        subfolders, known_results = _read_run_or_list(folder, found, seen, known_results)
     except OSError as error:
         found.unread[str(folder)] = f"the folder cannot be read: {error.strerror}"
         return
     for path in subfolders if depth else ():
-        _search_folder(path, found, seen, told, depth - 1)
+        _search_folder(path, found, seen, known_results, depth - 1)
 
 
 def _read_run_or_list(
-    folder: Path, found: FoundRuns, seen: set[Path], told: Mapping[str, Result] | None
+    folder: Path, found: FoundRuns, seen: set[Path], known_results: Mapping[str, Result] | None
 ) -> tuple[Sequence[Path], Mapping[str, Result] | None]:
     """Read a run folder, or return a folder's subfolders and campaign results. Raises OSError."""
     run = RunDirectory(folder)
     if run.has_journal or run.verdict.exists():
         if (resolved := folder.resolve()) not in seen:
             seen.add(resolved)
-            if told is None or folder.name in told:
-                _add_run(run, found, told[folder.name] if told else None)
+            if known_results is None or folder.name in known_results:
+                _add_run(run, found, known_results[folder.name] if known_results else None)
             else:
                 found.unread[str(folder)] = "the trial was interrupted or is still running"
-        return (), told
+        return (), known_results
     if any((folder / name).exists() for name in (*CAMPAIGN_FILES, trial_records.FOLDER)):
-        told = _campaign_results(folder, found)
-    return sorted(p for p in folder.iterdir() if p.is_dir()), told
+        known_results = _campaign_results(folder, found)
+    return sorted(p for p in folder.iterdir() if p.is_dir()), known_results
 
 
 def _campaign_results(folder: Path, found: FoundRuns) -> dict[str, Result] | None:
@@ -162,9 +162,9 @@ def _campaign_results(folder: Path, found: FoundRuns) -> dict[str, Result] | Non
     return {r.run: r for r in known if r.run}
 
 
-def _add_run(run: RunDirectory, found: FoundRuns, told: Result | None) -> None:
+def _add_run(run: RunDirectory, found: FoundRuns, known_result: Result | None) -> None:
     try:
-        found.records.append(_record(run, told))
+        found.records.append(_record(run, known_result))
     except (OSError, ValueError, VerdictError, JournalError) as error:
         found.unread[str(run.path)] = _unreadable_reason(run, error)
 
@@ -175,7 +175,7 @@ def _unreadable_reason(run: RunDirectory, error: Exception) -> str:
     return str(error).removeprefix(f"{run.path}/")
 
 
-def _record(run: RunDirectory, told: Result | None) -> RunRecord:
+def _record(run: RunDirectory, known_result: Result | None) -> RunRecord:
     verdict = Verdict.from_json(read_json(run.verdict))
     _check(verdict)
     document = _scenario(run.scenario)
@@ -188,7 +188,7 @@ def _record(run: RunDirectory, told: Result | None) -> RunRecord:
         dict(_leaves({k: v for k, v in document.items() if k not in _NO_CONDITION})),
         _header(run),
         trial_results.run_duration_s(run),
-        is_blamed=told is not None and told.counts and not told.held,
+        is_blamed=known_result is not None and known_result.counts and not known_result.held,
         identity=of_run(run.path),
         is_brief=trial_results.is_brief(run),
     )

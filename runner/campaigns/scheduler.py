@@ -85,7 +85,7 @@ class CampaignScheduler:
         first_seed: int | None = None,
         options: RunOptions | None = None,
     ) -> None:
-        self._gate, self._folder, self._baseline, self._whole = gate, folder, baseline, whole
+        self._gate, self._folder, self._baseline, self._run_all = gate, folder, baseline, whole
         self._report, self._trials, self._listed, self._prepare = told, trials, results, prepare
         self._first_seed, self._options = first_seed, options or RunOptions()
         self._series = {s.name: s for s in gate.series}
@@ -150,16 +150,16 @@ class CampaignScheduler:
                 processes.prestart()
         if not pool.is_busy and (self.ended_by or processes.stopped or not waiting):
             return False
-        if (is_settled or self.ended_by) and not self._whole and not processes.stopped:
+        if (is_settled or self.ended_by) and not self._run_all and not processes.stopped:
             processes.stop(DECISION_FINAL if is_settled else self.ended_by)
         return True
 
     def _pending_trials(self) -> list[GateTrial]:
-        if self.ended_by or (self._decision.is_settled and not self._whole):
+        if self.ended_by or (self._decision.is_settled and not self._run_all):
             return []
         running = self._pool.running
         waiting = remaining_trials(
-            self._gate, self._decision.tallies, self.results, running, whole=self._whole
+            self._gate, self._decision.tallies, self.results, running, whole=self._run_all
         )
         limit = self._gate.time_s
         if limit is not None and self._clock.now() > limit and (waiting or running):

@@ -109,7 +109,7 @@ class Processes(Generic[Key]):
     """
 
     def __init__(self, heard: EventCallback | None = None, *, side_by_side: bool = False) -> None:
-        self._heard, self._side_by_side = heard, side_by_side
+        self._on_event, self._parallel = heard, side_by_side
         self._running: dict[int, _Child] = {}
         self._spare: _Child | None = None
         """A trial process that has no request yet."""
@@ -173,7 +173,7 @@ class Processes(Generic[Key]):
             _discard(self._spare)
             self._spare = None
         if not (self._spare or self._is_customised):
-            events = EventPipeReader() if self._heard else None
+            events = EventPipeReader() if self._on_event else None
             self._spare = _spawn(child_command(CHILD), subprocess.PIPE, None, events, self.inherited)
             if events:
                 events.started()
@@ -201,7 +201,7 @@ class Processes(Generic[Key]):
 
     def start_trial(self, key: Key, argv: Sequence[str]) -> None:
         """Start a trial (``seatrial run …``)."""
-        reader = EventPipeReader() if self._heard else None
+        reader = EventPipeReader() if self._on_event else None
         try:
             event_args = ["--events", str(reader.write_fd)] if reader else []
             self.start(key, [*argv, *event_args], told=reader, keep=self.inherited)
@@ -253,14 +253,14 @@ class Processes(Generic[Key]):
 
     def _read_events(self, child: _Child) -> None:
         """Forward a trial's pending events."""
-        for event in child.events.events() if child.events and self._heard else ():
+        for event in child.events.events() if child.events and self._on_event else ():
             if event["event"] in ("run", "verdict"):
                 child.run = str(event["run"])
             self._forward_event(child, event)
 
     def _forward_event(self, child: _Child, event: Event) -> None:
-        if self._heard:
-            self._heard({**event, RUN_KEY: child.run} if self._side_by_side else event)
+        if self._on_event:
+            self._on_event({**event, RUN_KEY: child.run} if self._parallel else event)
 
     def _ended(self, child: _Child) -> ProcessExit[Key]:
         ended = _ended(child)

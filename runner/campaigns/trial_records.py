@@ -75,14 +75,14 @@ def write(folder: Path, attempt: Attempt) -> None:
 
 def create(campaign: Path, earlier: Sequence[Attempt]) -> None:
     """Make the records folder in one step, unless it exists. Raises DirectoryError."""
-    draft = campaign / f".{FOLDER}"
+    temporary = campaign / f".{FOLDER}"
     if (campaign / FOLDER).is_dir():
         return
     try:
-        draft.mkdir(exist_ok=True)
+        temporary.mkdir(exist_ok=True)
         for attempt in earlier:
-            write(draft, attempt)
-        draft.rename(campaign / FOLDER)
+            write(temporary, attempt)
+        temporary.rename(campaign / FOLDER)
     except OSError as error:
         raise DirectoryError(f"{campaign / FOLDER}: cannot be created: {error.strerror}") from None
 

@@ -76,11 +76,11 @@ class LiveNetwork:
         """Failures of third-party activities. After any failure, ``proved`` cannot hold."""
         self.expected: list[Mapping[str, Any]] = []
         """The expectations in the run's scenario."""
-        self._asked_of: list[Mapping[str, Any]] = []
+        self._extra_expectations: list[Mapping[str, Any]] = []
         """Additional expectations that probes evaluated."""
         self.said: dict[str, Answer] = {}
         """The latest results of expectations that did not hold or are in neither list above."""
-        self._asked: frozenset[str] = frozenset()
+        self._probes_before_faults: frozenset[str] = frozenset()
         """The probes that were called before any fault was injected."""
         self.answered: list[Mapping[str, Any] | None] = []
         """Evaluated expectations, except steady-state ones; None stands for ``proved``."""
@@ -120,13 +120,13 @@ class LiveNetwork:
     def begin(self, steps: Iterable[Mapping[str, Any]] = ()) -> None:
         """Start the method and schedule ``steps`` in advance, so that each starts on time."""
         if self._since_s is None:
-            self._since_s = self._begun_at()
+            self._since_s = self._announce_start()
             ahead = [step for step in steps if self.announced.get(str(step.get("name"))) != step]
             if ahead:
                 self.ask("inject", steps=ahead, since_s=self._since_s, **self._owner_fields)
                 self.announced |= {str(step["name"]): step for step in ahead}
 
-    def _begun_at(self) -> float:
+    def _announce_start(self) -> float:
         """Announce the start of the method and return the current timeline offset."""
         if self.child is not None:
             return float(self.ask("begin")["since_s"])
@@ -148,7 +148,7 @@ class LiveNetwork:
             nothing = [a["reason"] for a in self.said.values() if a == experiment_results.NOTHING_INJECTED]
             failed = list(dict.fromkeys([*self.failed, *self.broken, *nothing]))
             skipped = not (why or failed or self.answered)
-            self.child.finish(why, expect=self._asked_of, failed=failed, skipped=skipped)
+            self.child.finish(why, expect=self._extra_expectations, failed=failed, skipped=skipped)
 
     def evaluate_remaining(self) -> None:
         """Evaluate the expectations that a continuous hypothesis checked too early."""
@@ -239,7 +239,10 @@ class LiveNetwork:
             return None if steady else dict(experiment_results.DRY)
         if self.injected:
             return None
-        is_repeat, self._asked = key in self._asked, self._asked | {key}
+        is_repeat, self._probes_before_faults = (
+            key in self._probes_before_faults,
+            self._probes_before_faults | {key},
+        )
         if self.method == "over":
             return dict(experiment_results.NOTHING_INJECTED)
         if self.method == "" and (self.begun or is_repeat):
@@ -253,7 +256,7 @@ class LiveNetwork:
         self.said.pop(label, None)
         if result["verdict"] != "not due" and (expectation is None or "before" not in expectation):
             self.answered.append(expectation)
-        is_known = expectation is None or expectation in [*self.expected, *self._asked_of]
+        is_known = expectation is None or expectation in [*self.expected, *self._extra_expectations]
         if result["verdict"] != "not due" and not (is_known and result["verdict"] == "held"):
             self.said[label] = result
         return result
@@ -273,8 +276,8 @@ class LiveNetwork:
     def _found(self, expectation: Mapping[str, Any]) -> Answer:
         known = lambda v: all(e.verdict != "unknown" for e in v.expectations)  # noqa: E731
         found = experiment_results.combine_results(self._await_verdict(expectation, known).expectations)
-        if expectation not in [*self.expected, *self._asked_of]:
-            self._asked_of.append(expectation)
+        if expectation not in [*self.expected, *self._extra_expectations]:
+            self._extra_expectations.append(expectation)
         return found
 
     def _await_verdict(

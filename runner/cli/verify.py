@@ -88,12 +88,12 @@ def verify(
         how = (
             "verdicts not checked" if no_judge else "verdicts recomputed" if notes else "verdicts reproduced"
         )
-        remarks = [
+        footnotes = [
             *(f"note: {note}" for note in notes),
             *_listed("not covered by the manifest", found.uncovered),
         ]
-        remarks += _listed("omitted from this copy, and not verified", omitted)
-        for line in (*map(str, findings), *_format_result(known, signer, findings, how, remarks)):
+        footnotes += _listed("omitted from this copy, and not verified", omitted)
+        for line in (*map(str, findings), *_format_result(known, signer, findings, how, footnotes)):
             console.out(clean(line))
     raise typer.Exit(exit_codes.VIOLATED if findings else exit_codes.HELD)
 
@@ -120,7 +120,7 @@ def _listed(what: str, names: list[str]) -> list[str]:
 
 
 def _format_result(
-    known: Manifest, signer: Signer | None, findings: list[Finding], how: str, remarks: list[str]
+    known: Manifest, signer: Signer | None, findings: list[Finding], how: str, footnotes: list[str]
 ) -> list[str]:
     """Format the verification result and the signer."""
     if findings:
@@ -130,7 +130,7 @@ def _format_result(
     for what, rows in (("scenario", known.scenarios), ("program", known.programs)):
         for row in rows:
             lines.append(f"  {what} {row.name}  {row.sha256 or '(hash unknown)'}  {count(row.runs, 'run')}")
-    lines += remarks
+    lines += footnotes
     if signer is None:
         return [*lines, "not signed: anyone who can modify the folder can also modify its manifest"]
     if not signer.name:

@@ -125,7 +125,7 @@ def watch(
     try:
         history = History(out, shares)
         with open_exports(export) as exports:
-            course = WatchScheduler(
+            scheduler = WatchScheduler(
                 series,
                 history,
                 Pace(every_s, hours),
@@ -146,12 +146,12 @@ def watch(
             )
             if not quiet:
                 _print_header(len(history.past), out, hours, zone, quiet_hours, days)
-            course.run()
+            scheduler.run()
             if exports:
-                exports.emit("stopped", {"why": course.spent or course.ended_by})
+                exports.emit("stopped", {"why": scheduler.spent or scheduler.ended_by})
     except (HistoryError, DirectoryError) as error:
         console.fail(str(error), exit_codes.ABORTED)
-    _finish(course)
+    _finish(scheduler)
 
 
 def _parse_option(
@@ -203,11 +203,11 @@ def _load_series(
 def _wait_exporter(exports: Exports | None) -> Callable[[datetime, str, str], None]:
     """Return a callback that exports the next trial's start time and the reason for waiting."""
 
-    def tell(until: datetime, why: str, detail: str) -> None:
+    def export_wait(until: datetime, why: str, detail: str) -> None:
         if exports:
             exports.emit("waiting", {"until": until.isoformat(), "why": why, "detail": detail})
 
-    return tell
+    return export_wait
 
 
 def _trial_reporter(
@@ -219,7 +219,7 @@ def _trial_reporter(
 
     people = output.trial_reporter(count, quiet=quiet)
 
-    def told(past: HistoryEntry) -> None:
+    def report_trial(past: HistoryEntry) -> None:
         people(past.result)
         if past.changes:
             console.note(
@@ -229,7 +229,7 @@ def _trial_reporter(
         if json:
             console.out(jsonlib.dumps(to_json(past, network), ensure_ascii=False))
 
-    return told
+    return report_trial
 
 
 def _print_header(
@@ -239,13 +239,13 @@ def _print_header(
     from runner.campaigns.watch.scheduler import wall_clock
 
     console.note(clean(f"{f'{count} trials so far; ' if count else ''}{out}"))
-    there = f"{wall_clock().astimezone(hours.zone):%a %H:%M %Z}"
+    local_time = f"{wall_clock().astimezone(hours.zone):%a %H:%M %Z}"
     quiet = f"quiet hours {', '.join(quiet_hours)}; " if quiet_hours else ""
-    console.note(clean(f"{quiet}trials run {days}; time zone {zone} (now {there})"))
+    console.note(clean(f"{quiet}trials run {days}; time zone {zone} (now {local_time})"))
 
 
-def _finish(course: WatchScheduler) -> NoReturn:
+def _finish(scheduler: WatchScheduler) -> NoReturn:
     """Print why watching stopped, and exit with the matching code."""
-    if course.spent:
-        console.fail(f"the error budget is spent: {course.spent}", exit_codes.VIOLATED)
-    console.fail(course.ended_by, exit_codes.NOT_HEALED if course.left_fault else exit_codes.ABORTED)
+    if scheduler.spent:
+        console.fail(f"the error budget is spent: {scheduler.spent}", exit_codes.VIOLATED)
+    console.fail(scheduler.ended_by, exit_codes.NOT_HEALED if scheduler.left_fault else exit_codes.ABORTED)

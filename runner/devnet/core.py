@@ -234,13 +234,13 @@ class Core(Consensus):
             frame.pong = (link.pongs[-1], now.wall)
             link.pongs.clear()
         if link.up:
-            self._add_news(link, frame)
+            self._add_announcements(link, frame)
         if not frame.empty():
             if link.news and link.up:
                 self.add_transactions(link, frame)
             self.out.append(Send(link.id, frame))
 
-    def _add_news(self, link: PeerLink, frame: Frame) -> None:
+    def _add_announcements(self, link: PeerLink, frame: Frame) -> None:
         if link.told < len(self.learnt):
             frame.peers = {name: self.addresses[name] for name in self.learnt[link.told :]}
             link.told = len(self.learnt)
@@ -270,8 +270,8 @@ class Core(Consensus):
                 continue  # too old: its outcome is sent as final_link and best_link
             for target, sets in tally.acks.items():
                 had = link.known.get(("a", layer, target), (0, 0))
-                news = sets[0] & ~had[0] and not self._is_enough(had[0])
-                if news or (sets[1] & ~had[1] and not self._is_enough(had[1])):
+                new_votes = sets[0] & ~had[0] and not self._is_enough(had[0])
+                if new_votes or (sets[1] & ~had[1] and not self._is_enough(had[1])):
                     frame.acks.append(Ack(layer, target, *sets))
                     link.known["a", layer, target] = (had[0] | sets[0], had[1] | sets[1])
             for key, bits in tally.votes.items():

@@ -269,11 +269,11 @@ class Splitter:
     """
 
     def __init__(self) -> None:
-        self._held = bytearray()
+        self._buffer = bytearray()
 
     def feed(self, data: bytes) -> list[Frame]:
         """Buffer ``data`` and return the frames that are now complete."""
-        held = self._held
+        held = self._buffer
         held += data
         frames: list[Frame] = []
         at = 0

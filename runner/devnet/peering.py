@@ -198,8 +198,8 @@ class Peering:
         if now.mono - old.opened > DIAL_S:
             return False
         other = new.name or old.name
-        ours_first = other is not None and self.config.number < self.config.names.index(other)
-        return old.outbound == ours_first
+        outbound_first = other is not None and self.config.number < self.config.names.index(other)
+        return old.outbound == outbound_first
 
     def room_for(self, name: str, now: Now) -> bool:
         """Return whether a peer can be admitted, evicting a less preferred peer if necessary."""

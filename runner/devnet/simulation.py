@@ -349,9 +349,9 @@ class Simulation:
         wire = Wire((machine.config.name, name), [action.link, None])
         machine.links[action.link] = (wire, 0)
         self.wires.append(wire)
-        self._schedule(self.t + self._delay(), lambda: self._answer(machine, wire, machine.life))
+        self._schedule(self.t + self._delay(), lambda: self._respond(machine, wire, machine.life))
 
-    def _answer(self, machine: Machine, wire: Wire, incarnation: int) -> None:
+    def _respond(self, machine: Machine, wire: Wire, incarnation: int) -> None:
         link = wire.link[0]
         if link is None or machine.life != incarnation or self._severed(wire):
             return  # the attempt was abandoned or blocked; a blocked dial times out
@@ -381,24 +381,24 @@ class Simulation:
         if self._severed(wire):
             wire.held.append((side, data))
             return
-        there = 1 - side
-        link = wire.link[there]
+        other_side = 1 - side
+        link = wire.link[other_side]
         if link is None:
             return
-        machine = self.machines[wire.ends[there]]
+        machine = self.machines[wire.ends[other_side]]
         if data is None:
-            self._close_link(machine, link, tell=False)
+            self._close_link(machine, link, notify_peer=False)
             self._deliver(machine, Closed(link))
             return
-        for frame in wire.splitters[there].feed(data):
+        for frame in wire.splitters[other_side].feed(data):
             self._deliver(machine, Received(link, frame))
 
-    def _close_link(self, machine: Machine, link: int, *, tell: bool = True) -> None:
+    def _close_link(self, machine: Machine, link: int, *, notify_peer: bool = True) -> None:
         wire, side = machine.links.pop(link, (None, 0))
         if wire is None:
             return
         wire.link[side] = None
-        if tell and wire.standing:
+        if notify_peer and wire.standing:
             self._transmit(wire, side, None)
         if wire.link == [None, None] and wire in self.wires:
             self.wires.remove(wire)

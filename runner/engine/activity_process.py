@@ -64,7 +64,7 @@ class ActivityProcess:
         self._settings, self._log, self._clock, self._put = settings, log, clock, put
         self._process: subprocess.Popen[bytes] | None = None
         self._requests: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
-        self._asked: dict[int, _PendingRequest] = {}
+        self._pending: dict[int, _PendingRequest] = {}
         self._number = 0
         self._starts = 0
         self._why = ""
@@ -73,7 +73,7 @@ class ActivityProcess:
     @property
     def busy(self) -> bool:
         """Whether a reply is pending."""
-        return bool(self._asked)
+        return bool(self._pending)
 
     def open(self, then: Callable[[Reply], None]) -> None:
         """Start the worker; ``then`` receives its reply to ``open``."""
@@ -116,7 +116,7 @@ class ActivityProcess:
         self, do: str, then: Callable[[Reply], None], limit_s: float, fields: Mapping[str, Any]
     ) -> None:
         self._number += 1
-        self._asked[self._number] = _PendingRequest(then, self._clock.now() + limit_s + GRACE_S)
+        self._pending[self._number] = _PendingRequest(then, self._clock.now() + limit_s + GRACE_S)
         if self._why:
             self._put({"event": "beside", "answer": {"id": self._number, **self._failure(self._why)}})
         else:
@@ -129,17 +129,17 @@ class ActivityProcess:
     def handle_event(self, event: Mapping[str, Any]) -> None:
         """Process an event that was queued with ``put``."""
         if "answer" in event:
-            request = self._asked.pop(event["answer"]["id"], None)
+            request = self._pending.pop(event["answer"]["id"], None)
             if request is not None:
                 request.then(event["answer"])
         elif event["process"] is self._process:
             self._process = None
-            self._answer_all(self._failure(event["why"]))
+            self._reply_to_all(self._failure(event["why"]))
 
     def kill_if_overdue(self) -> None:
         """Kill the worker if a reply is overdue."""
         now = self._clock.now()
-        if self._process is not None and any(a.until < now for a in self._asked.values()):
+        if self._process is not None and any(a.until < now for a in self._pending.values()):
             self._process.kill()
 
     def close(self) -> None:
@@ -151,10 +151,10 @@ class ActivityProcess:
                 process.wait(EXIT_TIMEOUT_S)
             process.kill()
             process.wait()
-        self._answer_all({"status": "unfinished", "why": "the run ended"})
+        self._reply_to_all({"status": "unfinished", "why": "the run ended"})
 
-    def _answer_all(self, answer: Reply) -> None:
-        pending, self._asked = self._asked, {}
+    def _reply_to_all(self, answer: Reply) -> None:
+        pending, self._pending = self._pending, {}
         for request in pending.values():
             request.then(answer)
 

@@ -80,7 +80,7 @@ class AgentEvents:
         self.waiting: dict[int, list[Callable[[Mapping[str, Any]], None]]] = {}
         """PID of a running ``exec`` command → callbacks that wait for its exit."""
         self.codes: dict[int, int] = {}
-        self._how: dict[str, Callable[[Mapping[str, Any]], None]] = {
+        self._handlers: dict[str, Callable[[Mapping[str, Any]], None]] = {
             **dict.fromkeys(JOURNALLED_EVENTS, self._on_node_event),
             "sample": self._sample,
             "beat": lambda event: live.witness.on_heartbeat(event),
@@ -108,7 +108,7 @@ class AgentEvents:
 
     def dispatch(self, event: Mapping[str, Any]) -> None:
         """Dispatch one event, ignoring unknown kinds."""
-        known = self._how.get(event["event"])
+        known = self._handlers.get(event["event"])
         if known is not None:
             known(event)
 

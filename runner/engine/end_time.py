@@ -22,14 +22,14 @@ def closes_at(plan: Plan, expectations: Iterable[Expectation]) -> float | None:
     """
     if plan.open_steps or any(t.pending for t in plan.trials):
         return None
-    last = max(map(_trial_end, plan.trials), default=0.0)
+    last = max(map(_occurrence_end, plan.trials), default=0.0)
     for expectation in expectations:
         for window in trial_windows(plan, expectation):
             last = max(last, window.opens_s, window.closes_s or 0.0)
     return last + AFTER_LAST_S
 
 
-def _trial_end(trial: PlannedTrial) -> float:
+def _occurrence_end(trial: PlannedTrial) -> float:
     """Return a fault occurrence's end time, or the deadline of an unfinished activity."""
     if trial.awaited and trial.fault.beside:
         return trial.start_s + trial.fault.longest_wait_s() + RESULT_GRACE_S

@@ -22,7 +22,7 @@ class JournalRecorder:
         self._file = os.open(directory.journal, os.O_RDONLY | os.O_CLOEXEC)
         """Keeps the journal readable if it is unlinked."""
         self._unwritten: list[Mapping[str, Any]] = []
-        self._looked = 0.0
+        self._checked_at = 0.0
         self.lost = ""
         """Why the journal can no longer be written."""
 
@@ -39,8 +39,8 @@ class JournalRecorder:
     def directory_problem(self) -> str:
         """Return why the run directory is unusable, or "". Checks at most once a second."""
         now = time.monotonic()
-        if not self.lost and now - self._looked > CHECK_INTERVAL_S:
-            self._looked = now
+        if not self.lost and now - self._checked_at > CHECK_INTERVAL_S:
+            self._checked_at = now
             self.lost = self._check_directory()
         return self.lost
 

@@ -164,9 +164,9 @@ class LiveRun:
         """The scenario to judge, including additions by an external controller."""
         self.followed: Plan | None = None
         """The plan of the finished run, while its network is kept."""
-        self._why = ("error", "ended early")
+        self._end_reason = ("error", "ended early")
         self._cause: EndCause = ""
-        self._over = 0.0
+        self._observed_until = 0.0
         """When observation of the network ended."""
 
     def __enter__(self) -> LiveRun:
@@ -448,7 +448,7 @@ class LiveRun:
         """Mark the run as ended; the first reason wins."""
         if not self._ended:
             self._ended = True
-            self._why, self._cause = (why, detail), cause
+            self._end_reason, self._cause = (why, detail), cause
 
     def fail(self, why: str) -> None:
         """End with an error, so that a node's failed set-up or replacement is not blamed on the network."""
@@ -502,21 +502,21 @@ class LiveRun:
     @property
     def ended_by(self) -> str:
         """The end reason, as written to the journal."""
-        return self._why[0]
+        return self._end_reason[0]
 
     @property
     def why(self) -> str:
         """The explanation of a premature end; empty if the run completed."""
-        return self._why[1]
+        return self._end_reason[1]
 
     def heal(self) -> list[str]:
         """Heal the network; describe anything left unhealed."""
         try:
-            emit(self.write, HealEvent, why=self._why[0])
+            emit(self.write, HealEvent, why=self._end_reason[0])
             left = heal(self) if self.is_up else []
         finally:
-            self._over = self.clock.now()
-        confirm_coverage(self, self.logs, self._over)
+            self._observed_until = self.clock.now()
+        confirm_coverage(self, self.logs, self._observed_until)
         self.journal_containers(final=True)
         return left
 
@@ -537,7 +537,7 @@ class LiveRun:
         """Journal what the teardown revealed, and how the run ended."""
         self.journal_containers()
         emit(self.write, HealedEvent, left=left)
-        why, detail = self._why
+        why, detail = self._end_reason
         emit(
             self.write,
             EndEvent,
@@ -545,7 +545,7 @@ class LiveRun:
             detail=detail,
             cause=self._cause,
             kept=kept,
-            over=round(self._over, 6),
+            over=round(self._observed_until, 6),
         )
 
     def keep_network(self) -> None:

@@ -21,7 +21,7 @@ class QuietPeriods:
 
     def __init__(self) -> None:
         self._plan: Plan | None = None
-        self._answer, self._valid_until_s = False, 0.0
+        self._cached_result, self._valid_until_s = False, 0.0
 
     def includes(self, plan: Plan, at_s: float, closes_s: float | None) -> bool:
         """Return whether no fault is near ``at_s``. Times are on the timeline, and never decrease."""
@@ -31,6 +31,6 @@ class QuietPeriods:
             for occurrence in plan.trials:
                 ends_s = inf if occurrence.awaited else occurrence.last_s + AFTER_S
                 busy.append((occurrence.start_s - BEFORE_S, ends_s))
-            self._answer = not any(start <= at_s < end for start, end in busy)
+            self._cached_result = not any(start <= at_s < end for start, end in busy)
             self._valid_until_s = min((t for span in busy for t in span if t > at_s), default=inf)
-        return self._answer and (closes_s is None or at_s < closes_s - BEFORE_S)
+        return self._cached_result and (closes_s is None or at_s < closes_s - BEFORE_S)

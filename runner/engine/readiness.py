@@ -63,7 +63,9 @@ class Readiness:
         self._lives: dict[str, _Incarnation] = {}
         self._ends: dict[str, int] = {}
         self._pool: ThreadPoolExecutor | None = None
-        self._asked: dict[Ready, tuple[Future[tuple[float, Sequence[str]]], dict[str, _Incarnation]]] = {}
+        self._pending_checks: dict[
+            Ready, tuple[Future[tuple[float, Sequence[str]]], dict[str, _Incarnation]]
+        ] = {}
         self._next: dict[Ready, float] = {}
         self._set_up: list[tuple[str, _Incarnation, Future[None]]] = []
 
@@ -93,9 +95,9 @@ class Readiness:
 
     def poll(self) -> None:
         """Collect finished checks, and poll the nodes that are not ready yet."""
-        for ready, (future, checked) in list(self._asked.items()):
+        for ready, (future, checked) in list(self._pending_checks.items()):
             if future.done():
-                del self._asked[ready]
+                del self._pending_checks[ready]
                 self._next[ready] = time.monotonic() + RETRY_S
                 self._on_check_result(ready, future, checked)
         waiting: dict[Ready, dict[str, _Incarnation]] = {}
@@ -106,8 +108,11 @@ class Readiness:
                 self._set_up_or_report(node, incarnation)
         now = time.monotonic()
         for ready, incarnations in waiting.items():
-            if ready not in self._asked and self._next.get(ready, now) <= now:
-                self._asked[ready] = self._submit(partial(self._run_check, ready, incarnations)), incarnations
+            if ready not in self._pending_checks and self._next.get(ready, now) <= now:
+                self._pending_checks[ready] = (
+                    self._submit(partial(self._run_check, ready, incarnations)),
+                    incarnations,
+                )
         self._collect_setups()
 
     def close(self) -> None:

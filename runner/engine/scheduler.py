@@ -55,21 +55,21 @@ class Scheduler:
         """Keys of the latest generation's changes, which supersede all earlier pending ones."""
         self._arrived: frozenset[str] = frozenset()
         """Keys that the agents are known to have received; an interrupted request may be lost."""
-        self._begun: set[str] = set()
-        self._begun_until = float("-inf")
+        self._started: set[str] = set()
+        self._started_until = float("-inf")
         self._latest: tuple[PlannedChange, float] | None = None
         """The change that started last, and its start. An earlier, slower change may be reported after it."""
         self._last_message: list[Any] = []
         self.model = NetworkModel(tuple(n.name for n in plan.nodes))
         self.on_begun: list[Callable[[PlannedChange, float], None]] = []
-        self._owed: list[Callable[[float], None]] = []
+        self._pending_callbacks: list[Callable[[float], None]] = []
         self._again: dict[str, list[Callable[[float], None]]] = {}
 
     def set_plan(self, plan: Plan) -> None:
         """Switch to a new plan; changes already applied are unaffected."""
         self.plan = plan
         self._instants = change_times(plan)
-        self._made: dict[float, tuple[PlannedChange, tuple[Any, ...]]] = {}
+        self._change_cache: dict[float, tuple[PlannedChange, tuple[Any, ...]]] = {}
         """Cache of time → change and its message content, which every loop iteration needs."""
 
     def dry_run(self) -> str:
@@ -102,35 +102,37 @@ class Scheduler:
         resends: list[PlannedChange] = []
         prepared = self._upcoming(now + self._lease_s / 2)
         upcoming, message = [change for change, _ in prepared], [entry for _, entry in prepared]
-        if message == self._last_message and not self._owed:
+        if message == self._last_message and not self._pending_callbacks:
             return
-        pending = [self._sent[k] for k in self._arrived - self._begun]
+        pending = [self._sent[k] for k in self._arrived - self._started]
         if any(c.at_s <= now + GUARD_S for c in pending):
             return
-        if self._owed and not any(c.at_s <= now for c in upcoming):  # a due change carries the full state
+        if self._pending_callbacks and not any(
+            c.at_s <= now for c in upcoming
+        ):  # a due change carries the full state
             resends = [PlannedChange(float("-inf"), f"again-{self._generation + 1}", self.model)]
         self._send(upcoming, resends)
         self._last_message = message
         if resends:
-            self._again[resends[0].key], self._owed = self._owed, []
+            self._again[resends[0].key], self._pending_callbacks = self._pending_callbacks, []
 
     def _upcoming(self, until_s: float) -> list[tuple[PlannedChange, tuple[Any, ...]]]:
         """Return the pending changes that start by ``until_s``."""
-        first, last = (bisect_right(self._instants, t) for t in (self._begun_until, until_s))
-        right = (t for t in self._right if self._begun_until < t <= until_s)
+        first, last = (bisect_right(self._instants, t) for t in (self._started_until, until_s))
+        right = (t for t in self._right if self._started_until < t <= until_s)
         ahead = sorted({*self._instants[first:last], *right})
         for at in ahead:
-            if at not in self._made:
+            if at not in self._change_cache:
                 change = change_at(self.plan, at)
-                self._made[at] = change, (change.key, at, change.model.describe(), change.events)
-        return [self._made[at] for at in ahead]
+                self._change_cache[at] = change, (change.key, at, change.model.describe(), change.events)
+        return [self._change_cache[at] for at in ahead]
 
     def resend_state(self, then: Callable[[float], None]) -> None:
         """Resend the current state with the next changes, for a host that may lack it.
 
         ``then`` receives the run-clock time at which the state was applied.
         """
-        self._owed.append(then)
+        self._pending_callbacks.append(then)
 
     def affects(self, node: str) -> bool:
         """Return whether any active condition affects a node."""
@@ -143,11 +145,11 @@ class Scheduler:
     @property
     def begun_until(self) -> float:
         """The timeline time up to which all changes have been applied."""
-        return self._begun_until
+        return self._started_until
 
     def next_at(self) -> float | None:
         """Return the timeline time of the next change, if any."""
-        return next(iter(self._instants[bisect_right(self._instants, self._begun_until) :]), None)
+        return next(iter(self._instants[bisect_right(self._instants, self._started_until) :]), None)
 
     def earliest_start(self) -> float:
         """Return the timeline time at which an interactive change should start.
@@ -172,7 +174,7 @@ class Scheduler:
 
     def has_begun(self, key: str) -> bool:
         """Return whether the agents have reported the change as applied."""
-        return key in self._begun
+        return key in self._started
 
     def on_reconnect(self, generation: int | None) -> None:
         """Handle an agent's reconnection; ``generation`` is the last one that it received."""
@@ -187,10 +189,10 @@ class Scheduler:
         for callback in self._again.pop(event["key"], ()):
             callback(self._clock.from_monotonic(event["done"]))
         change = self._sent.get(event["key"])
-        if change is None or event["key"] in self._begun:
+        if change is None or event["key"] in self._started:
             return
-        self._begun.add(event["key"])
-        self._begun_until = max(self._begun_until, change.at_s)
+        self._started.add(event["key"])
+        self._started_until = max(self._started_until, change.at_s)
         self._last_message = [m for m in self._last_message if m[0] != event["key"]]
         if change.key.startswith(PLANNED_KEY_PREFIX) and change.model != model_at(self.plan, change.at_s):
             self._right = (round_time(self._clock.timeline() + INTERACTIVE_LEAD_S),)
@@ -245,7 +247,7 @@ class Scheduler:
 
     def _desired_state(self, change: PlannedChange) -> dict[str, Any]:
         """Return a change's desired state, from the cache if possible: every generation resends it."""
-        cached, entry = self._made.get(change.at_s, (None, ()))
+        cached, entry = self._change_cache.get(change.at_s, (None, ()))
         state: dict[str, Any] = entry[2] if cached is change else change.model.describe()
         return state
 

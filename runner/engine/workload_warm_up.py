@@ -28,7 +28,7 @@ class WarmUp:
         self._acknowledged = False
         self._unfound = set(controls)
         self._unrejected = {lookup: set(nodes) for lookup, nodes in controls.items()}
-        self._patience_s = {"find": within_s, "read": READ_CONTROL_S}
+        self._timeouts_s = {"find": within_s, "read": READ_CONTROL_S}
         self.ready: float | None = None
         """When the clients were ready, on the run's clock."""
 
@@ -40,9 +40,13 @@ class WarmUp:
     def handle_event(self, event: Mapping[str, Any]) -> None:
         """Update the warm-up state from a workload event."""
         if event["event"] == "load" and self.ready is None:
-            for node, news in event["nodes"].items():
-                self._acknowledged |= bool(news.get("acked"))
-                if news.get("acked") or news.get("refused") or set(news.get("unknown", ())) - {"timeout"}:
+            for node, update in event["nodes"].items():
+                self._acknowledged |= bool(update.get("acked"))
+                if (
+                    update.get("acked")
+                    or update.get("refused")
+                    or set(update.get("unknown", ())) - {"timeout"}
+                ):
                     self._silent.discard(node)
         elif event["event"] == "found" and event.get("of"):
             self._unfound.discard("find")
@@ -65,7 +69,7 @@ class WarmUp:
         if self.ready is None or not self._acknowledged:
             return ""
         for lookup, nodes in self._unrejected.items():
-            if now < self.ready + self._patience_s[lookup]:
+            if now < self.ready + self._timeouts_s[lookup]:
                 if lookup in self._unfound:
                     return f"'{lookup}' to find a written key"
                 if nodes:

@@ -80,7 +80,7 @@ class WorkloadController:
         """Workload → writer → the latest acknowledged numbers, which other hosts have not been told."""
         self._refused: set[str] = set()
         """Nodes that rejected the credentials."""
-        self._over = False
+        self._stopped = False
         """Whether sending has stopped."""
         self.on_other_event: Callable[[Mapping[str, Any]], None] = lambda event: None
         """Receives the events of workloads that were started elsewhere, as by ``seatrial probe``."""
@@ -94,7 +94,7 @@ class WorkloadController:
         """Refresh credentials and relay keys or, before the start, record heights. Raises LinkError."""
         if self._refused:
             self._live.if_reachable(self._refresh_credentials)
-        if self._latest and not self._over:
+        if self._latest and not self._stopped:
             self._live.if_reachable(self._relay)
         if self._sending or not self._loads:
             return
@@ -246,12 +246,12 @@ class WorkloadController:
         warm_up.handle_event(event)
         if event["event"] == "load":
             is_split = sending.several_hosts or len(sending.ids) > 1
-            for node, news in event["nodes"].items():
-                if news.get("acked"):
-                    sending.acked.setdefault(node, []).append(news["acked"])
+            for node, update in event["nodes"].items():
+                if update.get("acked"):
+                    sending.acked.setdefault(node, []).append(update["acked"])
                     if is_split and (sending.read_at or warm_up.needs_keys):
-                        self._latest.setdefault(sending.load.name, {})[node] = news["acked"]
-                if not self._over and (news.get("refused") or {}).keys() & {*AUTH_FAILURES}:
+                        self._latest.setdefault(sending.load.name, {})[node] = update["acked"]
+                if not self._stopped and (update.get("refused") or {}).keys() & {*AUTH_FAILURES}:
                     self._refused.add(node)
         fields = {k: v for k, v in event.items() if k not in ("event", "at", "raw", "host", "seq")}
         fields["load"] = sending.load.name
@@ -279,7 +279,7 @@ class WorkloadController:
         if self._refused:  # a node that gets no writes has not rejected stale credentials yet
             with suppress(LinkError):
                 self._live.if_reachable(self._refresh_credentials)
-        self._over = True
+        self._stopped = True
         for load in self._loads:
             sending = self._sending.get(load.name)
             try:

@@ -24,13 +24,13 @@ class Delivery:
     def __init__(self, name: str, opened: Callable[[], Exporter], *, room: int = QUEUE_CAPACITY) -> None:
         self.name = name
         self._opened = opened
-        self._room = room
+        self._capacity = room
         self._waiting: deque[Event] = deque()
         self._changed = threading.Condition()
         self._closing = threading.Event()
         self._given_up = threading.Event()
         self._offered = self._arrived = 0
-        self._why = ""
+        self._failure = ""
         self._closed = False
         self._backoff_s = FIRST_PAUSE_S
         self._retry_at = 0.0
@@ -45,11 +45,11 @@ class Delivery:
         """Queue an event, or drop it if the queue is full."""
         with self._changed:
             self._offered += 1
-            if len(self._waiting) < self._room:
+            if len(self._waiting) < self._capacity:
                 self._waiting.append(event)
                 self._changed.notify()
             else:
-                self._why = self._why or "the export queue was full"
+                self._failure = self._failure or "the export queue was full"
 
     def finish(self) -> None:
         """Signal that no more events follow; call ``wait`` to drain the queue."""
@@ -65,7 +65,7 @@ class Delivery:
         self._given_up.set()
         with self._changed:
             lost = self._offered - self._arrived
-            why = self._why or "delivery timed out"
+            why = self._failure or "delivery timed out"
             if not lost:
                 return "" if self._closed else f"{self.name} did not receive the final update: {why}"
             return f"{lost} of {self._offered} events did not reach {self.name}: {why}"
@@ -132,7 +132,7 @@ class Delivery:
     def _count(self, arrived: int, why: str = "") -> None:
         with self._changed:
             self._arrived += arrived
-            self._why = why or self._why
+            self._failure = why or self._failure
 
 
 def _describe_error(error: Exception) -> str:

@@ -26,10 +26,10 @@ class Documents:
     """Converts events, also from concurrent trials, and adds ``fault-began`` and ``fault-ended``."""
 
     def __init__(self) -> None:
-        self._own = uuid.uuid4().hex[:12]
+        self._id_prefix = uuid.uuid4().hex[:12]
         """A random ID component, since runs on different machines may have the same name."""
         self._runs: dict[str, _Run] = {}
-        self._command = _Run(self._own)
+        self._command = _Run(self._id_prefix)
 
     def of(self, event: Event) -> Iterator[dict[str, Any]]:
         """Yield the documents for one event."""
@@ -39,7 +39,7 @@ class Documents:
             return
         run = self._runs.get(run_key)
         if run is None or (kind == "run" and event["run"] != run.name):
-            run = self._runs[run_key] = _Run(self._own)
+            run = self._runs[run_key] = _Run(self._id_prefix)
         yield from run.of(event)
         if kind == "exit":
             del self._runs[run_key]
@@ -49,7 +49,7 @@ class _Run:
     """Builds the documents for one run, or for command-level events that have no run."""
 
     def __init__(self, own: str) -> None:
-        self._own = own
+        self._id_prefix = own
         self._run: Event = {}
         self._faults = ActiveFaults()
         self._number = 0
@@ -77,7 +77,7 @@ class _Run:
     def _document(self, event: Event, action: str, message: str, about: Mapping[str, Any]) -> dict[str, Any]:
         self._number += 1
         ecs_event: dict[str, Any] = {
-            "id": f"{self.name}-{self._own}-{self._number}",
+            "id": f"{self.name}-{self._id_prefix}-{self._number}",
             "kind": "event",
             "module": "seatrial",
             "dataset": "seatrial.trial",

@@ -52,7 +52,7 @@ class Elasticsearch:
         self._url, self._stream = url.rstrip("/"), stream
         self._headers = authorization(SECRETS)
         self._documents = Documents()
-        self._made: Sequence[Event] = ()
+        self._last_batch: Sequence[Event] = ()
         self._left: list[tuple[str, bytes]] = []
         self._refused: list[str] = []
         self._has_template = False
@@ -63,10 +63,10 @@ class Elasticsearch:
         """Send the batch's documents that are not yet accepted. Raises RetryableError, PermanentError,
         OSError.
         """
-        if events is not self._made:
+        if events is not self._last_batch:
             made = (d for event in events for d in self._documents.of(event))
             self._left = [(d["event"]["id"], line(d)) for d in made]
-            self._made, self._refused = events, []
+            self._last_batch, self._refused = events, []
         if not self._has_template:
             self._put_template()
         while self._left:
@@ -144,6 +144,6 @@ def _describe_rejection(error: HttpStatusError) -> str:
         return str(error)
 
 
-def _reason(told: Mapping[str, Any]) -> str:
-    error = told.get("error") or {}
-    return f"{told['status']} {error.get('type', '')}: {error.get('reason', '')}"
+def _reason(response: Mapping[str, Any]) -> str:
+    error = response.get("error") or {}
+    return f"{response['status']} {error.get('type', '')}: {error.get('reason', '')}"

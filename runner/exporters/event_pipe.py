@@ -21,13 +21,13 @@ class EventPipeWriter:
     def __init__(self, descriptor: int) -> None:
         os.set_inheritable(descriptor, False)  # nodes must not inherit the pipe
         self._descriptor = descriptor
-        self._given: Sequence[Event] = ()
+        self._last_batch: Sequence[Event] = ()
         self._left = b""
 
     def send(self, events: Sequence[Event]) -> None:
         """Write events. Raises PermanentError if the parent has closed the pipe."""
-        if events is not self._given:
-            self._given = events
+        if events is not self._last_batch:
+            self._last_batch = events
             self._left = b"".join(json.dumps(e, default=str).encode() + b"\n" for e in events)
         try:
             while self._left:

@@ -161,7 +161,7 @@ def _retry_after_s(headers: Message) -> float | None:
     if after.isdecimal():
         return float(after)
     try:
-        there = parsedate_to_datetime(headers.get("Date") or "")
-        return max((parsedate_to_datetime(after) - there).total_seconds(), 0.0)
+        server_time = parsedate_to_datetime(headers.get("Date") or "")
+        return max((parsedate_to_datetime(after) - server_time).total_seconds(), 0.0)
     except (TypeError, ValueError):
         return None

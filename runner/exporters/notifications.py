@@ -42,14 +42,14 @@ class Notices:
 
     def __init__(self) -> None:
         self._runs: dict[str, _Run] = {}
-        self._unwell = False
+        self._unhealthy = False
 
     def of(self, event: Event) -> Iterator[Notice]:
         """Yield the notices for one event."""
         run_key, kind = str(event.get(RUN_KEY, "")), event["event"]
         if kind == "waiting":
-            was_unhealthy, self._unwell = self._unwell, event["why"] == UNHEALTHY_NETWORK
-            if self._unwell and not was_unhealthy:
+            was_unhealthy, self._unhealthy = self._unhealthy, event["why"] == UNHEALTHY_NETWORK
+            if self._unhealthy and not was_unhealthy:
                 yield _campaign_notice(event)
             return
         if kind in ("gate", "stopped"):
@@ -78,7 +78,7 @@ class _Run:
         self.ended = False
         self._faults = ActiveFaults()
         self._on: dict[str, frozenset[str]] = {}
-        self._told: set[str] = set()
+        self._reported: set[str] = set()
         self._heals = False
         self._left: list[str] = []
 
@@ -118,14 +118,16 @@ class _Run:
             yield self._fault(event, "fault-ended", trials[name], self._on.pop(name))
         for name, nodes in hit.items():
             if name not in self._on:
-                self._told.add(name)
+                self._reported.add(name)
                 yield self._fault(event, "fault-began", trials[name], nodes)
             self._on[name] = self._on.get(name, frozenset()) | nodes
         if event["event"] != "model" or self._heals:
             return
         for name, trial in trials.items():
-            if name not in self._told and any(i.start == i.end and i.start <= now for i in trial.intervals):
-                self._told.add(name)
+            if name not in self._reported and any(
+                i.start == i.end and i.start <= now for i in trial.intervals
+            ):
+                self._reported.add(name)
                 yield self._fault(event, "fault-done", trial, trial.touched)
 
     def _fault(self, event: Event, what: str, trial: Occurrence, hit: frozenset[str]) -> Notice:

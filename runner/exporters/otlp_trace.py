@@ -30,7 +30,7 @@ class RunTrace:
         self._name = ""
         self._run: Message | None = None
         """The latest root span, retained so that events after the run's end still link to it."""
-        self._over = False
+        self._ended = False
         self._faults: dict[str, Message] = {}
         self._last = ""
 
@@ -44,7 +44,7 @@ class RunTrace:
             }
             if action == "run" and own["run"] != self._name:
                 self.finish()
-                self._name, self._run, self._over = own["run"], None, False
+                self._name, self._run, self._ended = own["run"], None, False
                 self._run = self._span(f"seatrial {own['scenario']}", about)
             elif action == "fault-began":
                 self._faults[own["trial"]] = self._span(f"fault {own['trial']}", about)
@@ -62,7 +62,7 @@ class RunTrace:
         for span in self._faults.values():
             self._end(span, {"code": ERROR, "message": "the fault was still active when the run ended"})
         self._faults = {}
-        if self._run and not self._over:
+        if self._run and not self._ended:
             status: Message = {}
             if verdict:
                 word = verdict["verdict"]
@@ -70,7 +70,7 @@ class RunTrace:
                 status = {"code": OK} if word == "held" else {"code": ERROR, "message": why}
                 self._run["attributes"] += attributes({"seatrial.verdict": word})
             self._end(self._run, status)
-            self._over = True
+            self._ended = True
 
     def _span(self, name: str, about: Mapping[str, Any]) -> Message:
         ids: Message = {"traceId": uuid.uuid4().hex, "spanId": uuid.uuid4().hex[:16]}

@@ -122,10 +122,12 @@ class Textfile(StoredMetrics):
         self._path = path
 
     def _store(self, text: str) -> None:
-        beside = self._path.with_name(f".{self._path.name}.{os.getpid()}")  # the collector reads only *.prom
+        temporary = self._path.with_name(
+            f".{self._path.name}.{os.getpid()}"
+        )  # the collector reads only *.prom
         try:
-            beside.write_text(text, encoding="utf-8")
-            beside.replace(self._path)
+            temporary.write_text(text, encoding="utf-8")
+            temporary.replace(self._path)
         except OSError:
-            beside.unlink(missing_ok=True)
+            temporary.unlink(missing_ok=True)
             raise

@@ -200,15 +200,15 @@ class LiveJudge:
                 missing.append(f"{expectation.name} has held for {seen - run.since:.1f} s of {hold:g} s")
         if missing:
             return SteadyStatus(False, reason="; ".join(dict.fromkeys(missing)))
-        patience = max(within_and_hold(e, self._units)[0] for e in expectations)
-        return self._unpaced(now, patience) or SteadyStatus(True, learnt=self.learnt())
+        allowance_s = max(within_and_hold(e, self._units)[0] for e in expectations)
+        return self._unpaced(now, allowance_s) or SteadyStatus(True, learnt=self.learnt())
 
-    def _unpaced(self, now: float, patience_s: float) -> SteadyStatus | None:
+    def _unpaced(self, now: float, allowance_s: float) -> SteadyStatus | None:
         """Return a pending status while an interval needed to judge progress is still unknown.
 
-        Return None once all intervals are known or ``patience_s`` has elapsed.
+        Return None once all intervals are known or ``allowance_s`` has elapsed.
         """
-        if now > (self.history.first_sample or now) + patience_s:
+        if now > (self.history.first_sample or now) + allowance_s:
             return None
         memory = self.history.memory
         slow = [
@@ -345,7 +345,7 @@ class LiveJudge:
     def _times(self, expectation: Expectation, begins: float, ends: float | None) -> WindowTimes:
         return window_times(expectation, self._units, begins, ends)
 
-    def _trials(self, expectation: Expectation) -> list[Occurrence]:
+    def _occurrences(self, expectation: Expectation) -> list[Occurrence]:
         trials = self.history.trials.values()
         if expectation.of == "faults":
             return [t for t in trials if not t.permanent]
@@ -366,7 +366,7 @@ class LiveJudge:
 
     def _opened(self, expectation: Expectation) -> list[tuple[str, float, float]]:
         """Return the ``after`` windows opened so far, as (occurrence, opening time, fault start)."""
-        occurrences = self._trials(expectation)
+        occurrences = self._occurrences(expectation)
         ends = [(o, self._ended(o)) for o in occurrences]
         if expectation.of == "faults":
             end_times = [e for _, e in ends if e is not None]
@@ -395,7 +395,7 @@ class LiveJudge:
             found = self._evaluate(expectation.that, "always", zero, zero)
             return [ExpectationStatus(name, phase, "", "open", found.answer, found.reason)]
         if phase == "during":
-            return [self._during(expectation, trial, now) for trial in self._trials(expectation)]
+            return [self._during(expectation, trial, now) for trial in self._occurrences(expectation)]
         return [self._after(expectation, *window, now) for window in self._opened(expectation)]
 
     def _during(self, expectation: Expectation, trial: Occurrence, now: float) -> ExpectationStatus:

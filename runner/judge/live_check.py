@@ -44,8 +44,8 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
     remaining_s = max(frame.closes, called) + index.every() + SETTLE_S - index.last_t
     if result.verdict == "held" and (gaps := evidence_gaps(index)):
         result = replace(result, verdict="unknown", reason="; ".join(gaps.values()), remedy=UNVERIFIED)
-    patience_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * float(index.learnt.get("hold_s") or HOLD_S))
-    is_final = remaining_s <= (-patience_s if result.verdict == "unknown" else 0)
+    allowance_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * float(index.learnt.get("hold_s") or HOLD_S))
+    is_final = remaining_s <= (-allowance_s if result.verdict == "unknown" else 0)
     is_current = max(index.samples[-1:], default=called) >= called + frame.hold_s
     has_recovered = is_current and (result.phase, result.verdict) == ("after", "held")
     return CheckStatus(result, remaining_s, is_final, has_recovered)

@@ -115,7 +115,7 @@ def differs_by_node(one: NodeList) -> bool:
 def listed_nodes(
     one: NodeList,
     node: str,
-    everyone: Mapping[str, Mapping[str, str]],
+    all_nodes: Mapping[str, Mapping[str, str]],
     choose: Callable[[Targets], Sequence[str]],
 ) -> Sequence[str]:
     """Return the nodes in a list for ``node``. Only ``but`` may leave the list empty.
@@ -123,7 +123,7 @@ def listed_nodes(
     Raises UnknownVariable and ChoiceError.
     """
     fields = {
-        key: tuple(substitute_all(words, everyone[node], everyone))
+        key: tuple(substitute_all(words, all_nodes[node], all_nodes))
         for key in _SELECTOR_FIELDS
         if (words := getattr(one, key))
     }
@@ -145,19 +145,19 @@ class NodeLists(Mapping[str, str]):
         self,
         group: Group,
         node: str,
-        everyone: Mapping[str, Mapping[str, str]],
+        all_nodes: Mapping[str, Mapping[str, str]],
         choose: Callable[[Targets], Sequence[str]],
     ) -> None:
         self._lists = {name: one for name, one in group.lists.items() if differs_by_node(one)}
-        self._node, self._everyone, self._choose = node, everyone, choose
+        self._node, self._all_nodes, self._choose = node, all_nodes, choose
 
     def __getitem__(self, name: str) -> str:
-        one, everyone = self._lists[name], self._everyone
+        one, all_nodes = self._lists[name], self._all_nodes
         try:
-            nodes = listed_nodes(one, self._node, everyone, self._choose)
+            nodes = listed_nodes(one, self._node, all_nodes, self._choose)
         except ChoiceError as error:
             raise UnknownVariable(f"list '${name}' of {self._node}: {error}") from None
-        return ",".join(substitute(one.each, everyone[n], everyone) for n in nodes)
+        return ",".join(substitute(one.each, all_nodes[n], all_nodes) for n in nodes)
 
     def __contains__(self, name: object) -> bool:
         return name in self._lists

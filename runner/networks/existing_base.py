@@ -236,13 +236,13 @@ class FoundDriver(abc.ABC):
 
     def _put(self, text: str, name: str) -> str:
         """Expand a node's variables in ``text``. Raises UnknownVariable."""
-        everyone = {
+        all_nodes = {
             n.name: command_variables.node_variables(
                 n, run=str(self._directory), data="", ports=group_of(self.network, n.name).ports, saved={}
             )
             for n in self.nodes
         }
-        return command_variables.substitute(text, everyone[name], everyone)
+        return command_variables.substitute(text, all_nodes[name], all_nodes)
 
     # -- agent connections
 

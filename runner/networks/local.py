@@ -217,7 +217,7 @@ class LocalDriver:
         """
         by_group = {name: g for g in self.network.groups for name in g.members}
         run = str(self._run)
-        everyone = {
+        all_nodes = {
             n.name: command_variables.node_variables(
                 n,
                 run=run,
@@ -229,44 +229,44 @@ class LocalDriver:
         }
         for group in self.network.groups:
             try:
-                lists = command_variables.expand_lists(group, everyone, self._select)
+                lists = command_variables.expand_lists(group, all_nodes, self._select)
             except command_variables.UnknownVariable:
                 if not early:
                     raise
                 lists = {}
             for name in group.members:
-                everyone[name] |= lists
+                all_nodes[name] |= lists
         if self.network.topology is not None:
             each = self.network.topology.each
             try:
                 for name, text in command_variables.expand_neighbours(
-                    each, self._neighbours, everyone
+                    each, self._neighbours, all_nodes
                 ).items():
-                    everyone[name][topology.VARIABLE] = text
+                    all_nodes[name][topology.VARIABLE] = text
             except command_variables.UnknownVariable:
                 if not early:
                     raise
-        found: dict[str, Mapping[str, str]] = dict(everyone)
+        found: dict[str, Mapping[str, str]] = dict(all_nodes)
         for group in self.network.groups:
             for name in (
                 group.members if any(map(command_variables.differs_by_node, group.lists.values())) else ()
             ):
-                own: Any = command_variables.NodeLists(group, name, everyone, self._select)
-                found[name] = ChainMap(own, everyone[name])
+                own: Any = command_variables.NodeLists(group, name, all_nodes, self._select)
+                found[name] = ChainMap(own, all_nodes[name])
         return found
 
     def _argv(self, node: NodeInfo) -> list[str]:
         group = group_of(self.network, node.name)
-        everyone = self._variables()
-        return command_variables.substitute_all(group.run, everyone[node.name], everyone)
+        all_nodes = self._variables()
+        return command_variables.substitute_all(group.run, all_nodes[node.name], all_nodes)
 
     def _described(self, node: NodeInfo, words: Sequence[str]) -> dict[str, Any]:
         group = group_of(self.network, node.name)
         env: dict[str, str] = {}
         if node.address:
-            everyone = self._variables()
+            all_nodes = self._variables()
             env = {
-                k: command_variables.substitute(v, everyone[node.name], everyone)
+                k: command_variables.substitute(v, all_nodes[node.name], all_nodes)
                 for k, v in group.env.items()
             }
         return {
@@ -295,13 +295,13 @@ class LocalDriver:
 
     def _versions(self, node: NodeInfo, group: Group) -> dict[str, dict[str, Any]]:
         """Return the overrides for each alternative version of a node's program."""
-        everyone = self._variables() if group.versions else {}
+        all_nodes = self._variables() if group.versions else {}
         out: dict[str, dict[str, Any]] = {}
         for name, version in group.versions.items():
             out[name] = {
-                "run": command_variables.substitute_all(version.run, everyone[node.name], everyone),
+                "run": command_variables.substitute_all(version.run, all_nodes[node.name], all_nodes),
                 "env": {
-                    k: command_variables.substitute(v, everyone[node.name], everyone)
+                    k: command_variables.substitute(v, all_nodes[node.name], all_nodes)
                     for k, v in version.env.items()
                 },
             }
@@ -327,17 +327,17 @@ class LocalDriver:
 
     def _files(self, node: NodeInfo, group: Group) -> dict[str, str]:
         """Return the contents of the group's ``files`` with the node's variables expanded."""
-        everyone = self._variables() if group.files else {}
+        all_nodes = self._variables() if group.files else {}
         out = {}
         for name, source in group.files.items():
-            path = self._base / command_variables.substitute(source, everyone[node.name], everyone)
+            path = self._base / command_variables.substitute(source, all_nodes[node.name], all_nodes)
             try:
                 text = input_files.read_text(path)
             except OSError as error:
                 raise NetworkError(
                     f"{node.name}: 'files' names {path}, which cannot be read: {error.strerror}"
                 ) from None
-            out[name] = command_variables.substitute(text, everyone[node.name], everyone)
+            out[name] = command_variables.substitute(text, all_nodes[node.name], all_nodes)
         return out
 
     def _devnet_config(self, node: NodeInfo, group: Group) -> dict[str, Any]:

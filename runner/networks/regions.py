@@ -47,6 +47,6 @@ def _read(path: Path) -> RegionSet:
     rtt_ms: dict[tuple[str, str], float] = {}
     for number, here in enumerate(places):
         row = zip(list(places)[:number], written["rtt_ms"][here], strict=True)
-        for there, milliseconds in row:
-            rtt_ms[here, there] = rtt_ms[there, here] = milliseconds
+        for other_region, milliseconds in row:
+            rtt_ms[here, other_region] = rtt_ms[other_region, here] = milliseconds
     return RegionSet(path.stem, written["about"], written["source"], places, rtt_ms)

@@ -18,7 +18,7 @@ class SecretFields(Values):
     """Path of the file that holds the secret."""
 
     @model_validator(mode="after")
-    def _one_place(self) -> SecretFields:
+    def _check_one_source(self) -> SecretFields:
         if (self.env is None) == (self.file is None):
             raise ValueError("a secret needs exactly one source: write {env: NAME} or {file: PATH}")
         return self

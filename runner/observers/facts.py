@@ -158,6 +158,12 @@ def _value(out: _ExtractedFacts, name: str, value: Any) -> None:
 
 def _no_facts_message(document: Any, facts: Mapping[str, Any]) -> str:
     """Explain why no fact was found. List the response's keys, since the paths are likely wrong."""
-    there = ", ".join(list(document)[:6]) if isinstance(document, dict) else ""
-    has = f"; its keys are {there}" if there else "; it is empty" if document in ({}, [], None, "") else ""
+    present_keys = ", ".join(list(document)[:6]) if isinstance(document, dict) else ""
+    has = (
+        f"; its keys are {present_keys}"
+        if present_keys
+        else "; it is empty"
+        if document in ({}, [], None, "")
+        else ""
+    )
     return f"its response has no value for {', '.join(list(facts)[:6])}{has}"[:200]

@@ -78,8 +78,8 @@ def _dotted(value: Any, parts: Sequence[str]) -> Any:
         return value
     if isinstance(value, list):
         part = parts[0]
-        there = part.lstrip("-").isdigit() and -len(value) <= int(part) < len(value)
-        return _dotted(value[int(part)], parts[1:]) if there else None
+        is_valid_index = part.lstrip("-").isdigit() and -len(value) <= int(part) < len(value)
+        return _dotted(value[int(part)], parts[1:]) if is_valid_index else None
     if not isinstance(value, Mapping):
         return None
     for end in range(1, len(parts) + 1):

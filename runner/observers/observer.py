@@ -133,7 +133,7 @@ def _bounded(value: Any) -> Any:
     raise InvalidResponse(f"of the unsupported type {type(value).__name__}")
 
 
-def _points(told: list[list[Any]]) -> list[Any]:
+def _points(points: list[list[Any]]) -> list[Any]:
     """Return the latest (height, hash) pairs, each limited in size for the journal.
 
     Every node reports dozens of points per sample, and nearly all are valid. Checking them inline instead of
@@ -146,7 +146,7 @@ def _points(told: list[list[Any]]) -> list[Any]:
         and type(p[1]) is str
         and len(p[1]) <= MAX_TEXT_LENGTH
         else _bounded(list(p))
-        for p in told[-MAX_POINTS:]
+        for p in points[-MAX_POINTS:]
     ]
 
 

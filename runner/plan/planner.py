@@ -73,7 +73,7 @@ def finish(plan: Plan, trial_name: str, at_s: float) -> Plan:
     Dependent steps are resolved or moved earlier, but not before ``at_s``. Steps that have already started
     keep their start times.
     """
-    _trial(plan, trial_name)
+    _occurrence(plan, trial_name)
     begun = {t.step: t.start_s for t in reversed(plan.trials) if t.start_s <= at_s}
     return again(
         replace(
@@ -89,7 +89,7 @@ def activate_batch(plan: Plan, trial_name: str, at_s: float) -> Plan:
 
     Raises KeyError if no batch is pending.
     """
-    if not _trial(plan, trial_name).pending:
+    if not _occurrence(plan, trial_name).pending:
         raise KeyError(trial_name)
     started = (*plan.batches.get(trial_name, ()), spans.round_time(at_s))
     return again(replace(plan, batches={**plan.batches, trial_name: started}))
@@ -135,7 +135,7 @@ def why_open(plan: Plan, step_name: str) -> str:
     return "node facts, to select its targets"
 
 
-def _trial(plan: Plan, name: str) -> PlannedTrial:
+def _occurrence(plan: Plan, name: str) -> PlannedTrial:
     return {t.name: t for t in plan.trials}[name]
 
 
@@ -160,15 +160,15 @@ def again(
 def _solve(
     plan: Plan, facts: Mapping[str, Facts], graphs: Mapping[str, GraphReader]
 ) -> tuple[Plan, list[PlanProblem]]:
-    book = _PlannerState(plan, facts, graphs)
+    state = _PlannerState(plan, facts, graphs)
     waiting = [s for s in plan.scenario.timeline if s.name not in plan.withdrawn]
-    size_limits.check_occurrences(waiting, book.units)
+    size_limits.check_occurrences(waiting, state.units)
     problems: list[PlanProblem] = []
     while True:
         later = []
         for step in waiting:
             try:
-                book.add_trials(_trials(step, book))
+                state.add_trials(_occurrences(step, state))
             except Undecided:
                 later.append(step)
             except (ChoiceError, times.TimeError) as wrong:
@@ -177,8 +177,8 @@ def _solve(
             break
         waiting = later
     order = {s.name: i for i, s in enumerate(plan.scenario.timeline)}
-    trials = tuple(sorted(book.trials, key=lambda t: order[t.step]))
-    draws = book.index.next_draws
+    trials = tuple(sorted(state.trials, key=lambda t: order[t.step]))
+    draws = state.index.next_draws
     open_steps = (*(s.name for s in later), *draws)
     return replace(plan, trials=resolve_takeovers(trials), open_steps=open_steps, next_draws=draws), problems
 
@@ -219,17 +219,17 @@ class _PlannerState:
         )
 
 
-def _trials(step: Step, book: _PlannerState) -> list[PlannedTrial]:
+def _occurrences(step: Step, state: _PlannerState) -> list[PlannedTrial]:
     """Plan the fault occurrences of a step. Raises Undecided, ChoiceError and TimeError."""
-    start = _start(step, book)
+    start = _start(step, state)
     times_, every = 1, 0.0
     if step.repeat is not None:
-        times_, every = step.repeat.times, times.seconds(step.repeat.every, book.units)
+        times_, every = step.repeat.times, times.seconds(step.repeat.every, state.units)
     made: list[PlannedTrial] = []
     late = False  # whether the previous occurrence had to wait for facts
     for number in range(times_):
         name = step.name if step.repeat is None else f"{step.name}.{number + 1}"
-        if name in book.plan.withdrawn:
+        if name in state.plan.withdrawn:
             break
         at = spans.round_time(start + number * every)
         redraw = number == 0 or step.fault.timed or (step.repeat is not None and step.repeat.redraw)
@@ -241,60 +241,60 @@ def _trials(step: Step, book: _PlannerState) -> list[PlannedTrial]:
                     " increase 'every' or shorten 'for'"
                 )
             at = max(at, last.end_s)
-        at = book.plan.activated.get(name, at) if made else at
+        at = state.plan.activated.get(name, at) if made else at
         late = at > spans.round_time(start + number * every)
         try:
-            chosen = _choose(step, name, number, at, book, made) if redraw else made[0].chosen
+            chosen = _choose(step, name, number, at, state, made) if redraw else made[0].chosen
         except Undecided:
-            if not made or not all(map(book.index.by_name, step_dependencies(book.plan)[step.name])):
+            if not made or not all(map(state.index.by_name, step_dependencies(state.plan)[step.name])):
                 raise
-            book.index.next_draws[step.name] = NextDraw(name, at)
+            state.index.next_draws[step.name] = NextDraw(name, at)
             break
-        made.append(_schedule_trial(step, name, number, at, chosen, book))
-        book.span_count += len(made[-1].spans)
-        size_limits.check_spans(step, book.span_count)
+        made.append(_schedule_occurrence(step, name, number, at, chosen, state))
+        state.span_count += len(made[-1].spans)
+        size_limits.check_spans(step, state.span_count)
     return made
 
 
-def _start(step: Step, book: _PlannerState) -> float:
-    if step.name in book.plan.activated:
-        return book.plan.activated[step.name]
+def _start(step: Step, state: _PlannerState) -> float:
+    if step.name in state.plan.activated:
+        return state.plan.activated[step.name]
     if step.when is not None or step.at is None or step.after_recovery:
         raise Undecided("its condition")
-    at = times.resolve_time(step.at, book.index, book.units)
+    at = times.resolve_time(step.at, state.index, state.units)
     if step.at.anchor == "end":
-        ended = [t.name for t in book.index.by_name(step.at.name)]
-        at = max([at, *(book.plan.finished[name] for name in ended if name in book.plan.finished)])
+        ended = [t.name for t in state.index.by_name(step.at.name)]
+        at = max([at, *(state.plan.finished[name] for name in ended if name in state.plan.finished)])
     if at < 0:
         raise times.TimeError(f"'{step.at}' is {-at:g}s before the steady state")
     return at
 
 
 def _choose(
-    step: Step, name: str, number: int, at_s: float, book: _PlannerState, former: Sequence[PlannedTrial]
+    step: Step, name: str, number: int, at_s: float, state: _PlannerState, former: Sequence[PlannedTrial]
 ) -> Chosen:
     """Select a fault occurrence's target nodes. ``former`` holds the step's earlier occurrences."""
-    plan = book.plan
+    plan = state.plan
     own = TrialIndex(former if "started" in step.fault.claims() else ()).up_from
     up = {node for node, since in own.items() if since <= at_s}
-    gone = departed_nodes([*book.timed, *(t for t in former if t.fault.timed)], at_s)
+    gone = departed_nodes([*state.timed, *(t for t in former if t.fault.timed)], at_s)
     reused = plan.choices.get(name)
-    lasting = _duration_s(step, book.units)
+    lasting = _duration_s(step, state.units)
     open_ended = step.roll is not None or lasting is None
-    heal = times.seconds(step.heal.over, book.units) if step.heal else 0.0
+    heal = times.seconds(step.heal.over, state.units) if step.heal else 0.0
     end = float("inf") if open_ended else at_s + (lasting or 0.0) + heal
     draw = name if number and step.repeat and step.repeat.redraw else step.name
     pool = Pool(
         nodes=plan.nodes,
         rng=random.Random(f"{plan.seed}/{step.name}/{number}"),
         quorum=plan.scenario.network.quorum,
-        facts=book.facts.get(draw, {}),
-        graphs=book.graphs.get(draw),
-        hits=StepTargets(plan.steps, book.index, step.name, at_s),
-        busy=book.busy(step, at_s, end),
-        absent=(absent_nodes(plan.scenario, book.index, at_s) - up) | gone,
+        facts=state.facts.get(draw, {}),
+        graphs=state.graphs.get(draw),
+        hits=StepTargets(plan.steps, state.index, step.name, at_s),
+        busy=state.busy(step, at_s, end),
+        absent=(absent_nodes(plan.scenario, state.index, at_s) - up) | gone,
         left=gone,
-        units=book.units,
+        units=state.units,
         lasting_s=lasting,
     )
     if reused is None:
@@ -321,7 +321,7 @@ def _duration_s(step: Step, units: Mapping[str, float]) -> float | None:
     return None if step.lasting == "rest" else times.seconds(step.lasting, units)
 
 
-def _schedule_trial(
+def _schedule_occurrence(
     step: Step, name: str, number: int, at_s: float, chosen: Chosen, state: _PlannerState
 ) -> PlannedTrial:
     units, plan = state.units, state.plan

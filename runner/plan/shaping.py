@@ -101,20 +101,21 @@ def _long_delays(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]
         if max(delays, default=0.0) < LONG_DELAY_S:
             continue
         steps = [n for n in phase.active if "shaped" in plan.index.by_name(n)[0].fault.claims()]
-        whose = ", ".join(steps) or "links"
-        if whose not in reported:
-            reported.add(whose)
+        step_names = ", ".join(steps) or "links"
+        if step_names not in reported:
+            reported.add(step_names)
             delay = descriptions.format_time(max(delays))
             yield (
-                f"{whose}: packets, including Seatrial's heartbeats, are delayed by up to {delay} one way, so"
+                f"{step_names}: packets, including Seatrial's heartbeats, are delayed by up to "
+                f"{delay} one way, so"
                 f" a partition on these links is detected up to {delay} later"
             )
 
 
 def _max_delay_s(plan: Plan) -> float:
     """Return an upper bound on link delay in seconds, assuming that all faults overlap."""
-    all_there = NetworkModel(tuple(n.name for n in plan.nodes), rules=plan.normal)
-    normal = all_there.on_links(LinkCondition)[1].values()
+    full_model = NetworkModel(tuple(n.name for n in plan.nodes), rules=plan.normal)
+    normal = full_model.on_links(LinkCondition)[1].values()
     added_s = sum(trial.fault.added_delay_s() for trial in plan.trials)
     return max((c.delay_s + c.jitter_s for c in normal), default=0.0) + added_s
 

@@ -15,24 +15,24 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
     """
 
     def __init__(self, steps: Collection[str], trials: TrialIndex, asking: str, at_s: float) -> None:
-        self._steps, self._trials, self._asking, self._at_s = steps, trials, asking, at_s
+        self._steps, self._occurrences, self._requester, self._at_s = steps, trials, asking, at_s
 
     def __contains__(self, word: object) -> bool:
-        step = word.partition(".")[0] if isinstance(word, str) else self._asking
-        return step != self._asking and step in self._steps
+        step = word.partition(".")[0] if isinstance(word, str) else self._requester
+        return step != self._requester and step in self._steps
 
     def __iter__(self) -> Iterator[str]:
-        return (step for step in self._steps if step != self._asking)
+        return (step for step in self._steps if step != self._requester)
 
     def __len__(self) -> int:
-        return len(self._steps) - (self._asking in self._steps)
+        return len(self._steps) - (self._requester in self._steps)
 
     def __getitem__(self, word: str) -> tuple[str, ...]:
         step, *rest = word.split(".")
-        trials = self._trials.by_name(step)
+        trials = self._occurrences.by_name(step)
         if not trials:
             raise Undecided(word)
-        coming = self._trials.next_draws.get(step)
+        coming = self._occurrences.next_draws.get(step)
         if rest and rest[0].isdigit():
             trials = [t for t in trials if t.name == f"{step}.{rest[0]}"]
             rest = rest[1:]

@@ -58,12 +58,12 @@ class IntervalEstimator:
         if self.top is None:
             self.top = value
         elif value > self.top:
-            rose, self.top = value - self.top, value
+            gain, self.top = value - self.top, value
             if self.rises and self.rises[-1][0] == t:
-                rose += self.rises.pop()[1]
+                gain += self.rises.pop()[1]
                 self._run.pop()
-            self.rises.append((t, rose))
-            self._run.append((t, rose))
+            self.rises.append((t, gain))
+            self._run.append((t, gain))
 
     def is_established(self, now: float) -> bool:
         """Return whether a block interval estimate exists and the time since the last block fits it."""
@@ -108,18 +108,18 @@ class IntervalEstimator:
         typical = median_high(lengths) if self.disturbed else _weighted_median(lengths)
         similar = [gap for gap in gaps if typical / SIMILAR <= gap[0] <= typical * SIMILAR]
         total_s = sum(length for length, _ in similar)
-        return Interval(total_s / len(similar), total_s / sum(rose for _, rose in similar))
+        return Interval(total_s / len(similar), total_s / sum(gain for _, gain in similar))
 
 
 def _gaps(rises: Iterable[tuple[float, float]]) -> list[Gap]:
-    return [(b - a, rose) for (a, _), (b, rose) in pairwise(rises)][1:]
+    return [(b - a, gain) for (a, _), (b, gain) in pairwise(rises)][1:]
 
 
 def _mean_s(gaps: Sequence[Gap]) -> float:
     """Return the mean time per usual rise. Long gaps are capped, so that halts hardly lengthen it."""
     cap_s = INTERVALS * median_high(length for length, _ in gaps)
-    step = median_low(rose for _, rose in gaps)
-    return sum(min(length, cap_s) for length, _ in gaps) / sum(min(rose / step, 4) for _, rose in gaps)
+    step = median_low(gain for _, gain in gaps)
+    return sum(min(length, cap_s) for length, _ in gaps) / sum(min(gain / step, 4) for _, gain in gaps)
 
 
 def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, least: int) -> float:
@@ -130,14 +130,14 @@ def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, least: int) -> float
     """
     if len(gaps) < MIN_GAPS_FOR_SPREAD:
         return 0.0
-    mean_s, step = _mean_s(gaps), median_low(rose for _, rose in gaps)
+    mean_s, step = _mean_s(gaps), median_low(gain for _, gain in gaps)
     early, behind = 0, 0.0
-    for length, rose in gaps:  # After a halt, blocks come early until the chain has caught up.
-        is_early = length + sample_s <= 0.7 * mean_s * min(rose / step, 4)
+    for length, gain in gaps:  # After a halt, blocks come early until the chain has caught up.
+        is_early = length + sample_s <= 0.7 * mean_s * min(gain / step, 4)
         early += is_early and behind <= 0
-        missed = length / mean_s - rose / step
+        missed = length / mean_s - gain / step
         behind = missed if missed > INTERVALS else behind + missed if is_early and behind > 0 else 0.0
-    late = sum(length - sample_s >= 1.3 * mean_s * rose / step for length, rose in gaps)
+    late = sum(length - sample_s >= 1.3 * mean_s * gain / step for length, gain in gaps)
     if early < max(least, 0.03 * len(gaps)) or late < max(2, 0.03 * len(gaps)):
         return 0.0
     return mean_s + SPREADS * pstdev(sorted(length for length, _ in gaps)[:-1])

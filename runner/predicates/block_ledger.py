@@ -54,7 +54,7 @@ class Ledger:
     """Batched reports that ``flush`` has not applied yet."""
     _parted: set[str] = field(default_factory=set)
     """Nodes with reported hashes that may not belong to their current chain."""
-    _again: dict[str, set[int]] = field(default_factory=dict)
+    _reported_after_wipe: dict[str, set[int]] = field(default_factory=dict)
     """Wiped node → the heights that it has reported since the wipe."""
     _sides: dict[str, int] = field(default_factory=dict)
     """Node → an id shared by nodes with equal hashes at forked heights.
@@ -68,7 +68,9 @@ class Ledger:
     @property
     def has_grown(self) -> bool:
         """Whether any node's tip has moved, or there are only blocks read by height."""
-        return self.top > 0 and (bool(self.before or self._again) or len(set(self.tip.values())) != 1)
+        return self.top > 0 and (
+            bool(self.before or self._reported_after_wipe) or len(set(self.tip.values())) != 1
+        )
 
     def flush(self) -> None:
         """Apply pending block reports to the per-node views ``latest`` and ``chain``."""
@@ -188,8 +190,8 @@ class Ledger:
             reporters.update(report_times)
             if len(by_hash) > 1:
                 self._take_side(nodes, height, digest)
-            for node in self._again.keys() & report_times.keys():
-                self._again[node].add(height)
+            for node in self._reported_after_wipe.keys() & report_times.keys():
+                self._reported_after_wipe[node].add(height)
         self._fresh.append((nodes, dict(points)))
         previous = {height: (t, height) for height, _ in {self.tip[n] for n in nodes}}
         if len(previous) == 1:
@@ -222,8 +224,8 @@ class Ledger:
             if by_hash is None:
                 by_hash = self.said[height] = {}
             self._reporters(by_hash, height, digest).setdefault(node, t)
-            if node in self._again:
-                self._again[node].add(height)
+            if node in self._reported_after_wipe:
+                self._reported_after_wipe[node].add(height)
             old_digest = hashes.get(height)
             if old_digest is not None and old_digest != digest:
                 replaced.append((height, old_digest, digest))
@@ -240,7 +242,11 @@ class Ledger:
         remaining = among & self.latest.keys()
         for height in sorted(self.said, reverse=True):
             reporters = among & set().union(*self.said[height].values())
-            eligible = {n for n in reporters & remaining if n not in self._again or height in self._again[n]}
+            eligible = {
+                n
+                for n in reporters & remaining
+                if n not in self._reported_after_wipe or height in self._reported_after_wipe[n]
+            }
             if len(reporters) > 1:
                 shared.update(dict.fromkeys(eligible, height))
                 remaining -= eligible
@@ -395,7 +401,7 @@ class Ledger:
         for known in (self.latest, self.chain, self.tip, self.before, self._sides, self.rewrites):
             known.pop(node, None)
         self._parted.discard(node)
-        self._again[node] = set()
+        self._reported_after_wipe[node] = set()
 
 
 def point_of(value: Sequence[Any]) -> Point:

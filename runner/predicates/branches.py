@@ -105,17 +105,17 @@ def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[
     side may have abandoned its blocks in between.
     """
     bits = {node: 1 << i for i, node in enumerate(sorted(ledger.latest.keys() & among))}
-    everyone, heights = (1 << len(bits)) - 1, []
+    all_bits, heights = (1 << len(bits)) - 1, []
     for height in sorted(ledger.said):
         reporters = next((by for digest, by in ledger.said[height].items() if digest != EMPTY), {})
         if reporters.keys() >= bits.keys():
-            heights.append((height, everyone))
+            heights.append((height, all_bits))
         elif nodes := sum(bits.get(node, 0) for node in reporters):
             heights.append((height, nodes))
     found: dict[str, tuple[int, int]] = {}
     known = 0
     for start, (_, nodes) in enumerate(heights):
-        for run in () if nodes == everyone else _parallel(heights[start : start + MAX_RUN], longest):
+        for run in () if nodes == all_bits else _parallel(heights[start : start + MAX_RUN], longest):
             if new := run.nodes & ~known:
                 found |= {node: (run.first, run.last) for node, bit in bits.items() if bit & new}
                 known |= new

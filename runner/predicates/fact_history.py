@@ -187,7 +187,7 @@ class FactHistory:
                 self.known.update(name for name, value in facts.items() if value is not None)
         grouped = SampleChanges(changes, self._about)
         for name, node in grouped.gone:
-            self._gone(t, node, name)
+            self._record_absence(t, node, name)
         for name, node, text in grouped.texts():
             self.texts.setdefault(name, {}).setdefault(node, Series()).add(t, text)
         numbers = grouped.numbers()
@@ -237,7 +237,7 @@ class FactHistory:
         for of in self.texts.values():
             of.pop(node, None)
 
-    def _gone(self, t: float, node: str, name: str) -> None:
+    def _record_absence(self, t: float, node: str, name: str) -> None:
         """Record that a node stopped reporting a fact."""
         if name in self._columns:
             self._columns[name].gone(t, node)
@@ -258,14 +258,14 @@ class FactHistory:
             pace.record(t, value)
         return self._columns[name].record(t, value, nodes)
 
-    def _points(self, t: float, alike: PointGroup) -> None:
-        name = alike.name
+    def _points(self, t: float, group: PointGroup) -> None:
+        name = group.name
         if name not in self.ledgers:
             self.ledgers[name] = Ledger()
-        points = alike.points()
+        points = group.points()
         if name == "head":
-            self.reorgs.record(t, alike.nodes, points, alike.tip)
-        for node, found in self.ledgers[name].record_all(t, alike.nodes, points, alike.tip):
+            self.reorgs.record(t, group.nodes, points, group.tip)
+        for node, found in self.ledgers[name].record_all(t, group.nodes, points, group.tip):
             for height, old, new in found:
                 self._fell(t, node, name, f"replaced {old[:8]} by {new[:8]} at height {height}", True)
 

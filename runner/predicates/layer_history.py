@@ -26,15 +26,15 @@ class LayerHistory(FactHistory):
         super().__init__(whole._about)
         for name in vars(self).keys() - _OWN:
             delattr(self, name)
-        self._whole, self._nodes, self.prefix = whole, nodes, f"{layer}:"
+        self._full_history, self._nodes, self.prefix = whole, nodes, f"{layer}:"
         self.reorgs = Reorgs(whole.restarts)
-        self.hindsight = self._own(whole.hindsight)
-        self.possible_gaps_s = self._own(whole.possible_gaps_s)
+        self.hindsight = self._layer_facts(whole.hindsight)
+        self.possible_gaps_s = self._layer_facts(whole.possible_gaps_s)
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self._whole, name)
+        return getattr(self._full_history, name)
 
-    def _own(self, by_fact: Mapping[str, Value]) -> dict[str, Value]:
+    def _layer_facts(self, by_fact: Mapping[str, Value]) -> dict[str, Value]:
         return {key.removeprefix(self.prefix): v for key, v in by_fact.items() if key.startswith(self.prefix)}
 
     def record(self, t: float, changes: Sequence[Change], *, sampled: bool = True) -> None:

@@ -138,7 +138,7 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
         unit=farthest.unit,
         confirmed=parse_share(share).latest(confirmations),
         causes=tuple(cause for part in parts for cause in part.causes),
-        measured_from=max(_given(part.measured_from for part in parts), default=None),
+        measured_from=max(_non_null(part.measured_from for part in parts), default=None),
     )
 
 
@@ -170,7 +170,7 @@ def _texts(by_layer: Sequence[tuple[str, Evidence]], field: str) -> str:
     return "; ".join(f"{layer} layer: {text}" if layer else text for layer, text in texts if text)
 
 
-def _given(values: Iterator[float | None]) -> list[float]:
+def _non_null(values: Iterator[float | None]) -> list[float]:
     return [value for value in values if value is not None]
 
 

@@ -173,12 +173,18 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         timing = self.timing(view)
         speed = self.rate * self._usual_speed(view, timing) if self.rate else 0.0
         rises = self._rises(view, timing, speed)
-        outcomes = {rose: self._outcome(view, rose, timing, speed) for rose in set(rises.values()) if rose}
-        nodes = {n: outcomes[rose] if rose else self.lacks(view, n) for n, rose in rises.items()}
+        outcomes = {
+            node_rise: self._outcome(view, node_rise, timing, speed)
+            for node_rise in set(rises.values())
+            if node_rise
+        }
+        nodes = {
+            n: outcomes[node_rise] if node_rise else self.lacks(view, n) for n, node_rise in rises.items()
+        }
         if self.gain is not None:
             nodes |= self._undated_gains(view, nodes)
         confirmations = self._confirmations(view, rises, timing)
-        failed = (rose for rose, (seen, _) in outcomes.items() if seen is Observed.MISMATCH)
+        failed = (node_rise for node_rise, (seen, _) in outcomes.items() if seen is Observed.MISMATCH)
         return Evidence(
             summary=f"{self.fact} rises",
             nodes=nodes,
@@ -217,12 +223,12 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def _rises(self, view: View, timing: Timing, speed: float) -> dict[str, Rise | None]:
         """Measure the fact's increase per target. Without a deadline, skip recently restarted nodes."""
         now, series = view.now.t, view.memory.series(self.fact)
-        patience_s = self._max_pause_s(view, timing, speed)
+        allowance_s = self._max_pause_s(view, timing, speed)
         # A rise before the fault is no progress during it, and a rise before its end is no recovery.
         earliest = {"after": view.since, "during": view.effect()}.get(view.phase, -inf)
         if speed and view.phase in ("during", "always"):
             earliest = max(earliest, min(view.span_start, now - timing.stall_s))
-        back_s = max(INTERVALS * timing.stall_s, INTERVALS / speed) if speed else patience_s
+        back_s = max(INTERVALS * timing.stall_s, INTERVALS / speed) if speed else allowance_s
         if timing.interval_s is None and view.phase in ("before", "trigger"):
             back_s = inf
         if self.gain is not None:
@@ -232,9 +238,9 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         for node in self.judged(view):
             start = earliest
             if view.phase not in ("after", "before") and view.memory.was_down(
-                node, max(start, now - patience_s)
+                node, max(start, now - allowance_s)
             ):
-                if self.gain is None and (stall := self._stall_across_stops(view, node, patience_s)):
+                if self.gain is None and (stall := self._stall_across_stops(view, node, allowance_s)):
                     found[node] = stall
                 continue
             if view.phase == "during" or (self.gain and not view.memory.was_down(node, start)):
@@ -248,13 +254,13 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
                 shared[key] = rise(series.get(node), now, max(start, now - back_s), start)
             found[node] = shared[key]
             if view.reopened is not None and self.gain is None:
-                found[node] = self._stall_across_flaps(view, node, patience_s) or found[node]
+                found[node] = self._stall_across_flaps(view, node, allowance_s) or found[node]
         return found
 
-    def _stall_across_stops(self, view: View, node: str, patience_s: float) -> Rise | None:
+    def _stall_across_stops(self, view: View, node: str, allowance_s: float) -> Rise | None:
         """Return a pause that several stops of a node interrupted, if the node ran for long enough in it.
 
-        The time for which the node was stopped is granted once more to catch up, up to ``patience_s``.
+        The time for which the node was stopped is granted once more to catch up, up to ``allowance_s``.
         """
         series, now = view.memory.series(self.fact).get(node), view.now.t
         if series is None or series.at(now) is None:
@@ -262,18 +268,22 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         base = max(series.unchanged_since(), view.effect(first=True))
         stops = [(max(a, base), b or now) for a, b in view.memory.down.get(node, ()) if (b or now) > base]
         stopped_s = sum(end - start for start, end in stops)
-        if len(stops) < 2 or now - base - stopped_s < patience_s + min(patience_s, stopped_s):
+        if len(stops) < 2 or now - base - stopped_s < allowance_s + min(allowance_s, stopped_s):
             return None
         return rise(series, now, base)
 
-    def _stall_across_flaps(self, view: View, node: str, patience_s: float) -> Rise | None:
+    def _stall_across_flaps(self, view: View, node: str, allowance_s: float) -> Rise | None:
         """Return a pause that began in an earlier flap, and has lasted longer than allowed."""
-        base = view.now.t - patience_s
+        base = view.now.t - allowance_s
         if base < view.effect(first=True) or view.memory.was_down(node, base):
             return None
         base = view.memory.visibility.first_current(node, self.fact, base)
-        rose = rise(view.memory.series(self.fact).get(node), view.now.t, base)
-        return rose if rose and rose.by <= 0 and rose.seen_s >= patience_s - view.sample_s / 2 else None
+        node_rise = rise(view.memory.series(self.fact).get(node), view.now.t, base)
+        return (
+            node_rise
+            if node_rise and node_rise.by <= 0 and node_rise.seen_s >= allowance_s - view.sample_s / 2
+            else None
+        )
 
     def _max_pause_s(self, view: View, timing: Timing, speed: float) -> float:
         """Return the longest allowed pause. It is doubled under a fault, as faulted proposers miss turns."""
@@ -284,52 +294,57 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         )
         return max(timing.stall_s + extra_s, DUE / speed if speed else 0.0)
 
-    def _outcome(self, view: View, rose: Rise, timing: Timing, speed: float) -> NodeEvidence:
+    def _outcome(self, view: View, node_rise: Rise, timing: Timing, speed: float) -> NodeEvidence:
         if self.gain is not None:
-            since = view.at(view.now.t - rose.seen_s)
+            since = view.at(view.now.t - node_rise.seen_s)
             return observed(
-                rose.by >= self.gain, f"{self.fact} rose by {rose.by:g} since {since}, {self.gain} wanted"
+                node_rise.by >= self.gain,
+                f"{self.fact} rose by {node_rise.by:g} since {since}, {self.gain} wanted",
             )
-        text = rose.describe(self.fact)
-        if timing.interval_s is None and rose.by <= 0:
+        text = node_rise.describe(self.fact)
+        if timing.interval_s is None and node_rise.by <= 0:
             return Observed.GAP, f"{text}, {UNKNOWN_INTERVAL}"
-        paused_s = view.now.t - rose.last if rose.by > 0 else rose.seen_s
-        if self._has_stalled(view, rose, paused_s, timing, speed):
+        paused_s = view.now.t - node_rise.last if node_rise.by > 0 else node_rise.seen_s
+        if self._has_stalled(view, node_rise, paused_s, timing, speed):
             text = f"{self.fact} did not rise in {paused_s:.1f} s"
-            if view.now.t - rose.changed < timing.possible_gap_s:
+            if view.now.t - node_rise.changed < timing.possible_gap_s:
                 return Observed.GAP, f"{text}, but its intervals are irregular"
             return Observed.MISMATCH, text
-        jumped = view.last and rose.by > 0 and not rose.repeated
+        jumped = view.last and node_rise.by > 0 and not node_rise.repeated
         if jumped and paused_s >= max(timing.stall_s, 1 / speed if speed else 0.0):
             return Observed.PENDING, f"{self.fact} rose only once, and not in the last {paused_s:.1f} s"
         if self.rate and not speed:
             return Observed.GAP, f"has no steady-state growth rate of {self.fact} to compare with"
         # Repeated rises under the fault bridge a window that is too short to contain another one.
-        bridged = view.phase == "during" and rose.repeated
-        if view.phase in ("during", "always") and rose.last <= view.since and not bridged:
+        bridged = view.phase == "during" and node_rise.repeated
+        if view.phase in ("during", "always") and node_rise.last <= view.since and not bridged:
             return (
                 Observed.PENDING,
                 f"{self.fact} has not risen in the window, which is too short to prove a stall",
             )
-        if rose.by <= 0 or (speed and rose.seen_s < timing.stall_s - view.sample_s):
+        if node_rise.by <= 0 or (speed and node_rise.seen_s < timing.stall_s - view.sample_s):
             return Observed.PENDING, f"{text}, too short a time to judge progress"
         if not speed:
             return Observed.MATCH, text
-        wanted = speed * rose.seen_s
+        wanted = speed * node_rise.seen_s
         # One block more or less depends on where the samples fall.
-        return observed(rose.by >= wanted - 1, f"{text}, {self.rate:.0%} of the usual speed is {wanted:.1f}")
+        return observed(
+            node_rise.by >= wanted - 1, f"{text}, {self.rate:.0%} of the usual speed is {wanted:.1f}"
+        )
 
-    def _has_stalled(self, view: View, rose: Rise, paused_s: float, timing: Timing, speed: float) -> bool:
+    def _has_stalled(
+        self, view: View, node_rise: Rise, paused_s: float, timing: Timing, speed: float
+    ) -> bool:
         if timing.interval_s is None:
             return False
         limit_s = self._max_pause_s(view, timing, speed)
-        if view.last and rose.by <= 0 and view.now.t - rose.seen_s <= view.since + view.sample_s:
+        if view.last and node_rise.by <= 0 and view.now.t - node_rise.seen_s <= view.since + view.sample_s:
             limit_s = timing.stall_s
-        elif view.last and rose.last <= view.since:
+        elif view.last and node_rise.last <= view.since:
             limit_s = self._max_pause_s(view, timing, 0.0)
-        elif view.phase == "after" and rose.by <= 0 and not speed:
+        elif view.phase == "after" and node_rise.by <= 0 and not speed:
             limit_s = DUE * timing.interval_s
-        return paused_s >= limit_s - (view.sample_s / 2 if rose.by <= 0 else 0.0)
+        return paused_s >= limit_s - (view.sample_s / 2 if node_rise.by <= 0 else 0.0)
 
     def _undated_gains(self, view: View, nodes: dict[str, NodeEvidence]) -> dict[str, NodeEvidence]:
         """Find the nodes that reach the required increase only by progress that may precede the window."""
@@ -347,7 +362,10 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if view.phase != "after" or self.gain is not None:
             return {}
         due_s = DUE * (timing.interval_s or MIN_STALL_S)
-        return {node: rose.last - due_s if rose and rose.by > 0 else -inf for node, rose in rises.items()}
+        return {
+            node: node_rise.last - due_s if node_rise and node_rise.by > 0 else -inf
+            for node, node_rise in rises.items()
+        }
 
     def _usual_speed(self, view: View, timing: Timing) -> float:
         """Return the fact's median increase per second before the first fault; 0 if it is unknown."""
@@ -420,9 +438,11 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         for node in self.judged(view):
             base = max(view.span_start if whole else -inf, view.now.t - back_s)
             base = view.memory.visibility.first_current(node, self.fact, base)
-            rose = rise(series.get(node), view.now.t, base)
-            nodes[node] = self._outcome(view, series[node], rose, timing) if rose else self.lacks(view, node)
-            excess = max(excess, rose.by - self.gain if rose else 0.0)
+            node_rise = rise(series.get(node), view.now.t, base)
+            nodes[node] = (
+                self._outcome(view, series[node], node_rise, timing) if node_rise else self.lacks(view, node)
+            )
+            excess = max(excess, node_rise.by - self.gain if node_rise else 0.0)
         return Evidence(
             summary=f"{self.fact} is stalled",
             nodes=nodes,
@@ -432,14 +452,14 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
             unit="heights",
         )
 
-    def _outcome(self, view: View, series: Series[float], rose: Rise, timing: Timing) -> NodeEvidence:
-        base = view.now.t - rose.seen_s
-        text = f"{self.fact} rose by {rose.by:g} since {view.at(base)}"
-        if rose.by > self.gain:
+    def _outcome(self, view: View, series: Series[float], node_rise: Rise, timing: Timing) -> NodeEvidence:
+        base = view.now.t - node_rise.seen_s
+        text = f"{self.fact} rose by {node_rise.by:g} since {view.at(base)}"
+        if node_rise.by > self.gain:
             return Observed.MISMATCH, text
         # A claim about the whole run does not compare the fault with normal operation.
         if timing.interval_s is None and view.phase != "always":
-            return Observed.GAP, f"{rose.describe(self.fact)}, {UNKNOWN_INTERVAL}"
+            return Observed.GAP, f"{node_rise.describe(self.fact)}, {UNKNOWN_INTERVAL}"
         since = {"during": min(base, view.effect()), "always": base}.get(
             view.phase, base if self.gain else 0.0
         )

@@ -96,8 +96,8 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
         return extended(evidence, coverage=[nodes])
     gaps = [gap] if unread or not required else []
     for stream in load.streams.values():
-        if unheard := stream.told.count(UNRECORDED, 0, stream.sent):
-            text = f"the responses of {stream.node} to {unheard} requests were not recorded"
+        if unrecorded := stream.told.count(UNRECORDED, 0, stream.sent):
+            text = f"the responses of {stream.node} to {unrecorded} requests were not recorded"
             gaps.append(Gap(text, CHECK_AGENT))
     if load.walks and not load.audits:
         gaps += [Gap(text, "run the scenario again") for text in _outdated_blocks(load, view)]

@@ -67,16 +67,16 @@ def compress(file: Path) -> None:
     If this is interrupted, at least one complete form remains.
     """
     lzma = _lzma()
-    draft = file.with_name(f".{compressed_path(file).name}")
+    temporary = file.with_name(f".{compressed_path(file).name}")
     try:
-        with file.open("rb") as plain, draft.open("wb") as stream:
+        with file.open("rb") as plain, temporary.open("wb") as stream:
             with lzma.open(stream, "wb", preset=PRESET) as to:
                 shutil.copyfileobj(plain, to, CHUNK)
             stream.flush()
             os.fsync(stream.fileno())
-        draft.replace(compressed_path(file))
+        temporary.replace(compressed_path(file))
     except BaseException:
-        draft.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)
         raise
     file.unlink()
 

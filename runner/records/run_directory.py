@@ -134,12 +134,12 @@ class RunDirectory:
 
     def write(self, path: Path, text: str) -> None:
         """Write a file atomically, by renaming a temporary file. Raises DirectoryError."""
-        draft = path.with_name(f".{path.name}.{os.getpid()}")
+        temporary = path.with_name(f".{path.name}.{os.getpid()}")
         try:
-            draft.write_text(text, encoding="utf-8")
-            draft.replace(path)
+            temporary.write_text(text, encoding="utf-8")
+            temporary.replace(path)
         except OSError as e:
-            draft.unlink(missing_ok=True)
+            temporary.unlink(missing_ok=True)
             raise DirectoryError(f"{path}: cannot be written: {e.strerror}") from None
 
 

@@ -32,9 +32,9 @@ def redact_logs(folder: Path) -> dict[str, Shifts]:
 
 def _rewrite(path: Path) -> Shifts:
     shifts: Shifts = []
-    draft = path.with_name(f".{path.name}.redacted")
+    temporary = path.with_name(f".{path.name}.redacted")
     try:
-        with draft.open("xb") as out:
+        with temporary.open("xb") as out:
             read = 0
             for block in _blocks(path):
                 old, new = (text.encode(errors="surrogateescape") for text in (block, REGISTRY.text(block)))
@@ -44,11 +44,11 @@ def _rewrite(path: Path) -> Shifts:
                         shifts.append((before, after - before))
                 read += len(old)
                 out.write(new)
-        shutil.copymode(path, draft)
-        draft.replace(path)
+        shutil.copymode(path, temporary)
+        temporary.replace(path)
     except OSError:
         path.unlink()
-        draft.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)
     return shifts
 
 

@@ -51,9 +51,11 @@ def markdown(gate: Mapping[str, Any]) -> str:
     lines += [f"| {' | '.join(map(escape_markdown, rule))} |" for rule in rules(gate)]
     lines += ["", f"| {' | '.join(HEADING)} |", "|---" * len(HEADING) + "|"]
     lines += [f"| {' | '.join(map(escape_markdown, row(s)))} |" for s in gate["series"]]
-    remarks = notes(gate)
+    footnotes = notes(gate)
     return (
-        "\n".join([*lines, *([""] if remarks else []), *(f"{escape_markdown(text)}  " for text in remarks)])
+        "\n".join(
+            [*lines, *([""] if footnotes else []), *(f"{escape_markdown(text)}  " for text in footnotes)]
+        )
         + "\n"
     )
 

@@ -161,7 +161,7 @@ class LiveView:
     def __init__(self, stream: TextIO, *, color: bool = True) -> None:
         self._stream, self._color = stream, color
         self._narrator = ProgressReporter()
-        self._said: deque[ProgressLine] = deque(maxlen=MAX_LINES)
+        self._recent_lines: deque[ProgressLine] = deque(maxlen=MAX_LINES)
         self._lock = threading.Lock()
         self._fed_at = time.monotonic()
         self._live: Live
@@ -195,7 +195,7 @@ class LiveView:
     def feed(self, event: Event) -> None:
         """Process one event; it appears at the next refresh."""
         with self._lock:
-            self._said.extend(self._narrator.feed(event))
+            self._recent_lines.extend(self._narrator.feed(event))
             self._fed_at = time.monotonic()
 
     def _draw(self) -> Any:
@@ -206,7 +206,7 @@ class LiveView:
             now = self._narrator.scene.now + (time.monotonic() - self._fed_at)
             lines = frame(
                 self._narrator.scene,
-                self._said,
+                self._recent_lines,
                 now=now,
                 width=min(size.width - 1, 120),
                 height=min(size.height - 2, 24),

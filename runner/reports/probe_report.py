@@ -17,12 +17,12 @@ def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = Fa
     sections: dict[tuple[str, str], list[Exchange]] = {}
     for exchange in exchanges:
         sections.setdefault((exchange.role, exchange.node), []).append(exchange)
-    alike: dict[str, list[list[Exchange]]] = {}
+    exchanges_by_result: dict[str, list[list[Exchange]]] = {}
     for (role, node), section in sections.items():
         results = [(one.error, list(one.facts), one.missing) for one in section]
-        alike.setdefault(repr((role, node if full else results)), []).append(section)
+        exchanges_by_result.setdefault(repr((role, node if full else results)), []).append(section)
     lines = []
-    for first, *others in alike.values():
+    for first, *others in exchanges_by_result.values():
         lines.append(paint(clean(f"{first[0].node}: {first[0].role}"), "bold"))
         lines += [line for exchange in first for line in _lines(exchange, paint, full=full)]
         if others:

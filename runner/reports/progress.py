@@ -72,7 +72,7 @@ class ProgressReporter:
     _silent: set[str] = field(default_factory=set)
     _awaited: str = ""
     """What the engine last announced that the steady state needs."""
-    _said: dict[str, str] = field(default_factory=dict)
+    _reported: dict[str, str] = field(default_factory=dict)
     _swept: Mapping[str, Any] | None = None
     _matches: Counter[tuple[Any, Any]] = field(default_factory=Counter)
     _quiet_until: float = 0.0
@@ -82,8 +82,8 @@ class ProgressReporter:
         """Process one event and return its progress lines."""
         self._before = self.scene.cuts
         self.scene.feed(event)
-        tell = getattr(self, f"_on_{event['event']}", None)
-        return [] if tell is None else list(tell(event))
+        handler = getattr(self, f"_on_{event['event']}", None)
+        return [] if handler is None else list(handler(event))
 
     def _line(self, text: str, tone: str = "", at: float | None = None) -> ProgressLine:
         """Build a line for the run-clock time ``at`` (default: now)."""
@@ -96,9 +96,9 @@ class ProgressReporter:
     # --- before the steady state ------------------------------------------------------------------
 
     def _on_run(self, event: Event) -> list[ProgressLine]:
-        if "run" in self._said:  # written again once the nodes have addresses
+        if "run" in self._reported:  # written again once the nodes have addresses
             return []
-        self._said["run"] = "told"
+        self._reported["run"] = "told"
         name = event.get("scenario", {}).get("name", "")
         return [self._line(f"{name}: {self.scene.census()}, seed {event.get('seed')}")]
 
@@ -147,8 +147,8 @@ class ProgressReporter:
 
     def _on_steady(self, event: Event) -> list[ProgressLine]:
         interval = (event.get("learnt") or {}).get("interval_s")
-        learnt = f" (a block every {format_duration(interval)})" if interval else ""
-        return [self._line(f"steady state: the timeline begins{learnt}", "good", self.scene.zero)]
+        interval_text = f" (a block every {format_duration(interval)})" if interval else ""
+        return [self._line(f"steady state: the timeline begins{interval_text}", "good", self.scene.zero)]
 
     # --- faults -----------------------------------------------------------------------------------
 
@@ -289,7 +289,7 @@ class ProgressReporter:
     def _on_probe(self, event: Event) -> list[ProgressLine]:
         """Report a Chaos Toolkit probe whose result has changed."""
         key, met = f"probe {event.get('key')}", event.get("met")
-        before, self._said[key] = self._said.get(key, "True"), str(met)
+        before, self._reported[key] = self._reported.get(key, "True"), str(met)
         if str(met) == before:
             return []
         name, answer = event.get("name"), shown(event.get("output"))
@@ -338,10 +338,10 @@ class ProgressReporter:
             if have == of and self.scene.standing:
                 open_ = [str(r["reason"]) for r in self.scene.standing if r["answer"] != "held"]
                 missing = "; ".join(dict.fromkeys(open_)) or "its conditions are met and must keep holding"
-            if missing == self._said.get("waiting"):
+            if missing == self._reported.get("waiting"):
                 return []
             if lines := self._throttled_line(f"waiting for the steady state: {missing}"):
-                self._said["waiting"] = missing
+                self._reported["waiting"] = missing
             return lines
         lost = [n for n in self.scene.names if n in silent - self._silent]
         back = [n for n in self.scene.names if n in self._silent - silent and self.scene.answers.get(n)]

@@ -77,27 +77,27 @@ def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list
     for remedy in verdict.get("remedies", ())[:MAX_REMEDIES]:
         lines += [f"  {part}" for part in wrap(f"to fix: {remedy}", width - 2)]
     for text in incident_lines(verdict):
-        lines += [paint(f"  {part}", "yellow") for part in _hanging(f"warning: {text}", width - 2)]
+        lines += [paint(f"  {part}", "yellow") for part in _wrap_indented(f"warning: {text}", width - 2)]
     return lines, reasons[:3]
 
 
 def _blind_spots(verdict: Verdict, width: int) -> list[str]:
     texts = (f"{label}: {separator.join(items)}" for label, items, separator in sections(verdict))
-    return [f"  {part}" for text in texts for part in _hanging(text, width - 2)]
+    return [f"  {part}" for text in texts for part in _wrap_indented(text, width - 2)]
 
 
-def _hanging(text: str, width: int) -> list[str]:
+def _wrap_indented(text: str, width: int) -> list[str]:
     """Wrap a text, indenting all lines but the first."""
     first, *rest = wrap(text, width - 2)
     return [first, *(f"  {part}" for part in rest)]
 
 
 def _expectations(
-    rows: Sequence[Mapping[str, Any]], told: Sequence[str], width: int, room: int, paint: Paint
+    rows: Sequence[Mapping[str, Any]], notes: Sequence[str], width: int, room: int, paint: Paint
 ) -> list[str]:
     """Format the expectation table within ``room`` lines.
 
-    An expectation that did not hold is followed by its reason, unless that is already in ``told``.
+    An expectation that did not hold is followed by its reason, unless that is already in ``notes``.
     """
     if not rows:
         return ["", "  no expectations: the verdict covers only fault injection and healing"]
@@ -110,7 +110,7 @@ def _expectations(
     remaining = len(ordered)
     for row in ordered:
         entry = _expectation(row, name_width, width, paint)
-        if f"{clean(row['name'])}: {clean(row.get('reason', ''))}" in told:
+        if f"{clean(row['name'])}: {clean(row.get('reason', ''))}" in notes:
             entry = entry[:1]
         is_required = row["verdict"] != "held" and len(ordered) - remaining < MIN_FAILED_ROWS
         if not is_required and len(lines) + len(entry) + (remaining > 1) > room:
@@ -245,8 +245,8 @@ def format_recovery(value: Any, *, failed: bool = True) -> str:
         if never := value.get("not_recovered"):
             state = "not recovered" if failed else "not seen to recover"
             return " / ".join([f"{clean(names(never, 3))} {state}", *parts])
-        alike = {part.split(" ", 1)[1] for part in parts}
-        return alike.pop() if len(alike) == 1 else " / ".join(parts) or "–"
+        distinct = {part.split(" ", 1)[1] for part in parts}
+        return distinct.pop() if len(distinct) == 1 else " / ".join(parts) or "–"
     return format_duration(value) if isinstance(value, int | float) else "–"
 
 

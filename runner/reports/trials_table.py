@@ -39,14 +39,14 @@ def render_text(
     for title, body in quantity_tables(summary, quantities).items():
         heading, *figures = _align([("", *quantity_table.HEADING), *body], width)
         lines += ["", f"  {paint(title, 'bold')}", paint(heading, "dim"), *figures]
-    remarks = notes(summary, quantities=quantities)
+    footnotes = notes(summary, quantities=quantities)
     unread = [f"skipped: {clean(u['path'])}: {clean(u['why'])}" for u in summary["unread"]]
     if len(unread) > MAX_SKIPPED:
         unread = [
             *unread[: MAX_SKIPPED - 1],
             f"… and {len(unread) - MAX_SKIPPED + 1} more; use --json to list all",
         ]
-    return "\n".join([*lines, *([""] if table and (remarks or unread) else []), *remarks, *unread]) + "\n"
+    return "\n".join([*lines, *([""] if table and (footnotes or unread) else []), *footnotes, *unread]) + "\n"
 
 
 def _align(table: Sequence[Sequence[str]], width: int) -> list[str]:
@@ -64,10 +64,12 @@ def markdown(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> s
     lines = _markdown_table(HEADING, rows(summary))
     for title, body in quantity_tables(summary, quantities).items():
         lines += ["", *_markdown_table((escape_markdown(title), *quantity_table.HEADING), body)]
-    remarks = notes(summary, quantities=quantities)
-    remarks += [f"skipped: {u['path']}: {u['why']}" for u in summary["unread"]]
+    footnotes = notes(summary, quantities=quantities)
+    footnotes += [f"skipped: {u['path']}: {u['why']}" for u in summary["unread"]]
     return (
-        "\n".join([*lines, *([""] if remarks else []), *(f"- {escape_markdown(note)}" for note in remarks)])
+        "\n".join(
+            [*lines, *([""] if footnotes else []), *(f"- {escape_markdown(note)}" for note in footnotes)]
+        )
         + "\n"
     )
 

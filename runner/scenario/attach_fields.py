@@ -100,8 +100,8 @@ def check_attach_group(
 
 def reject_attach_keys(raw: Mapping[str, Any], loc: Loc, context: Context) -> set[str]:
     """Report and return keys for existing nodes that appear in a group which Seatrial starts."""
-    there = {key for key in ATTACH_KEYS if key in raw}
-    for key in sorted(there):
+    present_keys = {key for key in ATTACH_KEYS if key in raw}
+    for key in sorted(present_keys):
         text = f"'{key}' applies only to existing nodes (driver: attach)"
         context.report.add((*loc, key), text, key=True)
-    return there
+    return present_keys

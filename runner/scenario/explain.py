@@ -297,7 +297,7 @@ def text(described: Mapping[str, Any]) -> str:
         lines += ["", "Round trips in milliseconds:"]
         width = max(len(region["name"]) for region in described["regions"])
     for region in described.get("regions", ()):
-        trips = ", ".join(f"{there} {ms}" for there, ms in region["rtt_ms"].items())
+        trips = ", ".join(f"{other_region} {ms}" for other_region, ms in region["rtt_ms"].items())
         lines.append(f"  {region['name']:<{width}}  {region['place']}{': ' if trips else ''}{trips}")
     for bug in described.get("bugs", ()):
         lines += [

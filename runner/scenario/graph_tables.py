@@ -102,10 +102,10 @@ def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, 
     if not body or any(cell in others or cell in names for cell in header[:2]):
         return None
     kinds = {_kind(cell, names) for cell in header[:2]}
-    is_alike = not kinds.isdisjoint(_kind(cell, names) for cell in ends)
-    if is_alike and kinds != {"text"}:
+    has_same_kind = not kinds.isdisjoint(_kind(cell, names) for cell in ends)
+    if has_same_kind and kinds != {"text"}:
         return None
-    if is_alike or len(header) != 2:
+    if has_same_kind or len(header) != 2:
         raise ValueError(f"cannot tell whether line {rows[0].line} of the file is an edge: {_NAME_COLUMNS}")
     return 0, 1
 

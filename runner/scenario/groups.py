@@ -317,9 +317,9 @@ def _make(
     folder = bugs_folder(fields.bugs_path, loc, context)
     if stakes is None or zones is None:
         return None
-    there = [context.about_hosts[host] for host in hosts if host in context.about_hosts]
-    if fields.zones is None and there:
-        zones = tuple(host.zone or "" for host in there)
+    known_hosts = [context.about_hosts[host] for host in hosts if host in context.about_hosts]
+    if fields.zones is None and known_hosts:
+        zones = tuple(host.zone or "" for host in known_hosts)
     return Group(
         name=fields.group or "nodes",
         members=members,
@@ -336,7 +336,7 @@ def _make(
         stakes=stakes,
         zones=zones,
         hosts=hosts,
-        labels=tuple(host.labels for host in there) if any(host.labels for host in there) else (),
+        labels=tuple(host.labels for host in known_hosts) if any(host.labels for host in known_hosts) else (),
         version=initial_version(fields.version, fields.use),
         versions=fields.versions,
         waits=fields.waits,

@@ -148,12 +148,12 @@ def _check(
     params: Mapping[str, Any],
     origin: Mapping[str, Any],
     sha256: str,
-    there: DiscoveredNodes | None = None,
+    discovered: DiscoveredNodes | None = None,
     *,
     told: list[str] | None = None,
     allow_exec: bool = False,
 ) -> tuple[Scenario | None, list[Problem]]:
-    """Run all checks. ``there`` has the discovered nodes; inventory lookups are added to ``told``."""
+    """Run all checks. ``discovered`` has the discovered nodes; inventory lookups are added to ``told``."""
     document = whole.document
     report = Report(document.where, found=document.problems, told=[] if told is None else told)
     report.settled.update(Position(p.file, p.line, p.column) for p in document.problems)
@@ -181,8 +181,8 @@ def _check(
     report.note = partial(_note, data, put)
     _report_unused(whole, put, report)
     report_null_values(data, (), report)
-    if there is not None:
-        data["network"] = discovery.insert_discovered(data["network"], there)
+    if discovered is not None:
+        data["network"] = discovery.insert_discovered(data["network"], discovered)
     checker = Checker(whole, data, report, dict(put.values), origin, sha256, spellings=put.spellings)
     return checker.scenario(allow_exec=allow_exec), report.found
 

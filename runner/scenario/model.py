@@ -132,11 +132,11 @@ ThatField = Annotated[That, _PreparsedSchema()]
 NameField = Annotated[str, Field(pattern=f"^{NAME}$")]
 
 
-def _lasting(value: Any) -> Any:
+def _parse_duration_or_rest(value: Any) -> Any:
     return "rest" if value == "rest" else parse_duration(value)
 
 
-def _moment(value: Any) -> Any:
+def _parse_time(value: Any) -> Any:
     if isinstance(value, str) and value[:1].isdigit() and (" + " in value or " - " in value):
         raise problem(
             "moment",
@@ -149,10 +149,11 @@ def _moment(value: Any) -> Any:
 LastingField = Annotated[
     Duration | Literal["rest"],
     FieldParser(
-        _lasting, {"type": "string", "pattern": f"^(?:{DURATION}|rest)$", "examples": ["20s", "rest"]}
+        _parse_duration_or_rest,
+        {"type": "string", "pattern": f"^(?:{DURATION}|rest)$", "examples": ["20s", "rest"]},
     ),
 ]
-StartField = Annotated[MomentField, BeforeValidator(_moment)]
+StartField = Annotated[MomentField, BeforeValidator(_parse_time)]
 
 
 class Modifier(Values):

@@ -143,7 +143,7 @@ def check_mentions(names: Names, context: Context) -> None:
     checks = {
         "target": _target,
         "step": _step,
-        "moment": _moment,
+        "moment": _resolve_time,
         "duration": _duration,
         "fact": _fact,
         "graph": _graph,
@@ -190,44 +190,46 @@ def _name_hint(word: str, names: Names) -> str:
 def _part_of_step(word: str, mention: Mention, names: Names, context: Context) -> None:
     """Validate a target of the form ``STEP``, ``STEP.SIDE``, ``STEP.2`` or ``STEP.2.SIDE``."""
     name, *rest = word.split(".")
-    draft = names.steps[name]
-    if draft.index == mention.step and mention.step >= 0:
+    parsed = names.steps[name]
+    if parsed.index == mention.step and mention.step >= 0:
         context.report.add(mention.loc, f"step '{name}' cannot refer to itself in its targets")
         return
     if rest and rest[0].isdigit():
-        _check_occurrence(draft, int(rest.pop(0)), mention.loc, context)
-    if draft.step is not None and draft.kind == "activity":
-        context.report.add(mention.loc, f"step '{name}' has no targets: '{draft.kind}' does not select nodes")
+        _check_occurrence(parsed, int(rest.pop(0)), mention.loc, context)
+    if parsed.step is not None and parsed.kind == "activity":
+        context.report.add(
+            mention.loc, f"step '{name}' has no targets: '{parsed.kind}' does not select nodes"
+        )
         return
-    if not rest or draft.step is None:
+    if not rest or parsed.step is None:
         return
-    sides = draft.step.fault.side_names()
+    sides = parsed.step.fault.side_names()
     if len(rest) > 1 or (sides is not None and rest[0] not in sides):
         side = ".".join(rest)
-        hint = nearest_or_all(side, sorted(sides)) if sides else f": '{draft.kind}' has none"
+        hint = nearest_or_all(side, sorted(sides)) if sides else f": '{parsed.kind}' has none"
         context.report.add(mention.loc, f"step '{name}' has no side '{side}'{hint}")
 
 
-def _check_occurrence(draft: ParsedStep, number: int, loc: Loc, context: Context) -> None:
-    if draft.step is None:
+def _check_occurrence(parsed: ParsedStep, number: int, loc: Loc, context: Context) -> None:
+    if parsed.step is None:
         return
-    repeat = draft.step.repeat
+    repeat = parsed.step.repeat
     if repeat is None:
-        context.report.add(loc, f"step '{draft.name}' is not repeated, so it has no occurrence {number}")
+        context.report.add(loc, f"step '{parsed.name}' is not repeated, so it has no occurrence {number}")
     elif not 1 <= number <= repeat.times:
-        context.report.add(loc, f"step '{draft.name}' has occurrences 1 to {repeat.times}, not {number}")
+        context.report.add(loc, f"step '{parsed.name}' has occurrences 1 to {repeat.times}, not {number}")
 
 
 def _named_step(word: str, loc: Loc, names: Names, context: Context) -> ParsedStep | None:
     name, trial = split_occurrence(word)
-    draft = names.steps.get(name)
-    if draft is None:
+    parsed = names.steps.get(name)
+    if parsed is None:
         context.report.add(
             loc, f"there is no step '{name}'" + nearest_or_all(name, step_names(names.steps.values()))
         )
     elif trial is not None:
-        _check_occurrence(draft, trial, loc, context)
-    return draft
+        _check_occurrence(parsed, trial, loc, context)
+    return parsed
 
 
 def step_names(drafts: Iterable[ParsedStep]) -> list[str]:
@@ -245,7 +247,7 @@ def _step(mention: Mention, names: Names, context: Context) -> None:
     _named_step(word, mention.loc, names, context)
 
 
-def _moment(mention: Mention, names: Names, context: Context) -> None:
+def _resolve_time(mention: Mention, names: Names, context: Context) -> None:
     time_spec: Moment = mention.value
     _duration(Mention("duration", time_spec.plus, mention.loc), names, context)
     if time_spec.anchor in ("next", "nth"):
@@ -255,9 +257,9 @@ def _moment(mention: Mention, names: Names, context: Context) -> None:
             )
             context.report.add(mention.loc, f"the network has no unit '{time_spec.name}'{hint}")
     elif time_spec.anchor in ("start", "end"):
-        draft = _named_step(time_spec.name, mention.loc, names, context)
-        if draft is not None and draft.index == mention.step and mention.step >= 0:
-            context.report.add(mention.loc, f"step '{draft.name}' cannot refer to itself in 'at'")
+        parsed = _named_step(time_spec.name, mention.loc, names, context)
+        if parsed is not None and parsed.index == mention.step and mention.step >= 0:
+            context.report.add(mention.loc, f"step '{parsed.name}' cannot refer to itself in 'at'")
 
 
 def _duration(mention: Mention, names: Names, context: Context) -> None:

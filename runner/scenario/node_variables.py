@@ -36,18 +36,18 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
     pool = Pool(describe_nodes(network), random.Random(0))
     made = {name: group for group in network.groups for name in group.members}
     saved = {step.save: "1" for step in network.setup if step.save}
-    everyone = {
+    all_nodes = {
         node.name: node_variables(node, run="", data="", ports=made[node.name].ports, saved=saved)
         for node in pool.nodes
     }
-    for name, values in everyone.items():
+    for name, values in all_nodes.items():
         values |= dict.fromkeys([*made[name].lists, *([topology.VARIABLE] if network.topology else [])], "")
     for parsed, group in zip(groups, network.groups, strict=True):
         for key, text in _texts(group):
-            problems = (_problem(text, group, everyone[name], everyone, pool) for name in group.members)
+            problems = (_problem(text, group, all_nodes[name], all_nodes, pool) for name in group.members)
             if problem := next(filter(None, problems), None):
                 context.report.add((*parsed.loc, *key), problem)
-        for key, problem in _list_problems(group, everyone, pool):
+        for key, problem in _list_problems(group, all_nodes, pool):
             context.report.add((*parsed.loc, *key), problem, key=True)
 
 
@@ -55,16 +55,16 @@ def check_templates(network: Network, groups: Sequence[ParsedGroup], context: Co
     """Report the first missing template of each entry of ``files``. Set-up steps may still create one."""
     if context.report.found or network.setup or not any(group.files for group in network.groups):
         return
-    everyone = {
+    all_nodes = {
         node.name: node_variables(node, run="", data="", ports={}, saved={})
         for node in describe_nodes(network)
     }
-    for values in everyone.values():
+    for values in all_nodes.values():
         del values["run"], values["data"]
     for parsed, group in zip(groups, network.groups, strict=True):
         for name, source in group.files.items():
             with suppress(UnknownVariable):  # the path is known only during the run
-                paths = (substitute(source, everyone[node], everyone) for node in group.members)
+                paths = (substitute(source, all_nodes[node], all_nodes) for node in group.members)
                 if missing := next((p for p in paths if not os.path.exists(context.folder / p)), None):
                     text = f"there is no template {format_value(missing)}: give the path of a file"
                     context.report.add((*parsed.loc, "files", name), f"{text}, not its content")
@@ -76,7 +76,7 @@ def _texts(group: Group) -> Iterator[tuple[Loc, str]]:
 
 
 def _problem(
-    text: str, group: Group, values: Mapping[str, str], everyone: Mapping[str, Mapping[str, str]], pool: Pool
+    text: str, group: Group, values: Mapping[str, str], all_nodes: Mapping[str, Mapping[str, str]], pool: Pool
 ) -> str | None:
     for match in _TOKEN.finditer(text):
         tree, name = arithmetic.parse(match["arithmetic"] or ""), match["name"]
@@ -92,8 +92,8 @@ def _problem(
             return f"'${name}' is a group: name a variable of the partner, such as ${name}.address"
         elif name in pool.participants.layers and f"{name}." not in values:
             return f"{values['name']} has no single partner in '{name}': use 'lists', or a node's name"
-        elif name in pool.participants.layers and match["part"] not in everyone[values[f"{name}."]]:
-            known = [f"${name}.{key}" for key in everyone[values[f"{name}."]] if not key.endswith(".")]
+        elif name in pool.participants.layers and match["part"] not in all_nodes[values[f"{name}."]]:
+            known = [f"${name}.{key}" for key in all_nodes[values[f"{name}."]] if not key.endswith(".")]
             return f"unknown variable '{match[0]}'{nearest_or_all(match[0], known)}"
         elif name == "participant" and pool.participants.declared:
             return f"{values['name']} belongs to no participant: add '{group.name}' to 'participants'"
@@ -101,13 +101,13 @@ def _problem(
 
 
 def _list_problems(
-    group: Group, everyone: Mapping[str, Mapping[str, str]], pool: Pool
+    group: Group, all_nodes: Mapping[str, Mapping[str, str]], pool: Pool
 ) -> Iterator[tuple[Loc, str]]:
     choose = partial(select, pool=pool)
     for key, one in group.lists.items():
         for name in group.members if differs_by_node(one) else ():
             try:
-                listed_nodes(one, name, everyone, choose)
+                listed_nodes(one, name, all_nodes, choose)
             except (ChoiceError, UnknownVariable) as error:
                 yield ("lists", key), f"list '{key}' of {name}: {error}"
                 break

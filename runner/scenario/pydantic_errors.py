@@ -125,11 +125,11 @@ def _missing(cls: type[BaseModel], steps: tuple[Any, ...], what: str) -> str:
     return lacking + (f" in {what}" if what else "") + (f": {about[0]}" if about else "")
 
 
-def _untagged(cls: type[BaseModel], steps: tuple[Any, ...], within: Loc, there: Any) -> tuple[Loc, bool, str]:
+def _untagged(cls: type[BaseModel], steps: tuple[Any, ...], within: Loc, value: Any) -> tuple[Loc, bool, str]:
     """Return (path, is a key, message) for a tagged union member that lacks its ``type``."""
     kinds = ", ".join(str(tag) for model in _models_at(cls, steps) for tag in _tags(model))
     known = _allowed(cls, steps)
-    typo = next((k for k in there if misspelt("type", [k], known)), None) if isinstance(there, dict) else None
+    typo = next((k for k in value if misspelt("type", [k], known)), None) if isinstance(value, dict) else None
     if typo is not None:
         return (*within, typo), True, _unknown_key(typo, known, "")
     return within, False, f"'type' is missing: one of {kinds}"

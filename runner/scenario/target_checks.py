@@ -30,11 +30,11 @@ def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Name
     absent = frozenset(m for g in read.groups if g.made and g.made.waits for m in g.members)
     started = _any_start(drafts)
     seen: dict[tuple[str, str, float | None], str | None] = {}
-    for draft in drafts:
-        if draft.step is None or draft.index in wrong:
+    for parsed in drafts:
+        if parsed.step is None or parsed.index in wrong:
             continue
-        lasting = _duration_s(draft.step, names)
-        key = (draft.kind, repr(draft.step.fault), lasting)
+        lasting = _duration_s(parsed.step, names)
+        key = (parsed.kind, repr(parsed.step.fault), lasting)
         if key not in seen:
             pool = Pool(
                 nodes=nodes,
@@ -44,18 +44,18 @@ def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Name
                 units=names.units,
                 lasting_s=lasting,
             )
-            seen[key] = _selection_error(draft, pool)
+            seen[key] = _selection_error(parsed, pool)
         message = seen[key]
         if message is not None:
-            loc = _error_location(draft)
-            if not context.report.found_at(loc) and not _names_unknown(draft, names, context):
+            loc = _error_location(parsed)
+            if not context.report.found_at(loc) and not _names_unknown(parsed, names, context):
                 context.report.add(loc, message)
 
 
-def _selection_error(draft: ParsedStep, pool: Pool) -> str | None:
-    assert draft.step is not None
+def _selection_error(parsed: ParsedStep, pool: Pool) -> str | None:
+    assert parsed.step is not None
     try:
-        draft.step.fault.choose(pool)
+        parsed.step.fault.choose(pool)
     except ChoiceError as error:
         return str(error)
     except Undecided:
@@ -71,19 +71,19 @@ def _duration_s(step: Step, names: Names) -> float | None:
         return None
 
 
-def _any_start(drafts: Sequence[ParsedStep]) -> bool:
-    return any(d.kind in ("start", "churn", "twins") for d in drafts)
+def _any_start(parsed_steps: Sequence[ParsedStep]) -> bool:
+    return any(d.kind in ("start", "churn", "twins") for d in parsed_steps)
 
 
 def _refers_to_step(word: Any, names: Names) -> bool:
     return isinstance(word, str) and word.split(".")[0] in names.steps
 
 
-def _names_unknown(draft: ParsedStep, names: Names, context: Context) -> bool:
+def _names_unknown(parsed: ParsedStep, names: Names, context: Context) -> bool:
     """Return whether the step names an unknown target, which is reported separately."""
     known = {"nodes", *names.groups, *names.nodes}
     return any(
-        m.step == draft.index
+        m.step == parsed.index
         and m.kind == "target"
         and isinstance(m.value, str)
         and m.value not in known
@@ -92,10 +92,10 @@ def _names_unknown(draft: ParsedStep, names: Names, context: Context) -> bool:
     )
 
 
-def _error_location(draft: ParsedStep) -> Loc:
+def _error_location(parsed: ParsedStep) -> Loc:
     """Locate the fault's ``pick``, ``sides`` or ``of`` key, falling back to the fault itself."""
-    raw = draft.raw.get(draft.kind)
-    where = (*draft.loc, draft.kind)
+    raw = parsed.raw.get(parsed.kind)
+    where = (*parsed.loc, parsed.kind)
     if isinstance(raw, Mapping):
         for key in ("pick", "sides", "of"):
             if key in raw:

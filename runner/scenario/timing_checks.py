@@ -41,10 +41,10 @@ class _TimeResolver:
         except KeyError:
             return None
 
-    def times(self, draft: ParsedStep) -> Times | None:
+    def times(self, parsed: ParsedStep) -> Times | None:
         """Return a step's start and end, or None if they cannot be determined."""
-        chain = {draft.name: draft}
-        last = draft
+        chain = {parsed.name: parsed}
+        last = parsed
         while (before := self._anchor_step(last)) is not None and before.name not in self.known:
             if before.name in chain:
                 self._report_cycle(list(chain), before, last)
@@ -53,29 +53,29 @@ class _TimeResolver:
         for one in reversed(chain.values()):
             if one.name not in self.known:
                 self.known[one.name] = self._times(one, one.step) if one.step is not None else None
-        return self.known[draft.name]
+        return self.known[parsed.name]
 
-    def _anchor_step(self, draft: ParsedStep) -> ParsedStep | None:
+    def _anchor_step(self, parsed: ParsedStep) -> ParsedStep | None:
         """Return the other step whose start or end this step's ``at`` refers to."""
-        at = draft.step.at if draft.step is not None else None
+        at = parsed.step.at if parsed.step is not None else None
         if at is None or at.anchor not in ("start", "end"):
             return None
         other = self.names.steps.get(split_occurrence(at.name)[0])
-        return other if other is not draft else None
+        return other if other is not parsed else None
 
     def _report_cycle(self, names: list[str], first: ParsedStep, last: ParsedStep) -> None:
         cycle = " → ".join([*names[names.index(first.name) :], first.name])
         self.context.report.add((*last.loc, "at"), f"steps wait for each other in a cycle: {cycle}")
         self.known.update(dict.fromkeys(names[names.index(first.name) :]))
 
-    def _times(self, draft: ParsedStep, step: Step) -> Times | None:
-        at = self.moment(step.at, draft) if step.at is not None else (0.0, step.when is None)
+    def _times(self, parsed: ParsedStep, step: Step) -> Times | None:
+        at = self.moment(step.at, parsed) if step.at is not None else (0.0, step.when is None)
         if at is None:
             return None
         start, exact = at[0], at[1] and step.when is None
         if start < 0:
             self.context.report.add(
-                (*draft.loc, "at"),
+                (*parsed.loc, "at"),
                 f"'{step.at}' is {-start:g}s before the steady state, where the timeline begins",
             )
             return None
@@ -99,7 +99,7 @@ class _TimeResolver:
             length += (step.repeat.times - 1) * (self.seconds(step.repeat.every) or 0.0)
         return length, exact and lasting is not None
 
-    def moment(self, moment: Moment, draft: ParsedStep) -> tuple[float, bool] | None:
+    def moment(self, moment: Moment, parsed: ParsedStep) -> tuple[float, bool] | None:
         """Return the earliest value of a scheduled time in seconds, and whether it is exact."""
         plus = self.seconds(moment.plus)
         if plus is None:
@@ -111,12 +111,12 @@ class _TimeResolver:
             return max(0.0, plus), False
         name, trial = split_occurrence(moment.name)
         other = self.names.steps.get(name)
-        if other is None or other is draft:
+        if other is None or other is parsed:
             return None
         times = self.known.get(name)
         if times is None:
             return None
-        return self._of_step(moment, trial, other, times, plus, draft)
+        return self._of_step(moment, trial, other, times, plus, parsed)
 
     def _of_step(
         self,
@@ -125,7 +125,7 @@ class _TimeResolver:
         other: ParsedStep,
         times: Times,
         plus_s: float,
-        draft: ParsedStep,
+        parsed: ParsedStep,
     ) -> tuple[float, bool] | None:
         offset_s = 0.0
         step = other.step
@@ -138,11 +138,11 @@ class _TimeResolver:
                 f"'{time_spec}': the end of '{time_spec.name}' ({other.kind}) is not known in advance: use a "
                 "positive offset"
             )
-            self.context.report.add((*draft.loc, "at"), text)
+            self.context.report.add((*parsed.loc, "at"), text)
             return None
         if times.end is None:
             self.context.report.add(
-                (*draft.loc, "at"),
+                (*parsed.loc, "at"),
                 f"'{time_spec.name}' lasts to the end of the run ('for: rest'): no step can start after it",
             )
             return None
@@ -158,25 +158,25 @@ def check_times(
     """Report all timing problems, and return each step's start and end."""
     clock = _TimeResolver(names, context)
     most = clock.seconds(limits.time)
-    for draft in drafts:
-        times = clock.times(draft)
-        if draft.step is None:
+    for parsed in drafts:
+        times = clock.times(parsed)
+        if parsed.step is None:
             continue
-        _check_durations(draft, draft.step, clock)
+        _check_durations(parsed, parsed.step, clock)
         if times is not None and most is not None and times.start >= most:
             context.report.add(
-                (*draft.loc, "at" if "at" in draft.raw else "when"),
-                f"step '{draft.name}' would begin at {times.start:g}s, and limits.time ends the run "
+                (*parsed.loc, "at" if "at" in parsed.raw else "when"),
+                f"step '{parsed.name}' would begin at {times.start:g}s, and limits.time ends the run "
                 f"at {limits.time}",
             )
     return clock.known
 
 
-def _check_durations(draft: ParsedStep, step: Step, clock: _TimeResolver) -> None:
+def _check_durations(parsed: ParsedStep, step: Step, clock: _TimeResolver) -> None:
     """Check the durations within one step against each other."""
 
     def bad(key: str, message: str) -> None:
-        clock.context.report.add((*draft.loc, key), message)
+        clock.context.report.add((*parsed.loc, key), message)
 
     lasting = clock.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
     if lasting is not None and lasting <= 0:
@@ -219,35 +219,35 @@ def check_phases(expected: Sequence[ParsedExpectation], names: Names, context: C
         if one.phase not in ("during", "after"):
             continue
         word = one.raw.get(one.phase)
-        draft = names.steps.get(split_occurrence(word)[0]) if isinstance(word, str) else None
+        parsed = names.steps.get(split_occurrence(word)[0]) if isinstance(word, str) else None
         where = (*one.loc, one.phase)
         if word == "faults" and one.phase == "after" and names.steps and _all_to_the_end(names):
             context.report.add(
                 where, "every fault lasts to the end of the run ('for: rest'): 'after' can never be checked"
             )
-        if draft is None or draft.step is None:
+        if parsed is None or parsed.step is None:
             continue
-        step = draft.step
+        step = parsed.step
         if one.phase == "after" and step.lasting == "rest":
             context.report.add(
                 where,
-                f"'{draft.name}' lasts to the end of the run ('for: rest'): 'after' can never be checked",
+                f"'{parsed.name}' lasts to the end of the run ('for: rest'): 'after' can never be checked",
             )
         elif one.phase == "during" and step.fault.beside:
             context.report.add(
                 where,
-                f"'{draft.name}' ({draft.kind}) has no active period for 'during' to check: use 'after'",
+                f"'{parsed.name}' ({parsed.kind}) has no active period for 'during' to check: use 'after'",
             )
-        elif one.phase == "during" and _is_instantaneous(draft, step):
-            context.report.add(where, f"'{draft.name}' ({draft.kind}) is instantaneous: use 'after'")
+        elif one.phase == "during" and _is_instantaneous(parsed, step):
+            context.report.add(where, f"'{parsed.name}' ({parsed.kind}) is instantaneous: use 'after'")
         elif one.phase == "during" and one.made is not None:
-            _during(one, draft, step, clock, context)
+            _during(one, parsed, step, clock, context)
 
 
-def _is_instantaneous(draft: ParsedStep, step: Step) -> bool:
+def _is_instantaneous(parsed: ParsedStep, step: Step) -> bool:
     """Return whether a step is instantaneous."""
     stays = step.fault.stays and step.lasting is None and step.onset is None
-    return (draft.momentary or stays) and step.roll is None
+    return (parsed.momentary or stays) and step.roll is None
 
 
 def _all_to_the_end(names: Names) -> bool:
@@ -255,7 +255,7 @@ def _all_to_the_end(names: Names) -> bool:
 
 
 def _during(
-    one: ParsedExpectation, draft: ParsedStep, step: Step, clock: _TimeResolver, context: Context
+    one: ParsedExpectation, parsed: ParsedStep, step: Step, clock: _TimeResolver, context: Context
 ) -> None:
     assert one.made is not None
     lasting = clock.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
@@ -265,6 +265,6 @@ def _during(
     if within >= lasting:
         context.report.add(
             (*one.loc, "within"),
-            f"'within: {one.made.within}' leaves no time to check '{draft.name}', which lasts "
+            f"'within: {one.made.within}' leaves no time to check '{parsed.name}', which lasts "
             f"{step.lasting}: shorten 'within'",
         )

@@ -18,15 +18,15 @@ from runner.scenario.steps import ParsedStep
 def check_twins(drafts: Iterable[ParsedStep], network: Network, context: Context) -> None:
     """Report ``twins`` steps that cannot run as written."""
     used: set[str] = set()
-    for draft in drafts:
-        if draft.step is None or not isinstance(twins := draft.step.fault, Twins):
+    for parsed in drafts:
+        if parsed.step is None or not isinstance(twins := parsed.step.fault, Twins):
             continue
-        problems = list(_problems(draft.step, twins, network))
-        if draft.step.repeat or twins.spares in used:
+        problems = list(_problems(parsed.step, twins, network))
+        if parsed.step.repeat or twins.spares in used:
             problems.append("a twin starts only once: use separate steps, each with its own 'spares' group")
         used.add(twins.spares)
         for text in problems:
-            context.report.add((*draft.loc, "twins"), text, key=True)
+            context.report.add((*parsed.loc, "twins"), text, key=True)
 
 
 def _problems(step: Step, twins: Twins, network: Network) -> Iterator[str]:

@@ -87,7 +87,7 @@ class Checker:
         self.context.facts = read.facts
         names = collect_names(read.groups, read.complete, read.units or {}, self.context)
         self._define()
-        drafts = self._timeline(names)
+        parsed_steps = self._timeline(names)
         expected = self._list("expect", self._expectation)
         aborts = self._list("abort", lambda raw, loc: read_abort(raw, loc, self.context))
         known = parameters.names_in_commands(self.data.get("network"))
@@ -100,15 +100,15 @@ class Checker:
             sweep = read_sweep(self.data.get("sweep"), self.values, self.whole.document.words, self.report)
         check_definitions(self.context, whole=not self.origin)
         check_mentions(names, self.context)
-        check_times(drafts, names, limits, self.context)
+        check_times(parsed_steps, names, limits, self.context)
         check_phases(expected, names, self.context)
         check_workload_predicates(workload, self.context)
         check_availability(expected, workload, self.context)
-        check_waiting(drafts, expected, aborts, self.context)
-        check_choices(drafts, read, names, self.context)
+        check_waiting(parsed_steps, expected, aborts, self.context)
+        check_choices(parsed_steps, read, names, self.context)
         if read.network is not None:
-            check_twins(drafts, read.network, self.context)
-            check_upgrades(drafts, read.network.groups, self.context)
+            check_twins(parsed_steps, read.network, self.context)
+            check_upgrades(parsed_steps, read.network.groups, self.context)
             if not self.origin:  # stored runs stay readable
                 check_protocol_times(read.network, self.context)
                 check_templates(read.network, read.groups, self.context)
@@ -118,7 +118,9 @@ class Checker:
             self.report.add(("network",), "the 'network' section is invalid: see 'seatrial explain network'")
         if self.report.found or read.network is None:
             return None
-        return self._build_scenario(top, read, drafts, expected, aborts, limits, toolkit, sweep, workload)
+        return self._build_scenario(
+            top, read, parsed_steps, expected, aborts, limits, toolkit, sweep, workload
+        )
 
     def _top(self) -> TopFields | None:
         version = self.data.get("seatrial")
@@ -168,10 +170,10 @@ class Checker:
             line = lines[index] if index < len(lines) else self.report.where(loc, False).line
             return read_step(raw, loc, called[index], index, self.context, line)
 
-        drafts = self._list("timeline", one)
-        for draft in drafts:
-            names.steps.setdefault(draft.name, draft)
-        return drafts
+        parsed_steps = self._list("timeline", one)
+        for parsed in parsed_steps:
+            names.steps.setdefault(parsed.name, parsed)
+        return parsed_steps
 
     def _expectation(self, raw: Any, loc: Loc) -> ParsedExpectation | None:
         lines = self.origin.get("lines", {}).get("expect", []) if self.origin else []
@@ -213,7 +215,7 @@ class Checker:
         self,
         top: TopFields | None,
         read: ParsedNetwork,
-        drafts: list[ParsedStep],
+        parsed_steps: list[ParsedStep],
         expected: list[ParsedExpectation],
         aborts: list[Abort],
         limits: Limits,
@@ -226,7 +228,7 @@ class Checker:
             return None
         file = str(self.origin.get("file", self.whole.file))
         name = top.name or _title(file)
-        steps = tuple(d.step for d in drafts if d.step is not None)
+        steps = tuple(d.step for d in parsed_steps if d.step is not None)
         values = dict(parameters.recorded_values(self._recorded))
         folder, home = str(self.whole.folder.absolute()), str(self.whole.home.absolute())
         sha256 = str(self.origin.get("sha256", self.sha256))

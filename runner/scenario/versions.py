@@ -56,9 +56,9 @@ def check_upgrades(drafts: Sequence[ParsedStep], groups: Sequence[Group], contex
     """Report upgrades to a version that no group defines."""
     known = sorted({v for g in groups for v in (*g.versions, *([g.version] if g.version else []))})
     others = any(g.versions for g in groups)
-    for draft in drafts:
-        fault = draft.step.fault if draft.step is not None else None
+    for parsed in drafts:
+        fault = parsed.step.fault if parsed.step is not None else None
         if not isinstance(fault, Upgrade) or (others and fault.to in known):
             continue
         hint = nearest_or_all(fault.to, known) if others else ": no group of nodes has 'versions'"
-        context.report.add((*draft.loc, draft.kind, "to"), f"there is no version '{fault.to}'{hint}")
+        context.report.add((*parsed.loc, parsed.kind, "to"), f"there is no version '{fault.to}'{hint}")

@@ -89,15 +89,15 @@ def check_waiting(
 
 
 def _awaited_conditions(
-    drafts: Sequence[ParsedStep], expected: Sequence[ParsedExpectation], aborts: Sequence[Abort]
+    parsed_steps: Sequence[ParsedStep], expected: Sequence[ParsedExpectation], aborts: Sequence[Abort]
 ) -> Iterator[tuple[Loc, That]]:
-    for draft in drafts:
-        if draft.step is not None:
-            loc = ("timeline", draft.index)
-            roll = draft.step.roll.next if draft.step.roll else None
+    for parsed in parsed_steps:
+        if parsed.step is not None:
+            loc = ("timeline", parsed.index)
+            roll = parsed.step.roll.next if parsed.step.roll else None
             for path, condition in (
-                (("when",), draft.step.when),
-                (("until",), draft.step.until),
+                (("when",), parsed.step.when),
+                (("until",), parsed.step.until),
                 (("roll", "next"), roll),
             ):
                 if condition is not None:

@@ -37,19 +37,19 @@ def parse_request(
     fields: RequestFields, raw: Mapping[str, Any], loc: Loc, context: Context
 ) -> RequestTemplate | None:
     """Return the template of a request, and report keys that do not fit its kind."""
-    way = next((w for w in REQUEST_KINDS if getattr(fields, w) is not None), None)
-    if way is None:
+    kind = next((w for w in REQUEST_KINDS if getattr(fields, w) is not None), None)
+    if kind is None:
         if not context.report.found_within(loc):
             context.report.add(loc, f"a request needs one of {', '.join(REQUEST_KINDS)}")
         return None
-    others = [w for w in REQUEST_KINDS if w in raw and w != way and not (way == "rpc" and w == "http")]
+    others = [w for w in REQUEST_KINDS if w in raw and w != kind and not (kind == "rpc" and w == "http")]
     for other in others:
         context.report.add(
-            (*loc, other), f"'{way}' and '{other}' cannot be combined in one request: remove one", key=True
+            (*loc, other), f"'{kind}' and '{other}' cannot be combined in one request: remove one", key=True
         )
-    for key, ways in _KINDS_BY_KEY.items():
-        if key in raw and way not in ways and key not in others:
-            text = f"'{key}' cannot be used with '{way}', only with {' or '.join(ways)}"
+    for key, kinds in _KINDS_BY_KEY.items():
+        if key in raw and kind not in kinds and key not in others:
+            text = f"'{key}' cannot be used with '{kind}', only with {' or '.join(kinds)}"
             context.report.add((*loc, key), text, key=True)
     if "post" in raw and "body" in raw:
         context.report.add(
@@ -57,9 +57,9 @@ def parse_request(
             "'post' and 'body' cannot be combined: use 'post' for JSON or 'body' for text",
             key=True,
         )
-    if way in ("http", "rpc") and not raw.get("ports"):
+    if kind in ("http", "rpc") and not raw.get("ports"):
         context.report.add(
-            loc, f"'{way}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}"
+            loc, f"'{kind}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}"
         )
     check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
     words = fields.command or fields.program
@@ -71,8 +71,8 @@ def parse_request(
 
 def _to_request(fields: RequestFields) -> RequestTemplate:
     program = tuple(fields.program or ())
-    looks = fields if isinstance(fields, LookupFields) else LookupFields()
-    found = looks.coded, looks.behind, looks.counts, looks.hash
+    lookup_fields = fields if isinstance(fields, LookupFields) else LookupFields()
+    found = lookup_fields.coded, lookup_fields.behind, lookup_fields.counts, lookup_fields.hash
     value = fields.value if isinstance(fields, ReadFields) else None
     errors = tuple(map(json_path, fields.errors or ()))
     return RequestTemplate(

@@ -23,7 +23,7 @@ from faults.agent.clock.skew_parameters import SECOND
 from faults.agent.clock.supported_architectures import current_architecture
 
 ROUNDS = 25
-_ANSWER = struct.Struct("<qqqq")
+_RESPONSE = struct.Struct("<qqqq")
 _LARGEST = 1 << 30
 
 
@@ -70,12 +70,12 @@ class Mirror:
         """
         try:
             self._socket.send(image)
-            answer = self._socket.recv(_ANSWER.size)
+            answer = self._socket.recv(_RESPONSE.size)
         except OSError as e:
             raise Refusal(f"the clock measurement process does not respond ({e})") from None
-        if len(answer) != _ANSWER.size:
+        if len(answer) != _RESPONSE.size:
             raise Refusal("the clock measurement process has died")
-        at, offset, window, other = _ANSWER.unpack(answer)
+        at, offset, window, other = _RESPONSE.unpack(answer)
         if abs(other) > SECOND // 50:
             raise Refusal(f"gettimeofday differs from clock_gettime by {other} ns")
         return Reading(at, offset, window // 2 + 1)
@@ -126,7 +126,7 @@ def _serve_mirror(requests: socket.socket) -> None:
             day(address, None)
             other = min(other, int(seen.s) * SECOND + int(seen.ns) * 1000 - before.total(), key=abs)
         os.pwrite(memory, own, base)
-        requests.send(_ANSWER.pack(best[1], best[2], best[0], other))
+        requests.send(_RESPONSE.pack(best[1], best[2], best[0], other))
 
 
 def uses_vdso(pid: int) -> bool:

@@ -155,16 +155,16 @@ class StoppedThreads:
     def __init__(self, pid: int, answer: Callable[[int, int], None]) -> None:
         self.pid = pid
         self._answer = answer
-        self._kept: dict[int, int] = {}
-        self._over: set[int] = set()
+        self._held_stops: dict[int, int] = {}
+        self._finished: set[int] = set()
 
     def __enter__(self) -> StoppedThreads:
         return self
 
     def __exit__(self, *_: object) -> None:
-        for tid, status in self._kept.items():
+        for tid, status in self._held_stops.items():
             self._answer(tid, status)
-        self._kept.clear()
+        self._held_stops.clear()
 
     def positions(self) -> dict[int, ThreadPosition]:
         """Stop all running threads and return the position of every thread.
@@ -173,7 +173,7 @@ class StoppedThreads:
         """
         found: dict[int, ThreadPosition] = {}
         for _ in range(50):
-            fresh = [t for t in tasks(self.pid) if t not in self._kept and t not in self._over]
+            fresh = [t for t in tasks(self.pid) if t not in self._held_stops and t not in self._finished]
             asleep = {t: place for t in fresh if (place := blocked_position(t))}
             running = [t for t in fresh if t not in asleep]
             found = asleep
@@ -186,17 +186,17 @@ class StoppedThreads:
                     awake.append(tid)
             for tid in awake:
                 self._await(tid)
-        for tid in self._kept:
+        for tid in self._held_stops:
             found[tid] = registers(tid).position
         return found
 
     def is_held(self, tid: int) -> bool:
         """Return whether the thread is in a ptrace stop, as opposed to blocked in a system call."""
-        return tid in self._kept
+        return tid in self._held_stops
 
     def paused(self, tid: int) -> bool:
         """Return whether a held thread is in a group-stop, and so stays stopped when released."""
-        status = self._kept[tid]
+        status = self._held_stops[tid]
         return status >> 16 == EVENT_STOP and os.WSTOPSIG(status) != signal.SIGTRAP
 
     def move(self, tid: int, ip: int) -> None:
@@ -212,17 +212,17 @@ class StoppedThreads:
             if e.errno != errno.ESRCH:
                 raise
             if not self._collect(tid):
-                self._over.add(tid)
+                self._finished.add(tid)
 
     def _await(self, tid: int) -> None:
         start = time.monotonic()
         tries = 0
-        while tid not in self._over and not self._collect(tid):
+        while tid not in self._finished and not self._collect(tid):
             tries += 1
             if tries > 20:
                 time.sleep(0.0002)
             if tries % 25 == 0 and self._never_stops(tid):
-                self._over.add(tid)
+                self._finished.add(tid)
             elif time.monotonic() - start > STOP_TIMEOUT_S:
                 state = status_field(tid, "State") or "gone"
                 raise Refusal(f"its thread {tid} did not stop for ptrace (state {state})")
@@ -232,16 +232,16 @@ class StoppedThreads:
         try:
             got, status = os.waitpid(tid, WALL | os.WNOHANG)
         except ChildProcessError:
-            self._over.add(tid)
+            self._finished.add(tid)
             return True
         if got != tid:
             return False
         if os.WIFSTOPPED(status):
-            self._kept[tid] = status
+            self._held_stops[tid] = status
             if status >> 16 == EVENT_STOP and os.WSTOPSIG(status) == signal.SIGTRAP:
                 _restart_interrupted_call(tid)
         else:
-            self._over.add(tid)
+            self._finished.add(tid)
             self._answer(tid, status)
         return True
 
@@ -269,11 +269,11 @@ class StoppedThreads:
             ptrace(CONT, tid)
             time.sleep(_MOMENT_S)
             ptrace(INTERRUPT, tid)
-        while self._stops_again(tid, waiting) and self._kept[tid] >> 16 != EVENT_STOP:
+        while self._stops_again(tid, waiting) and self._held_stops[tid] >> 16 != EVENT_STOP:
             ptrace(CONT, tid)
         for number in waiting:
             _libc.syscall(current_architecture().tgkill, self.pid, tid, number)
-        return tid not in self._kept or not inside(registers(tid).position)
+        return tid not in self._held_stops or not inside(registers(tid).position)
 
     def _stops_again(self, tid: int, waiting: list[int]) -> bool:
         """Wait for a resumed thread to stop; return False if it exited.
@@ -282,11 +282,11 @@ class StoppedThreads:
         """
         _, status = os.waitpid(tid, WALL)
         if not os.WIFSTOPPED(status):
-            del self._kept[tid]
-            self._over.add(tid)
+            del self._held_stops[tid]
+            self._finished.add(tid)
             self._answer(tid, status)
             return False
-        self._kept[tid] = status
+        self._held_stops[tid] = status
         if status >> 16 == 0 and os.WSTOPSIG(status) != signal.SIGTRAP:
             waiting.append(os.WSTOPSIG(status))
         return True

@@ -43,7 +43,7 @@ class Keeper:
         child_sock.close()
         os.close(parent_pidfd)
         self._socket: socket.socket | None = parent_sock
-        self._answers = parent_sock.makefile("rb")
+        self._responses = parent_sock.makefile("rb")
         self._turn = threading.Lock()
 
     def set(
@@ -105,7 +105,7 @@ class Keeper:
             result = self._ask(do="close")
         except Refusal as e:
             result |= {"problems": [str(e)], "restored": False}
-        self._answers.close()
+        self._responses.close()
         self._socket.close()
         self._socket = None
         with contextlib.suppress(ChildProcessError):
@@ -122,7 +122,7 @@ class Keeper:
                 raise Refusal("the clock tracer was closed")
             try:
                 self._socket.sendall(json.dumps(request).encode() + b"\n")
-                row = self._answers.readline()
+                row = self._responses.readline()
             except OSError:
                 row = b""
             if not row:

@@ -22,7 +22,7 @@ from faults.agent.clock.ptrace_stops import status_field
 from faults.agent.clock.vdso_patch import Target
 
 _ROUNDS = 5
-_PATIENCE_S = 15.0
+_TIMEOUT_S = 15.0
 
 
 def undo(record: Mapping[str, Any]) -> str | None:
@@ -43,7 +43,7 @@ def undo(record: Mapping[str, Any]) -> str | None:
     os.close(write_fd)
     poll = select.poll()
     poll.register(read_fd, select.POLLIN)
-    if not poll.poll(_PATIENCE_S * 1000):
+    if not poll.poll(_TIMEOUT_S * 1000):
         os.kill(pid, signal.SIGKILL)
     with open(read_fd, "rb") as pipe:
         output = pipe.read()
@@ -53,13 +53,13 @@ def undo(record: Mapping[str, Any]) -> str | None:
     return "; ".join(json.loads(output)) or None
 
 
-def _restore(tell: int, record: Mapping[str, Any]) -> None:
+def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
     from faults.agent.clock.tracer import TracerService
 
     signal.set_wakeup_fd(-1)
     for signum in (signal.SIGTERM, signal.SIGCHLD):
         signal.signal(signum, signal.SIG_DFL)
-    close_other_fds(tell)
+    close_other_fds(result_fd)
     service = TracerService()
     problems = [] if service.able else [service.why]
     for _ in range(_ROUNDS if service.able else 0):
@@ -73,7 +73,7 @@ def _restore(tell: int, record: Mapping[str, Any]) -> None:
             break
         problems += service.set(str(record["node"]), int(record["inode"]), None, untraced)["problems"]
     service.end()
-    os.write(tell, json.dumps(problems).encode())
+    os.write(result_fd, json.dumps(problems).encode())
 
 
 def _patched_processes(inode: int) -> dict[int, int]:

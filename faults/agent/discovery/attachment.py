@@ -20,7 +20,7 @@ from faults.agent.processes.reconciler import Nodes
 from faults.agent.request_fields import string_field
 from faults.agent.undo import UndoLog
 
-_LOOKS_TO_BELIEVE = 4
+_SCANS_TO_CONFIRM = 4
 
 
 class NodesMissing(LookupError):
@@ -93,7 +93,7 @@ class AttachedNodes:
         except OSError:
             return None  # it has ended meanwhile
         place.doubts = place.doubts + 1 if at_home else 0
-        return None if 0 < place.doubts < _LOOKS_TO_BELIEVE else found
+        return None if 0 < place.doubts < _SCANS_TO_CONFIRM else found
 
     def renew(self, node: Node) -> None:
         """Update the log path after the node's container was recreated under the same name."""

@@ -12,7 +12,7 @@ from faults.agent.kernel import syscalls
 from faults.agent.processes.spawn import result_of, spawn
 
 _ENV = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root"}
-_MOST_SAID = 4096
+_MAX_OUTPUT_BYTES = 4096
 
 
 class CommandRun:
@@ -23,9 +23,9 @@ class CommandRun:
 
     def __init__(self, argv: Sequence[str]) -> None:
         self._argv = argv
-        self._said = syscalls.memfd_create("said")
+        self._output_fd = syscalls.memfd_create("said")
         above = host_ancestor()
-        outputs = (self._said, self._said)
+        outputs = (self._output_fd, self._output_fd)
         self._child = spawn(argv, env=_ENV, cwd="/", stdio=outputs, namespace=None, host=above)
         self.pidfd = self._child.pidfd
         self.last_line = ""
@@ -42,8 +42,8 @@ class CommandRun:
         os.close(self.pidfd)
         error = result_of(self._child.status)
         os.close(self._child.status)
-        lines = os.pread(self._said, _MOST_SAID, 0).decode(errors="replace").strip().splitlines()
-        os.close(self._said)
+        lines = os.pread(self._output_fd, _MAX_OUTPUT_BYTES, 0).decode(errors="replace").strip().splitlines()
+        os.close(self._output_fd)
         self.last_line = lines[-1] if lines else ""
         if error or not code:
             return error

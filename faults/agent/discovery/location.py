@@ -90,7 +90,7 @@ class NodeLocation:
         self.sandbox: Member | None = None
         """A pod's pause process, which holds its namespaces open."""
         self.containers = PodContainers()
-        self._kin: dict[int, int] = {}
+        self._related_pids: dict[int, int] = {}
         self.doubts = 0
         """Number of consecutive polls that unexpectedly found the node in the host's namespace."""
         self._ask_again_at = 0.0
@@ -139,7 +139,7 @@ class NodeLocation:
         self.nothing = what is None
         self.what = what or self.what
         self.main = self.group = self.sandbox = None
-        self._kin, self.doubts = {}, 0
+        self._related_pids, self.doubts = {}, 0
 
     def discover(self, foreign: ExcludedProcesses) -> FoundProcesses | None:
         """Discover the node; return None if it is absent. Raises ValueError as ``find`` does."""
@@ -185,14 +185,14 @@ class NodeLocation:
         """Record a process that the agent has started as the node's main process."""
         began = start_ticks(pid)  # read() would skip it while it is still in the agent's session
         self.main = Member(pid, "R", "", began, os.getpid())
-        self._kin[pid] = began
+        self._related_pids[pid] = began
 
     def update(self, found: FoundProcesses) -> bool:
         """Update the location from ``found``; return whether the namespace changed. Raises OSError."""
         self.main = found.main
         self.group, self.sandbox = found.group or self.group, found.sandbox
         if found.main:
-            self._kin[found.main.pid] = found.main.started
+            self._related_pids[found.main.pid] = found.main.started
         inode = os.stat(found.namespace).st_ino
         if inode == self.inode:
             return False
@@ -213,13 +213,13 @@ class NodeLocation:
         """Refresh the addresses and return whether they changed. If none is left, keep the last."""
         if self._links is None:
             return False
-        now, beside = _addresses(self._links)
+        now, extra_addresses = _addresses(self._links)
         if self.given:
-            self.undeclared = tuple(a for a in (*now, *beside) if a not in self.given)
+            self.undeclared = tuple(a for a in (*now, *extra_addresses) if a not in self.given)
             return False
-        if (not now and not beside) or (now, beside) == (self.addresses, self.beside):
+        if (not now and not extra_addresses) or (now, extra_addresses) == (self.addresses, self.beside):
             return False
-        self.addresses, self.beside = now or self.addresses, beside
+        self.addresses, self.beside = now or self.addresses, extra_addresses
         return True
 
     def leave(self) -> None:
@@ -247,14 +247,18 @@ class NodeLocation:
         if self.group is not None:
             return [member for pid in pids_in(self.group) if (member := read(pid, foreign))]
         known = everybody()
-        kin = {pid: began for pid, began in self._kin.items() if pid in known and known[pid].started == began}
+        related = {
+            pid: began
+            for pid, began in self._related_pids.items()
+            if pid in known and known[pid].started == began
+        }
         grown = True
         while grown:
-            new = {m.pid: m.started for m in known.values() if m.parent in kin and m.pid not in kin}
-            kin.update(new)
+            new = {m.pid: m.started for m in known.values() if m.parent in related and m.pid not in related}
+            related.update(new)
             grown = bool(new)
-        self._kin = kin
-        return [known[pid] for pid in kin]
+        self._related_pids = related
+        return [known[pid] for pid in related]
 
     def is_sidecar(self, pid: int, container: str | None) -> bool:
         """Check whether a listed process of a pod is outside the node's ``container``, if that is known."""

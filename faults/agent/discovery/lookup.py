@@ -176,10 +176,10 @@ def _cgroup(name: str, foreign: ExcludedProcesses) -> FoundProcesses:
             f"cgroup: {name!r} is the root of a hierarchy and contains every process; specify the node's own"
             " cgroup"
         )
-    there = [member for pid in pids_in(folder) if (member := read(pid, foreign))]
-    if not there:
+    members = [member for pid in pids_in(folder) if (member := read(pid, foreign))]
+    if not members:
         raise NotFound(f"no process is in the cgroup {folder}")
-    first = min(there, key=lambda m: (m.started, m.pid))
+    first = min(members, key=lambda m: (m.started, m.pid))
     return FoundProcesses(first, f"/proc/{first.pid}/ns/net", folder)
 
 

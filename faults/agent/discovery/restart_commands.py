@@ -45,7 +45,7 @@ def run_restart_command(
     If the node exits before any of its processes is seen, ``crashed`` receives the exit code instead.
     ``overdue`` is called if the commands still hold up the start after several seconds.
     """
-    before, exit_count, patience = SupervisorState(), 0, now() + _POLICY_S
+    before, exit_count, deadline = SupervisorState(), 0, now() + _POLICY_S
 
     def over(why: str, kind: type[str] = str) -> None:
         if node.awaited is awaited:
@@ -79,7 +79,7 @@ def run_restart_command(
     def start_if_stopped(state: SupervisorState) -> bool:
         """Leave the node to its restart policy, if any: ``back`` would kill the policy's instance."""
         nonlocal before, exit_count
-        if state.status in ("running", "restarting") and now() < patience:
+        if state.status in ("running", "restarting") and now() < deadline:
             return False
         before, exit_count = state, node.exit_count
         if node.restart_offset is not None and state.status in ("running", "restarting"):

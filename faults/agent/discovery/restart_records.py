@@ -29,7 +29,7 @@ class RestartRecord:
 
     def __init__(self, undo: UndoLog, place: NodeLocation, how: Mapping[str, Any]) -> None:
         self._undo = undo
-        self._place = place
+        self._location = place
         self._how = how
         self._number: int | None = None
         self.identity: Identity | None = None
@@ -46,12 +46,12 @@ class RestartRecord:
         if self._number is None:
             identity = self.identity._asdict() if self.identity else None
             location = {
-                "inode": self._place.inode,
-                "shared": self._place.shared,
-                "find": list(self._place.what),
+                "inode": self._location.inode,
+                "shared": self._location.shared,
+                "find": list(self._location.what),
             }
             fields: dict[str, Any] = {**self._how, **location, "identity": identity}
-            self._number = self._undo.record_undo("down", node=self._place.name, **fields)
+            self._number = self._undo.record_undo("down", node=self._location.name, **fields)
 
     def follow(self) -> None:
         """Rewrite an open undo record after the node's description changed. Raises OSError."""

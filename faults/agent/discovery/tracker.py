@@ -63,8 +63,8 @@ class NodeTracker:
         self.moved: Callable[[], None] = _ignore_move
         """Callback for changes of node locations or addresses."""
         self._us = os.getpid()
-        self._looked_at: dict[str, float] = {}
-        self._complained: dict[str, str] = {}
+        self._checked_at: dict[str, float] = {}
+        self._reported_problems: dict[str, str] = {}
         self._is_polling = False
 
     def register(self, node: Node) -> None:
@@ -74,7 +74,7 @@ class NodeTracker:
             self._loop.after(_EVERY_S, self._tick)
         members = self._nodes.members([node])[node.name]
         node.known = {m.pid: m.started for m in members}
-        self._looked_at[node.name] = now()
+        self._checked_at[node.name] = now()
         self._update_main(node, _main(node, members, _location(node).main or _first(members)))
         self._nodes.audit.attached(node)
 
@@ -93,7 +93,7 @@ class NodeTracker:
             left += [] if place.away else [node]
             place.reset(what)
             node.known = {}
-            self._looked_at.pop(name, None)
+            self._checked_at.pop(name, None)
             if node.revival:
                 node.revival.follow()
         self.poll()
@@ -158,7 +158,7 @@ class NodeTracker:
         mixed = self._shared_namespace_members(nodes)
         for node in nodes:
             self._check_processes(node, found[node.name], changes.get(node.name))
-            self._looked_at[node.name] = now()
+            self._checked_at[node.name] = now()
         if self._shared_namespace_members(nodes) != mixed:
             self.moved()
 
@@ -185,7 +185,7 @@ class NodeTracker:
         except (ValueError, OSError) as problem:
             self._report_problem(node, str(problem))
             return None
-        self._complained.pop(node.name, None)
+        self._reported_problems.pop(node.name, None)
         readdressed = place.refresh_addresses()
         if moved:
             why = "it has left its network namespace" if place.away else "it is in another network namespace"
@@ -209,8 +209,8 @@ class NodeTracker:
         return True
 
     def _report_problem(self, node: Node, text: str) -> None:
-        if self._complained.get(node.name) != text:
-            self._complained[node.name] = text
+        if self._reported_problems.get(node.name) != text:
+            self._reported_problems[node.name] = text
             self._emit(
                 "problem", text=f"the processes of {node.name} cannot be tracked: {text}", node=node.name
             )
@@ -262,7 +262,7 @@ class NodeTracker:
 
     def _apply(self, node: Node, new_members: list[Member], why: str, *, moved: bool, held: bool) -> None:
         """Apply the active faults to new processes or namespaces, then emit a ``place`` event."""
-        polled_at = self._looked_at.get(node.name)
+        polled_at = self._checked_at.get(node.name)
         start_times = [start_time(m) for m in new_members]
         since = min(start_times, default=polled_at or now())
         if moved and polled_at:  # without an earlier poll, the leak counts from the start of the process

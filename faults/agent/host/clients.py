@@ -23,7 +23,7 @@ from faults.agent.json_lines import LineReader, LineWriter, encode
 _EVENT = b'{"event"'
 _ID = re.compile(rb'\{"id": ?(\d+)')
 _SHIFT = 40
-_PATIENCE_S = 10.0
+_TIMEOUT_S = 10.0
 """Timeout for a new connection to send ``hello``, and for draining output."""
 _BACKLOG = 16
 
@@ -53,7 +53,7 @@ class Connection:
     def drain(self) -> None:
         """Block until all output is sent, the peer disconnects, or the timeout expires."""
         if self._open:
-            self._writer.drain(_PATIENCE_S)
+            self._writer.drain(_TIMEOUT_S)
 
     def close(self) -> None:
         """Close the connection and call ``ended``. Idempotent."""
@@ -146,7 +146,7 @@ class SocketChannel:
             return
         sock.setblocking(False)
         guest = Connection(self._loop, sock, self._handle_line)
-        leave = self._loop.after(_PATIENCE_S, lambda: self._on_hello_timeout(guest))
+        leave = self._loop.after(_TIMEOUT_S, lambda: self._on_hello_timeout(guest))
         guest.ended = leave.cancel
 
     def _on_hello_timeout(self, guest: Connection) -> None:

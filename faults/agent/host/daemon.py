@@ -41,7 +41,7 @@ from faults.agent.main_process import raise_limits, start_monitor
 from faults.agent.processes.members import is_alive
 from faults.agent.undo import FILE, UndoLog, start_ticks
 
-_LOOK_S = 0.25
+_CHECK_INTERVAL_S = 0.25
 _ALONE_S = 5.0
 """Time to wait for a client to reconnect when no lease is active."""
 _NEXT_WATCHER_S = 0.1
@@ -77,7 +77,7 @@ def start(folder: StateFolder, run: str, owner: str) -> str:
         )
 
 
-def _run_daemon(folder: StateFolder, run: str, owner: str, tell: int) -> None:
+def _run_daemon(folder: StateFolder, run: str, owner: str, report_fd: int) -> None:
     leave_session()
     os.chdir("/")
     os.umask(0o077)
@@ -86,7 +86,7 @@ def _run_daemon(folder: StateFolder, run: str, owner: str, tell: int) -> None:
     for number, fd in ((0, null), (1, log), (2, log)):
         os.dup2(fd, number)
     for name in os.listdir("/proc/self/fd"):
-        if int(name) > 2 and int(name) not in (folder.fd, tell):
+        if int(name) > 2 and int(name) not in (folder.fd, report_fd):
             with contextlib.suppress(OSError):
                 os.close(int(name))
     for ignored in (signal.SIGINT, signal.SIGHUP):
@@ -97,16 +97,16 @@ def _run_daemon(folder: StateFolder, run: str, owner: str, tell: int) -> None:
     try:
         lock = folder.lock({"run": run, "owner": owner, "since": utc_timestamp()})
     except FolderLocked:
-        os.write(tell, HELD)
+        os.write(report_fd, HELD)
         return
     Owner.claim()
     try:
-        Daemon(folder, lock, run, owner, tell).serve()
+        Daemon(folder, lock, run, owner, report_fd).serve()
     except Exception as problem:
         traceback.print_exc()
         sys.stderr.flush()
         with contextlib.suppress(OSError):
-            os.write(tell, f"{type(problem).__name__}: {problem}".encode())
+            os.write(report_fd, f"{type(problem).__name__}: {problem}".encode())
         os._exit(1)  # the watcher undoes the faults
 
 
@@ -117,7 +117,7 @@ class Daemon:
         self._folder = folder
         self._lock = lock
         self._holder = {"run": run, "owner": owner, "since": utc_timestamp()}
-        self._tell = tell
+        self._report = tell
         self._nodes: Sequence[Row] = ()
         self._watcher = watchdog.start(folder, run)
         self._undo = UndoLog(folder.path)
@@ -148,19 +148,19 @@ class Daemon:
         self._runner: tuple[int, int] | None = None
         """The runner's (pid, start time), if it runs on this host."""
         self._ending = False
-        self._gave_way: list[dict[str, Any]] = []
+        self._yielded_records: list[dict[str, Any]] = []
         """Undo records that were open when the daemon yielded to another run, which reports them."""
 
     def serve(self) -> None:
         """Serve until shutdown, then clean up. Records that could not be undone go to the watchdog."""
         self._loop.when_readable(self._watcher[1], self._watcher_ended)
         self._install_signal_handlers()
-        self._loop.after(_LOOK_S, self._check_idle)
+        self._loop.after(_CHECK_INTERVAL_S, self._check_idle)
         gc.collect()
         gc.freeze()
         self._channel.gone_at = now()  # start the idle timeout only now: start-up is slow on a busy host
-        os.write(self._tell, UP)
-        os.close(self._tell)
+        os.write(self._report, UP)
+        os.close(self._report)
         self._server.run()
         self._close()
 
@@ -223,7 +223,7 @@ class Daemon:
             is_alive(self._runner[0]) and start_ticks(self._runner[0]) == self._runner[1]
         ):
             return False
-        self._gave_way = [{**record, "by": "agent"} for record in self._undo.open()]
+        self._yielded_records = [{**record, "by": "agent"} for record in self._undo.open()]
         self._end("the runner process has died")
         return True
 
@@ -234,7 +234,7 @@ class Daemon:
     # --- housekeeping
 
     def _check_idle(self) -> None:
-        self._loop.after(_LOOK_S, self._check_idle)
+        self._loop.after(_CHECK_INTERVAL_S, self._check_idle)
         with contextlib.suppress(OSError):
             if os.fstat(2).st_size > _MOST_LOG:
                 os.ftruncate(2, 0)
@@ -290,9 +290,9 @@ class Daemon:
             watchdog.end(*self._watcher)
         if self._channel.left:
             self._folder.remove(UNDONE)
-        if self._gave_way:
+        if self._yielded_records:
             with contextlib.suppress(OSError):
-                self._folder.append(UNDONE, self._gave_way)
+                self._folder.append(UNDONE, self._yielded_records)
         self._undo.close()
         self._folder.remove(FILE)
         self._lock.release()

@@ -14,7 +14,7 @@ class EventBuffer:
 
     def __init__(self, last: int = 0, most: int = MAX_BYTES) -> None:
         self.last = last
-        self._most = most
+        self._capacity = most
         self._size = 0
         self._waiting: deque[tuple[int, bytes]] = deque()
         self._forgotten = last
@@ -29,7 +29,7 @@ class EventBuffer:
     def _keep(self, seq: int, line: bytes) -> None:
         self._waiting.append((seq, line))
         self._size += len(line)
-        while self._size > self._most:
+        while self._size > self._capacity:
             self._size -= len(self._waiting.popleft()[1])
 
     def acknowledge(self, seq: int) -> None:

@@ -27,7 +27,7 @@ from faults.agent.json_lines import encode
 from faults.agent.kernel import syscalls
 from faults.agent.undo import FILE, Record, UndoLog, read_open, start_ticks
 
-_ANSWER_S = 10.0
+_STATUS_TIMEOUT_S = 10.0
 """Time allowed for a busy or starting daemon to report its status."""
 _TERM_S = 10.0
 _LOCK_S = 40.0
@@ -101,7 +101,9 @@ def _acquire_lock(folder: StateFolder, held: list[Record]) -> Lock | dict[str, A
         if daemon and waited > _BACK_S:
             held[:] = read_open(folder.path) or held
             _terminate(daemon)
-        elif not daemon and waited > _ANSWER_S and (holder := folder.holder()) and holder.get("since"):
+        elif (
+            not daemon and waited > _STATUS_TIMEOUT_S and (holder := folder.holder()) and holder.get("since")
+        ):
             held[:] = read_open(folder.path) or held
             _terminate(holder)  # an unresponsive daemon cannot be serving a client
         if waited > _LOCK_S:
@@ -117,7 +119,7 @@ def _query_status(folder: StateFolder) -> dict[str, Any] | None:
     if sock is None:
         return None
     with sock:
-        sock.settimeout(_ANSWER_S)
+        sock.settimeout(_STATUS_TIMEOUT_S)
         try:
             sock.sendall(encode({"id": 1, "do": "holder"}))
             line = sock.makefile("rb").readline()

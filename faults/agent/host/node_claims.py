@@ -31,15 +31,15 @@ class Claims:
 
     def __init__(self, folder: StateFolder, tell: Callable[[Sequence[Row]], None]) -> None:
         self._folder = folder
-        self._tell = tell
-        self._told: list[Row] = []
+        self._report = tell
+        self._reported: list[Row] = []
 
     def take(self, places: Iterable[NodeLocation]) -> None:
         """Claim exactly these nodes. On a conflict, restore the previous claims and raise ClaimConflict.
 
         Claims are published before checking, so two concurrent daemons cannot both miss a conflict.
         """
-        previous, rows = self._told, [_row(p) for p in places]
+        previous, rows = self._reported, [_row(p) for p in places]
         self._publish(rows)
         for holder in self._others():
             for claim in rows:
@@ -52,9 +52,9 @@ class Claims:
         self._publish([_row(p) for p in places])
 
     def _publish(self, rows: list[Row]) -> None:
-        if rows != self._told:
-            self._told = rows
-            self._tell(rows)
+        if rows != self._reported:
+            self._reported = rows
+            self._report(rows)
 
     def _others(self) -> Iterator[Mapping[str, Any]]:
         """Yield the lock file contents of other live daemons in sibling folders that claim nodes."""

@@ -13,10 +13,10 @@ import time
 
 from faults.agent.host.state_folder import LOG, SOCKET, StateFolder
 
-_PATIENCE_S = 20.0
+_TIMEOUT_S = 20.0
 _AGAIN_S = 0.05
 _BLOCK = 1 << 16
-_MOST_SAID = 1 << 20
+_MAX_OUTPUT_BYTES = 1 << 20
 _LAST_WORDS_S = 2.0
 
 
@@ -26,7 +26,7 @@ class RelayError(Exception):
 
 def relay(folder: StateFolder, run: str, owner: str) -> None:
     """Relay until either side ends. Raises RelayError."""
-    deadline = time.monotonic() + _PATIENCE_S
+    deadline = time.monotonic() + _TIMEOUT_S
     pending = b""
     while True:
         with _connect_or_start(folder, run, owner, deadline) as sock:
@@ -90,7 +90,7 @@ def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
             if sock.fileno() in ready:
                 chunk = sock.recv(_BLOCK)
                 if not chunk:
-                    return pending, replied or not stdin_open or len(pending) > _MOST_SAID
+                    return pending, replied or not stdin_open or len(pending) > _MAX_OUTPUT_BYTES
                 replied, pending = True, b""
                 _write(chunk)
             elif 0 in ready:
@@ -104,7 +104,7 @@ def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
                     pending += chunk
                 sock.sendall(chunk)
     except ConnectionError:  # from the socket; ``_write`` exits if the client closed stdout
-        return pending, replied or not stdin_open or len(pending) > _MOST_SAID
+        return pending, replied or not stdin_open or len(pending) > _MAX_OUTPUT_BYTES
 
 
 def _write(block: bytes) -> None:

@@ -60,11 +60,11 @@ class Monitor:
         self._measurer = Measurer(loop, self._nodes)
         self._calls = RunnerCalls(loop, emit)
         self._forwarder = Forwarder(loop, self._nodes, emit)
-        self._asker = QueryRouter(loop, self._nodes, self._calls)
+        self._router = QueryRouter(loop, self._nodes, self._calls)
         self._observer = RoundObserver(
             loop,
             self._nodes,
-            self._asker,
+            self._router,
             self._sockets,
             self._sweeper,
             emit,
@@ -109,7 +109,7 @@ class Monitor:
         """Release all resources."""
         self._loads.close()
         self._observer.observe(None)
-        parts = (self._beats, self._measurer, self._tail, self._asker, self._sweeper, self._sockets)
+        parts = (self._beats, self._measurer, self._tail, self._router, self._sweeper, self._sockets)
         for part in (*parts, self._survey, self._forwarder, self._udp, self._traffic, self._nodes):
             part.close()
 
@@ -133,15 +133,15 @@ class Monitor:
 
     def _do_watch(self, request: Request) -> None:
         pairs = [(str(a), str(b)) for a, b in request.fields["pairs"]]
-        patience = ProbeTolerances(request.fields.get("patience"))
+        tolerances = ProbeTolerances(request.fields.get("patience"))
         hz, mark = request.number("hz", 20, 1, 100), request.fields.get("mark")
         ports = [
             (str(a), str(b), read_port_references([port])[0])
             for a, b, port in request.fields.get("ports") or ()
         ]
         routes = read_routes(request.fields.get("routes"))
-        request.ok({"pairs": self._beats.watch(pairs, hz, patience, mark, ports, routes)})
-        self._sweeper.patience = patience
+        request.ok({"pairs": self._beats.watch(pairs, hz, tolerances, mark, ports, routes)})
+        self._sweeper.patience = tolerances
         self._observer.is_quiet = False
 
     def _do_processes(self, request: Request) -> None:
@@ -176,7 +176,7 @@ class Monitor:
         ports = ports_between(of["blocks"], of["cut"])
         names = list({n for pair in pairs for n in pair if n not in self._nodes.far})
 
-        def look() -> Task[dict[str, Any]]:
+        def scan() -> Task[dict[str, Any]]:
             table = yield from self._sockets.table(names)
             beyond = yield from self._sockets.unfiltered_pairs(pairs)
             seen = {"streams": table.streams(pairs), "relayed": table.relayed(pairs)}
@@ -191,7 +191,7 @@ class Monitor:
             seen |= yield from self._udp.unidentified.report(pairs, blocked if ports else None)
             return {"at": table.at, "took_s": [monotonic() - table.at], **seen, **beyond}
 
-        self._loop.task(look(), request.ok, request.failed)
+        self._loop.task(scan(), request.ok, request.failed)
 
     def _do_traffic(self, request: Request) -> None:
         key, of = str(request.fields["key"]), request.fields.get("of")
@@ -214,7 +214,7 @@ class Monitor:
             kept = {k: replace(o, body=gets[k].filter_lines(o.body)) for k, o in outcomes.items()}
             request.ok({key: outcome.describe() for key, outcome in kept.items()})
 
-        self._asker.fetch(gets, request.seconds("timeout", FETCH_TIMEOUT_S), done)
+        self._router.fetch(gets, request.seconds("timeout", FETCH_TIMEOUT_S), done)
 
     def _do_observe(self, request: Request) -> None:
         fields = request.fields
@@ -277,13 +277,13 @@ class Monitor:
         files, text = request.fields["files"], str(request.fields["text"])
         start = request.fields.get("from") or {}
 
-        def look() -> Task[dict[str, Any]]:
+        def scan() -> Task[dict[str, Any]]:
             found = {}
             for node, path in files.items():
                 found[node] = yield from search_log(str(path), text, int(start.get(node) or 0))
             return {"nodes": found}
 
-        self._loop.task(look(), request.ok, request.failed)
+        self._loop.task(scan(), request.ok, request.failed)
 
     def _do_probe(self, request: Request) -> None:
         fields = request.fields

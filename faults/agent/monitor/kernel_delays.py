@@ -57,7 +57,7 @@ class KernelDelays:
             self._hierarchy: Hierarchy | None = with_controller(find(), CPU)
         except (OSError, ValueError):
             self._hierarchy = None
-        self._own = self._cgroups(os.getpid())
+        self._own_cgroups = self._cgroups(os.getpid())
         self._cpus = len(os.sched_getaffinity(0))
         self._files = OpenFiles()
         self._folders: dict[bytes, list[str]] = {}
@@ -65,11 +65,11 @@ class KernelDelays:
 
     def capacity(self) -> float:
         """Return the cores that the nodes can use. A quota below one core counts as a shortage."""
-        return max(1.0, min([float(self._cpus), *filter(None, map(_quota, self._own))]))
+        return max(1.0, min([float(self._cpus), *filter(None, map(_quota, self._own_cgroups))]))
 
     def host(self) -> HostDelays:
         """Read the counters of the host and of the agent's own cgroups."""
-        throttled_s = max(map(self._throttled_s, self._own), default=0.0)  # summed over the CPUs
+        throttled_s = max(map(self._throttled_s, self._own_cgroups), default=0.0)  # summed over the CPUs
         io_s, memory_s = (_pressure_s(self._files.read(f"/proc/pressure/{n}")) for n in ("io", "memory"))
         return HostDelays(throttled_s / self._cpus, _steal_s(self._files.read("/proc/stat")), io_s, memory_s)
 
@@ -88,7 +88,9 @@ class KernelDelays:
             cpu_s[pid] = sum(map(int, fields[11:15])) / _TICKS  # with its finished children
             for thread in threads[: MAX_THREADS - len(times)]:
                 times[thread] = self.thread(f"{pid}/task/{thread}")
-        limits = {group for pid in list(cpu_s)[:1] for group in self._cached_cgroups(pid)} - set(self._own)
+        limits = {group for pid in list(cpu_s)[:1] for group in self._cached_cgroups(pid)} - set(
+            self._own_cgroups
+        )
         return NodeDelays(cpu_s, times, sum(map(self._throttled_s, limits)))
 
     def thread(self, task: str) -> ThreadTimes:

@@ -62,7 +62,7 @@ class ProcessSummary(NamedTuple):
         return self.oldest / _TICKS - slept
 
 
-_NOBODY = ProcessSummary(NONE, None)
+_NO_PROCESSES = ProcessSummary(NONE, None)
 
 
 def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, ProcessSummary]:
@@ -73,10 +73,10 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
     nodes = list(nodes)
     inodes = {n.name: n.identity[1] for n in nodes}
     shared = {i for i, count in collections.Counter(inodes.values()).items() if count > 1} | {home}
-    found = {n.identity[1]: _NOBODY for n in nodes if not n.group and n.identity[1] not in shared}
-    there = [name for name in os.listdir("/proc") if name.isdecimal()] if found else []
+    found = {n.identity[1]: _NO_PROCESSES for n in nodes if not n.group and n.identity[1] not in shared}
+    all_pids = [name for name in os.listdir("/proc") if name.isdecimal()] if found else []
     now = time.monotonic()
-    for name in there:
+    for name in all_pids:
         try:
             if (kept := _kept.get(name)) is not None:
                 if now < kept.until and kept.inode in found:
@@ -92,9 +92,9 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
                     _kept[name] = _CachedStat(os.open(f"/proc/{name}/stat", _READ), inode, now + _PLACED_S)
         except OSError:
             continue
-    for name in _kept.keys() - set(there):
+    for name in _kept.keys() - set(all_pids):
         _close_cached(name)
-    if len(_ordinary) > 2 * len(there) + 1000:  # most of them have ended
+    if len(_ordinary) > 2 * len(all_pids) + 1000:  # most of them have ended
         _ordinary.clear()
     grouped = {n.name: _in_group(n) if n.group else _of_listed(n) for n in nodes if n.group or n.shared}
     return {name: found[i] for name, i in inodes.items() if i in found and name not in grouped} | grouped
@@ -117,7 +117,7 @@ def known_processes(nodes: Iterable[WatchedNode]) -> dict[str, list[int]]:
 
 
 def _of_listed(node: WatchedNode) -> ProcessSummary:
-    summary, before, alive = _NOBODY, _listed.get(node.name, {}), {}
+    summary, before, alive = _NO_PROCESSES, _listed.get(node.name, {}), {}
     for pid in {*before, *node.pids}:
         with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
             added, started = _add_stat(summary, file.read(_MOST_STAT))
@@ -128,7 +128,7 @@ def _of_listed(node: WatchedNode) -> ProcessSummary:
 
 
 def _in_group(node: WatchedNode) -> ProcessSummary:
-    summary = _NOBODY
+    summary = _NO_PROCESSES
     for pid in pids_in(node.group):
         if pid != node.sandbox:
             with contextlib.suppress(OSError):

@@ -104,10 +104,10 @@ class RoundObserver:
         behind: Callable[[], bool],
         udp: UdpFlows,
     ) -> None:
-        self._loop, self._nodes, self._asker = loop, nodes, asker
+        self._loop, self._nodes, self._router = loop, nodes, asker
         self._sockets, self._sweeper, self._udp = sockets, sweeper, udp
         self._emit, self._behind = emit, behind
-        self._wanted: SamplingConfig | None = None
+        self._config: SamplingConfig | None = None
         self._targets: Sequence[_Target] = ()
         self._round = 0
         self._began = self._due = 0.0
@@ -125,13 +125,13 @@ class RoundObserver:
         self._scanned_at = 0.0
         self.is_quiet = False
         """Whether the runner has announced a period without faults."""
-        self._stirred = 0.0
+        self._last_activity = 0.0
         self._skips = False
         """Whether this round leaves the connections out."""
 
     def mark_changed(self) -> None:
         """Record a change, so that connections are read with every sample for the next ``CALM_S``."""
-        self._stirred = monotonic()
+        self._last_activity = monotonic()
 
     def observe(self, wanted: SamplingConfig | None) -> None:
         """Replace the configuration (None stops sampling). The first sample is full, not a delta."""
@@ -141,7 +141,7 @@ class RoundObserver:
             if target.exchange is not None:
                 target.exchange.drop()
         self.mark_changed()
-        self._wanted = wanted
+        self._config = wanted
         self._targets = [_Target(entry) for entry in wanted.questions] if wanted else ()
         self._shape = self._reach = self._table = self._fresh = None
         self._read_at = monotonic()
@@ -176,7 +176,7 @@ class RoundObserver:
             target.entry = entry
 
     def _begin(self, due: float) -> None:
-        wanted = self._wanted
+        wanted = self._config
         if wanted is None:
             return
         self._round += 1
@@ -197,7 +197,7 @@ class RoundObserver:
         if wanted.sweep and is_scan_due and len(self._nodes) <= SCANNED_NODES and not self._nodes.far:
             self._scanned_at = now
             self._sweep(this)
-        is_calm = now - self._stirred > CALM_S and len(self._nodes) > SCANNED_NODES
+        is_calm = now - self._last_activity > CALM_S and len(self._nodes) > SCANNED_NODES
         self._skips = is_calm and not self._skips
         if wanted.sockets:
             # Read the socket tables first: reading blocks the loop and would delay response timestamps.
@@ -243,7 +243,7 @@ class RoundObserver:
         self._sweeper.scan(None, lambda _: end(None), lambda error: end(str(error)))
 
     def _query(self, round_id: int) -> None:
-        config = self._wanted
+        config = self._config
         assert config is not None
         for target in self._targets:
             query = target.due(self._due, config.every)
@@ -251,7 +251,7 @@ class RoundObserver:
                 self._left += 1
                 timeout = target.entry.timeout or config.timeout
                 target.sent = self._began
-                exchange = self._asker.ask(query, timeout, self._settled(round_id, target))
+                exchange = self._router.ask(query, timeout, self._settled(round_id, target))
                 target.exchange = exchange if exchange.done is not None else None  # may fail immediately
             elif target.exchange is not None and not target.entry.seldom:
                 self._left += 1
@@ -275,7 +275,7 @@ class RoundObserver:
 
     def _close(self, this: int) -> None:
         """Emit the changes of this round. Under backpressure, keep responses for a later sample."""
-        wanted = self._wanted
+        wanted = self._config
         if this != self._round or wanted is None:
             return
         self._timers[-1].cancel()
@@ -313,7 +313,7 @@ class RoundObserver:
             outcome, target.outcome = target.outcome, None
             if outcome is None:
                 continue
-            answers[target.key] = _answers(outcome)
+            answers[target.key] = _responds(outcome)
             if target.outcome_sent < self._began:
                 sent_at[target.key] = target.outcome_sent
             if target.height is not None:
@@ -342,7 +342,7 @@ class RoundObserver:
 
     def _is_unread(self) -> bool:
         """Return whether this sample should include connections but they could not be read."""
-        return self._wanted is not None and self._wanted.sockets and self._table is None and not self._skips
+        return self._config is not None and self._config.sockets and self._table is None and not self._skips
 
     def _changed_graph(self) -> dict[str, Any] | None:
         table = self._table
@@ -368,7 +368,7 @@ class RoundObserver:
         return swept.reach
 
 
-def _answers(outcome: QueryResult) -> bool | str:
+def _responds(outcome: QueryResult) -> bool | str:
     if outcome.status == 0:
         return outcome.why
     if 200 <= outcome.status < 300:

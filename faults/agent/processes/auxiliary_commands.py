@@ -14,7 +14,7 @@ from faults.agent.processes.members import ExcludedProcesses
 from faults.agent.processes.spawn import Child, Stdio, result_of, spawn
 
 _MOST_OUTPUT = 64 << 10
-_BESIDE = {"SEATRIAL_BESIDE": "1"}
+_AUXILIARY_ENV = {"SEATRIAL_BESIDE": "1"}
 """The environment marker by which the monitor process recognises auxiliary programs."""
 
 Callback = Callable[[Any, Optional[str]], None]
@@ -27,8 +27,8 @@ class Command:
     def __init__(self, loop: Loop, foreign: ExcludedProcesses, answer: Callback) -> None:
         self._loop = loop
         self._foreign = foreign
-        self._answer = answer
-        self._out = bytearray()
+        self._reply = answer
+        self._output = bytearray()
         self._log = -1
         self._pipe = -1
         self._timer: Timer | None = None
@@ -50,7 +50,7 @@ class Command:
         null = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC)
         try:
             outputs = (write_fd, self._log if self._log >= 0 else null)
-            child = spawn(argv, env={**env, **_BESIDE}, cwd=cwd, stdio=outputs, namespace=namespace)
+            child = spawn(argv, env={**env, **_AUXILIARY_ENV}, cwd=cwd, stdio=outputs, namespace=namespace)
         finally:
             os.close(write_fd)
             os.close(null)
@@ -70,7 +70,7 @@ class Command:
             if not block:
                 self._loop.forget(self._pipe)
                 return
-            self._out += block[: max(0, _MOST_OUTPUT - len(self._out))]
+            self._output += block[: max(0, _MOST_OUTPUT - len(self._output))]
             if self._log >= 0:
                 os.write(self._log, block)
 
@@ -78,7 +78,7 @@ class Command:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(child.pid, signal.SIGKILL)
         error = f"{argv[0]} did not exit within {timeout:g} s"
-        reply, self._answer = self._answer, lambda *_: None
+        reply, self._reply = self._reply, lambda *_: None
         reply(None, error)
 
     def _ended(self, child: Child) -> None:
@@ -93,9 +93,9 @@ class Command:
         error = result_of(child.status)
         os.close(child.status)
         if error:
-            self._answer(None, error)
+            self._reply(None, error)
         else:
-            self._answer({"code": code, "out": self._out.decode(errors="replace")}, None)
+            self._reply({"code": code, "out": self._output.decode(errors="replace")}, None)
 
 
 def execute(
@@ -114,7 +114,7 @@ def execute(
 
     Reply with the PID after exec, and emit ``exec-exit`` when the process exits.
     """
-    child = spawn(argv, env={**env, **_BESIDE}, cwd=cwd, stdio=stdio, namespace=namespace)
+    child = spawn(argv, env={**env, **_AUXILIARY_ENV}, cwd=cwd, stdio=stdio, namespace=namespace)
     foreign.sessions.add(child.pid)
     failed = False
 

@@ -68,7 +68,7 @@ class Nodes:
         self._foreign = foreign
         self._starter = Starter(loop, emit, holder, spawners, self._on_started, self._stops)
         self.interceptor = self._starter.interceptor
-        self._look: Timer | None = None
+        self._check_timer: Timer | None = None
         self._pause = _FIRST_LOOK_S
         self.all: dict[str, Node] = {}
         self.audit = StartAudit(loop, emit, self.all)
@@ -114,24 +114,26 @@ class Nodes:
         """Start a node under its active conditions. During ``down``, defer the start until it ends."""
         node = self.all[name]
         node.begun = True
-        tell = done or _ignore_start
+        callback = done or _ignore_start
         if node.absent:
             if not node.unwanted:
                 self._bring_up(node, why)
-            tell(name, None, None)
+            callback(name, None, None)
         elif not node.startable:
             text = f"{name} was not started by Seatrial and has no 'run' command to start it with"
-            tell(name, None, text)
+            callback(name, None, text)
         elif node.unwanted:
-            tell(name, None, None)
+            callback(name, None, None)
         elif _is_running(node) or node.starting or node.awaited:
-            tell(name, node.pid, f"{name} is already running")
+            callback(name, node.pid, f"{name} is already running")
         elif self.storage.is_busy(name):
             self.storage.when_idle(
-                name, lambda: self.start(name, why, done) if node.begun else tell(name, None, None)
+                name, lambda: self.start(name, why, done) if node.begun else callback(name, None, None)
             )
         elif node.spec.back:
-            seen, crashed = (partial(then, why, tell, node) for then in (self._ready, self._exited_unseen))
+            seen, crashed = (
+                partial(then, why, callback, node) for then in (self._ready, self._exited_unseen)
+            )
             self._emit("awaited", node=name, why=why)  # first, because the command may fail at once
             delegate = start_delegate(self._emit, node)  # its hooks may rightly take minutes
             overdue = None if delegate else partial(self._start_overdue, node)
@@ -146,10 +148,10 @@ class Nodes:
                     self.volumes.sync(name)
                     self.disks.record_initial_files(node)
             except OSError as problem:
-                tell(name, None, f"a file of {name} could not be written: {problem}")
+                callback(name, None, f"a file of {name} could not be written: {problem}")
                 return
             node.starting = True
-            self._starter.start(node, partial(self._ready, why, tell))
+            self._starter.start(node, partial(self._ready, why, callback))
 
     def _ready(self, why: str, done: Started, node: Node, pid: int | None, error: str | None) -> None:
         node.starting = False
@@ -484,8 +486,8 @@ class Nodes:
         elif isinstance(task, PauseTask) and (main := self._running(node)) and task.may_stop([main.pid]):
             self._signal_main(node, signal.SIGSTOP, task)
         self._pause = _FIRST_LOOK_S
-        if self._look is None:
-            self._look = self._loop.after(0, self._step)
+        if self._check_timer is None:
+            self._check_timer = self._loop.after(0, self._step)
 
     def _running(self, node: Node) -> Member | None:
         """Return the main process, unless it is already stopped."""
@@ -501,7 +503,7 @@ class Nodes:
             syscalls.pidfd_send_signal(node.pidfd, number)
 
     def _step(self) -> None:
-        self._look = None
+        self._check_timer = None
         busy = [n for n in self.all.values() if n.task]
         found = self.members(busy)
         instant = now()
@@ -525,8 +527,8 @@ class Nodes:
             task.done(task)
             if node.task is None and node.want.status == DOWN and not node.down_told:
                 self._begin(node, self._going_down(node, task.since))
-        if self._look is None and any(n.task for n in self.all.values()):
-            self._look = self._loop.after(self._pause, self._step)
+        if self._check_timer is None and any(n.task for n in self.all.values()):
+            self._check_timer = self._loop.after(self._pause, self._step)
             self._pause = min(self._pause * 1.5, _LAST_LOOK_S)
 
     def _report_containers(self, name: str, place: NodeLocation, task: Task) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 
 from faults.agent.processes.members import Member
 
-_LOOKS = 2
+_IDLE_SCANS = 2
 """The consecutive idle scans that complete a task. A single scan can miss a concurrent fork."""
 
 
@@ -44,7 +44,7 @@ class Task:
             self._quiet_since = now
         self._quiet += 1
         self.finished_at = self._quiet_since
-        return self._quiet >= _LOOKS
+        return self._quiet >= _IDLE_SCANS
 
     def _work(self, members: Sequence[Member], now: float) -> bool:
         raise NotImplementedError
@@ -75,15 +75,15 @@ class TerminateTask(Task):
         self.number = number
         self.force_at = force_at
         self.latest = latest
-        self._told: set[int] = set()
+        self._signalled: set[int] = set()
 
     def _work(self, members: Sequence[Member], now: float) -> bool:
         members = [m for m in members if self.latest is None or m.started <= self.latest]
         for member in members:
             if self.number == signal.SIGKILL or now >= self.force_at:
                 self._signal(member, signal.SIGKILL)
-            elif member.pid not in self._told:
-                self._told.add(member.pid)
+            elif member.pid not in self._signalled:
+                self._signalled.add(member.pid)
                 self._signal(member, self.number)
                 if member.stopped:
                     self._signal(member, signal.SIGCONT)  # a stopped process cannot handle the signal

@@ -100,7 +100,7 @@ def _exec_child(
     host: int | None,
     first: Callable[[], None] | None,
     intercept: Callable[[], None] | None,
-    tell: int,
+    result_fd: int,
 ) -> NoReturn:
     what = "start"
     try:
@@ -137,7 +137,7 @@ def _exec_child(
     except BaseException as problem:
         reason = getattr(problem, "strerror", None) or str(problem)
         with contextlib.suppress(Exception):
-            os.write(tell, f"cannot {what} {argv[0]}: {reason}".encode(errors="replace")[:4000])
+            os.write(result_fd, f"cannot {what} {argv[0]}: {reason}".encode(errors="replace")[:4000])
     finally:
         os._exit(127)  # never return: the child would continue as a second agent
 

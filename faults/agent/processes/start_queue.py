@@ -24,7 +24,7 @@ from faults.agent.processes.pause_records import PausedProcesses
 from faults.agent.processes.spawn import Child, Stdio, result_of, spawn
 from faults.agent.storage.interceptor import Interceptor
 
-_ON_ITS_WAY_S = 0.0005
+_START_SPACING_S = 0.0005
 
 Ready = Callable[[Node, Optional[int], Optional[str]], None]
 """A one-shot callback: (node, pid, None), (node, None, error), or both None if cancelled."""
@@ -63,7 +63,7 @@ class Starter:
         self._emit = emit
         self._holder = holder
         self._spawners = spawners
-        self._born = born
+        self._on_started = born
         self._stops = stops
         self.interceptor = Interceptor(loop)
         self._queue: deque[tuple[Node, Ready]] = deque()
@@ -110,7 +110,7 @@ class Starter:
         except OSError as problem:
             ready(node, None, CommandFailure(f"{spec.name} cannot be started: {problem.strerror}"))
             return
-        self._born(node, child.pid, child.pidfd)
+        self._on_started(node, child.pid, child.pidfd)
         if paused:  # it reaches exec only after it is resumed
             node.reach = partial(self._reached, node, child, self._late)
             self._pass(node, child.pid, child.gate, partial(ready, node, child.pid, None))
@@ -161,7 +161,7 @@ class Starter:
     def _forked(self, node: Node, ready: Ready, pid: int, gate: int | None, error: str | None) -> None:
         if error is None:
             try:
-                self._born(node, pid, syscalls.pidfd_open(pid))
+                self._on_started(node, pid, syscalls.pidfd_open(pid))
             except OSError:
                 error = f"{node.name} exited immediately after it was forked"
         if error is not None:
@@ -179,7 +179,7 @@ class Starter:
         if gate is None:
             then()
         elif not node.unwanted and not self._is_inside(node, pid):
-            self._loop.after(_ON_ITS_WAY_S, partial(self._pass, node, pid, gate, then))
+            self._loop.after(_START_SPACING_S, partial(self._pass, node, pid, gate, then))
         elif not node.unwanted and self._holder.holds(node.name):
             self._holder.adopt(node.name, pid, partial(self._open, node, pid, gate, then))
         else:

@@ -41,7 +41,7 @@ class BlockSource:
     def __init__(
         self, loop: MonitorLoop, asker: QueryRouter, described: Mapping[str, Any], timeout: float
     ) -> None:
-        self._loop, self._asker, self._timeout = loop, asker, max(timeout, _LEAST_TIMEOUT_S)
+        self._loop, self._router, self._timeout = loop, asker, max(timeout, _LEAST_TIMEOUT_S)
         described = {**described, "key": described.get("node"), "value": None}
         self._entry = Entry(described)
         hashed = described.get("hash")
@@ -91,7 +91,7 @@ class BlockSource:
                 self._timer.cancel()
             self._timer = self._loop.at(0.0, lambda: done(_reply(result, classifier, sent_at)))
 
-        exchange = self._asker.ask(query, self._timeout, responded)
+        exchange = self._router.ask(query, self._timeout, responded)
         if exchange.done is not None:
             self._exchange = exchange
             self._timer = self._loop.at(monotonic() + self._timeout, exchange.expire)

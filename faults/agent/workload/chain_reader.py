@@ -102,7 +102,7 @@ class ChainReader:
         self._ahead = cycle(_AHEAD)
         self._not_yet: str | None = None
         """The signature of the node's error for a future height; None until that control has run."""
-        self._why = ""
+        self._failure = ""
         self._wanted: Mapping[int, Sequence[range]] | None = None
         self._deadline = self._limit = self._retry_at = inf
         self._audits = 0
@@ -136,8 +136,8 @@ class ChainReader:
 
     def report(self, now: float) -> list[dict[str, Any]]:
         """Return the fields of the new ``found`` events."""
-        news = self._finds.report()
-        events = [{k: v for k, v in news.items() if k != "twice"}] if news else []
+        update = self._finds.report()
+        events = [{k: v for k, v in update.items() if k != "twice"}] if update else []
         audit, self._audit = self._audit, None
         if audit is not None:
             unconfirmed = number_ranges.by_stream(key for block in audit.unconfirmed for key in block.keys)
@@ -202,7 +202,7 @@ class ChainReader:
                 self._finds.height = self._confirmed = height
         if not self._sightings:
             problem = f"the node returned no block at or above height {self._first}, where read-back starts"
-            raise _Unreadable(problem + (self._why and f": {self._why}"))
+            raise _Unreadable(problem + (self._failure and f": {self._failure}"))
 
     def _try_audit(self, wanted: Mapping[int, Sequence[range]], *, last: bool) -> Steps[None]:
         """Read the chain again; keep the result if it has every key or the deadline has passed."""
@@ -243,7 +243,7 @@ class ChainReader:
         reply = yield from self._fetch(height)
         if reply.state == PRESENT:
             return (yield from self._parse(height, reply))
-        self._why = reply.why
+        self._failure = reply.why
         for distance in distances:
             if (yield from self._fetch(height + distance)).state == PRESENT:
                 break

@@ -33,13 +33,13 @@ class CommandTransport:
     ) -> None:
         self._compare = compare
         self._command = read_command(str(described["node"]), described)
-        self._commands, self._words, self._done = Commands(loop, nodes), words, done
+        self._commands, self._argv, self._done = Commands(loop, nodes), words, done
         self._running = 0
         self._waiting: deque[tuple[Key, NodeCommand, float]] = deque()
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
         """Queue the command for this request."""
-        was, word = self._command, self._words.of(*asked)
+        was, word = self._command, self._argv.of(*asked)
         words = tuple(substitute(text, key, asked[1], word) for text in was.words)
         self._waiting.append((asked, NodeCommand(was.node, words, was.env, was.cwd), until))
         self._start()

@@ -46,12 +46,12 @@ class Connection:
     """One connection, with at most one request in flight."""
 
     __slots__ = (
-        "_answer",
         "_connected",
         "_handshake",
         "_pool",
-        "_rest",
+        "_response",
         "_sock",
+        "_unsent",
         "recv",
         "send",
         "token",
@@ -63,8 +63,8 @@ class Connection:
         self._pool, self._sock, self._handshake = pool, sock, handshake
         self.send, self.recv = sock.send, sock.recv
         self._connected = False
-        self._answer: Response | None = None  # partially received
-        self._rest = b""
+        self._response: Response | None = None  # partially received
+        self._unsent = b""
         self.token: Any = None
         self.until = self.used = monotonic()
         pool.loop.watch(sock.fileno(), select.EPOLLOUT, self._ready)
@@ -84,12 +84,12 @@ class Connection:
             return False
         self.token, self.until = token, until
         if sent < len(data):
-            self._rest = data[sent:]
+            self._unsent = data[sent:]
             self._pool.loop.change(self._sock.fileno(), select.EPOLLIN | select.EPOLLOUT)
         return True
 
     def _ready(self, events: int) -> None:
-        if (not self._connected or self._rest) and not self._write(events):
+        if (not self._connected or self._unsent) and not self._write(events):
             return
         try:
             data = self.recv(_BLOCK)
@@ -98,7 +98,7 @@ class Connection:
         except OSError as error:
             self._pool.broken(self, reason_of(error))
             return
-        if self._answer is None and self.token is not None:
+        if self._response is None and self.token is not None:
             stop = data.find(b"\r\n\r\n") + 4
             known = self._pool.heads.get(data[:stop])
             if known is not None and known[1] == len(data):
@@ -120,8 +120,8 @@ class Connection:
             return False
         if events & select.EPOLLOUT:
             with contextlib.suppress(OSError):  # the next read reports the failure
-                self._rest = self._rest[self.send(self._rest) :]
-            if not self._rest:
+                self._unsent = self._unsent[self.send(self._unsent) :]
+            if not self._unsent:
                 self._pool.loop.change(self._sock.fileno(), select.EPOLLIN)
         return bool(events & ~select.EPOLLOUT)
 
@@ -141,8 +141,8 @@ class Connection:
         if self.token is None:  # between requests, only EOF is valid
             self._pool.broken(self, "reset")
             return
-        first = self._answer is None
-        answer = self._answer = self._answer or Response(MAX_BODY)
+        first = self._response is None
+        answer = self._response = self._response or Response(MAX_BODY)
         try:
             complete = answer.feed(data) if data else answer.end()
         except MalformedResponse as error:
@@ -152,9 +152,9 @@ class Connection:
             if not data:
                 self._pool.broken(self, "reset")
             return
-        self._answer, self.used = None, monotonic()
+        self._response, self.used = None, monotonic()
         token, self.token = self.token, None
-        keep = answer.keep and bool(data) and not self._rest
+        keep = answer.keep and bool(data) and not self._unsent
         if first and keep:
             self._pool.cache_headers(data, answer.status)
         self._pool.answered(token, self.used, answer.status, answer.body)
@@ -181,7 +181,7 @@ class Pool:
         answered: ResponseCallback,
         failed: FailureCallback,
     ) -> None:
-        self.loop, self._nodes, self._place, self._most = loop, nodes, place, most
+        self.loop, self._nodes, self._endpoint, self._max_connections = loop, nodes, place, most
         self.answered, self._failed = answered, failed
         self.heads: dict[bytes, tuple[int, int]] = {}
         """Response headers with a Content-Length → status and total response size in bytes."""
@@ -190,7 +190,7 @@ class Pool:
         self._connecting = 0
         self._waiting: deque[tuple[Any, bytes, float]] = deque()
         self._pause = 0.0
-        self._why = _NONE_FREE
+        self._failure = _NONE_FREE
 
     def ask(self, token: Any, data: bytes, until: float) -> None:
         """Send a request as soon as there is a connection, and give it up at ``until`` (monotonic s)."""
@@ -207,11 +207,11 @@ class Pool:
         """Open another connection if one is needed."""
         if (
             self._connecting >= min(len(self._waiting), _AT_ONCE)
-            or len(self._all) >= self._most
+            or len(self._all) >= self._max_connections
             or self._pause
         ):
             return
-        place = self._place
+        place = self._endpoint
         try:
             node = self._nodes.get(place.node)
             family = socket.AF_INET6 if ":" in place.host else socket.AF_INET
@@ -233,7 +233,7 @@ class Pool:
     def connected(self, connection: Connection) -> None:
         """Put a newly established connection to use."""
         self._connecting -= 1
-        self._why = _NONE_FREE
+        self._failure = _NONE_FREE
         self.free(connection)
         self._connect()
 
@@ -244,7 +244,7 @@ class Pool:
 
     def _give_up(self, why: str) -> None:
         """Back off after a failed attempt; fail the queued requests if no connection is established."""
-        self._why = why
+        self._failure = why
         if len(self._all) == self._connecting:
             waiting, self._waiting = self._waiting, deque()
             for token, _, _ in waiting:
@@ -287,12 +287,12 @@ class Pool:
         """Expire overdue requests and connections; call this several times a second."""
         waiting = self._waiting
         while waiting and waiting[0][2] <= now:
-            self._failed(waiting.popleft()[0], False, self._why)
+            self._failed(waiting.popleft()[0], False, self._failure)
         busy = len(self._idle) < len(self._all)
         for connection in self._all[:] if busy else ():
             if connection.connecting:
                 if now - connection.used > _CONNECTING_S:
-                    self._why = "timeout"
+                    self._failure = "timeout"
                     self._forget(connection)
             elif connection.token is not None and connection.until <= now:
                 self.broken(connection, "timeout")

@@ -22,7 +22,7 @@ class FoundKeys:
         self._notes: dict[str, list[Key]] = {}
         self.height: int | None = None
         """The highest height read, if keys are read back from blocks."""
-        self._told: int | None = None
+        self._reported: int | None = None
 
     def record_found(self, key: Key, twice: bool = False) -> None:
         """Record a key as found; ``twice`` means that the node itself reported a duplicate."""
@@ -61,10 +61,10 @@ class FoundKeys:
 
     def report(self) -> dict[str, Any] | None:
         """Return the fields of a ``found`` event, or None if nothing is new."""
-        if not self._new and not self._notes and self.height == self._told:
+        if not self._new and not self._notes and self.height == self._reported:
             return None
         new, notes = self._new, self._notes
-        self._new, self._notes, self._told = {}, {}, self.height
+        self._new, self._notes, self._reported = {}, {}, self.height
         fields: dict[str, Any] = {
             "node": self.node,
             "of": {

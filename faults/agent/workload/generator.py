@@ -25,8 +25,8 @@ from faults.agent.workload.request_template import RandomWords
 from faults.agent.workload.scheduler import RequestScheduler
 from faults.agent.workload.transports import TransportFactory
 
-_TELL_S = 1.0
-_LOOK_S = 0.1
+_REPORT_INTERVAL_S = 1.0
+_TIMEOUT_CHECK_S = 0.1
 """Interval between timeout checks."""
 _LEAST_EVERY_S = 1e-5
 _REPLACED = "its network namespace was replaced"
@@ -52,7 +52,7 @@ class Workload:
         self._loop, self._turns, self._emit = loop, turns, emit
         self._prefix = validate_prefix(fields["prefix"])
         self._timeout = request.seconds("timeout", 5.0)
-        self._asker, self._pressure = QueryRouter(loop, nodes), CpuPressure()
+        self._router, self._pressure = QueryRouter(loop, nodes), CpuPressure()
         self._seed = int(request.number("seed", 0, -(2**63), 2**64))
         words = RandomWords(self._seed)
         self._means = TransportFactory(loop, nodes, words, self._prefix, most)
@@ -62,7 +62,7 @@ class Workload:
         self._finds: list[FoundKeys] = []
         self._timers: list[MonitorTimer] = []
         self._settled: list[Callable[[], None]] = []
-        self._sought: Callable[[], None] | None = None
+        self._on_read_back: Callable[[], None] | None = None
         self._find = Lookup("find", self._means)
         self._controls: list[Control] = []
         self._reads = Reads(self._prefix, self._timeout, own_writes=bool(fields.get("own_writes")))
@@ -81,8 +81,8 @@ class Workload:
         for walk in self._walks:
             self._timers.append(loop.at(at, walk.step))
         turns.max_lag(self.name)  # start measuring scheduling lag
-        self._every(_TELL_S, self.report)
-        self._every(_LOOK_S, self._poll)
+        self._every(_REPORT_INTERVAL_S, self.report)
+        self._every(_TIMEOUT_CHECK_S, self._poll)
 
     def _open_lookups(self, fields: Mapping[str, Any]) -> None:
         def report(result: dict[str, Any]) -> None:
@@ -95,7 +95,7 @@ class Workload:
                 self._controls.append(Control(lookup, described, self._prefix, self._timeout, report))
         for described in fields.get("walks") or ():
             self._walks.append(
-                ChainReader(self._loop, self._asker, self._finder(described), described, self._timeout)
+                ChainReader(self._loop, self._router, self._finder(described), described, self._timeout)
             )
         if len({walk.node for walk in self._walks}) < len(self._walks):
             raise Refused("a workload has two block readers for the same node")
@@ -177,8 +177,8 @@ class Workload:
             calls, self._settled = self._settled, []
             for settled in calls:
                 settled()
-        if self._sought is not None:
-            self._sought()
+        if self._on_read_back is not None:
+            self._on_read_back()
 
     def report(self) -> None:
         """Emit events for the results since the last report."""
@@ -239,7 +239,7 @@ class Workload:
 
         Raises Refused.
         """
-        if self._sought is not None:
+        if self._on_read_back is not None:
             raise Refused(f"the read-back of workload {self.name} is already running")
         if len({str(one["node"]) for one in asked}) < len(asked):
             raise Refused("the read-back lists a node twice for the same keys")
@@ -248,14 +248,14 @@ class Workload:
         for walk in self._walks if not asked else ():
             walk.audit(of, within)
 
-        def sought() -> None:
+        def on_read_back() -> None:
             """Collect finished block audits, and call ``done`` once every node has a result."""
             for walk in self._walks if not asked else ():
                 result = None if walk.node in results else walk.result()
                 if result is not None:
                     results[walk.node] = result
             if len(results) == len(asked or self._walks):
-                self._sought = None
+                self._on_read_back = None
                 self.report()
                 done({"nodes": results})
 
@@ -274,7 +274,7 @@ class Workload:
             searches.append(search)
             self._finds.append(finds)
         self._searches = searches
-        self._sought = sought
+        self._on_read_back = on_read_back
         for search in searches:
             search.advance()
 
@@ -295,4 +295,4 @@ class Workload:
             walk.close()
         for search in self._searches:
             search.close()
-        self._asker.close()
+        self._router.close()

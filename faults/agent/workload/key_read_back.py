@@ -47,14 +47,14 @@ class KeyReadBack:
         self._done, self.node = done, finds.node
         self._beginning = {stream: stream_prefix(prefix, stream) for stream in of}
         self._left: Iterator[Key] = ((s, n) for s, parts in of.items() for numbers in parts for n in numbers)
-        self._again: list[Key] = []
-        self._under_way = 0
+        self._retries: list[Key] = []
+        self._in_flight = 0
         self._last = self._ended = False  # _last: the final round has begun
-        self._why = ""  # why the latest lookup failed
-        self._answered = until
+        self._failure = ""  # why the latest lookup failed
+        self._last_response_at = until
         self._stuck = False  # a lookup failed, so the remaining keys wait for the next round
         self._timer: MonitorTimer | None = None
-        self._over = loop.at(self._end_by, lambda: self._end(self._why or _LATE))
+        self._deadline_timer = loop.at(self._end_by, lambda: self._end(self._failure or _LATE))
         self.way: Transport
 
     def advance(self) -> None:
@@ -64,37 +64,37 @@ class KeyReadBack:
         self._timer = None
         now = monotonic()
         if not self._last and now >= self._until:
-            self._last, self._left = True, chain(self._again, self._left)
-            self._again = []
-        while not self._stuck and self._under_way < _AT_ONCE:
+            self._last, self._left = True, chain(self._retries, self._left)
+            self._retries = []
+        while not self._stuck and self._in_flight < _AT_ONCE:
             key = next(self._left, None)
             if key is None:
                 self._left = iter(())
                 break
-            self._under_way += 1
+            self._in_flight += 1
             self.way.ask(key, self._beginning[key[0]] + b"%09d" % key[1], now + self._timeout)
-        if not self._under_way:
+        if not self._in_flight:
             self._pause(now)
 
     def _pause(self, now: float) -> None:
         """End a round: finish the search or schedule a retry."""
-        if not self._stuck and not self._again:
+        if not self._stuck and not self._retries:
             self._end(True)
-        elif now > self._answered + _GIVE_UP_S:
-            self._end(self._why or _LATE)
+        elif now > self._last_response_at + _GIVE_UP_S:
+            self._end(self._failure or _LATE)
         else:  # keys that keep failing go last, so that they do not hide the others
-            self._left, self._again, self._stuck = chain(self._left, self._again), [], False
+            self._left, self._retries, self._stuck = chain(self._left, self._retries), [], False
             at = now + _PAUSE_S if self._last else min(now + _PAUSE_S, self._until)
             self._timer = self._loop.at(at, self.advance)
 
     def settled(self, key: Key, at: float, said: Outcome) -> None:
         """Record the outcome of one lookup."""
-        self._under_way -= 1
+        self._in_flight -= 1
         kind, why = said
         self._stuck = self._stuck or kind in (UNKNOWN, UNSENT)
-        self._why = why if kind in (UNKNOWN, UNSENT) else ""
-        if not self._why:
-            self._answered = max(self._answered, at)
+        self._failure = why if kind in (UNKNOWN, UNSENT) else ""
+        if not self._failure:
+            self._last_response_at = max(self._last_response_at, at)
         if kind in (ACKED, TWICE):
             self._finds.record_found(key, twice=kind == TWICE)
         elif kind in (REFUSED, WRONG) and self._last:
@@ -102,7 +102,7 @@ class KeyReadBack:
             if kind == WRONG:
                 self._finds.note("wrong", key)
         else:
-            self._again.append(key)
+            self._retries.append(key)
         if self._timer is None:
             self._timer = self._loop.at(0.0, self.advance)
 
@@ -113,7 +113,7 @@ class KeyReadBack:
     def close(self) -> None:
         """Stop the search and close its transport."""
         self._ended = True
-        self._over.cancel()
+        self._deadline_timer.cancel()
         if self._timer is not None:
             self._timer.cancel()
         self.way.close()

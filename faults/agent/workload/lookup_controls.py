@@ -52,7 +52,7 @@ class Control:
         self._found: Key | None = None
         self._rejects: bool | None = None
         self._errors: list[str] = []
-        self._why = ""
+        self._failure = ""
         self._attempts = 0
         self._next_at = 0.0
         self._waiting = self._unsent_next = self._just_found = False
@@ -78,18 +78,18 @@ class Control:
         self.way.ask(key, key_text(self._prefix, key), now + self._timeout)
 
     def _responded(self, key: Key, at: float, outcome: Outcome) -> None:
-        before = self._found, self._rejects, bool(self._why)
+        before = self._found, self._rejects, bool(self._failure)
         if key == _NEVER_SENT:
             self._take_unsent(outcome)
         elif outcome[0] in (ACKED, TWICE):
-            self._found, self._just_found, self._why = key, True, ""
+            self._found, self._just_found, self._failure = key, True, ""
         else:
-            self._just_found, self._why, self._errors = False, outcome[1], []
+            self._just_found, self._failure, self._errors = False, outcome[1], []
             self._next_at = at + min(_SLOWEST_S, _RETRY_S * self._attempts)
         self._waiting, self._unsent_next = False, key != _NEVER_SENT and self._rejects is None
-        if before != (self._found, self._rejects, bool(self._why)):
+        if before != (self._found, self._rejects, bool(self._failure)):
             results = {"finds_written": self._found is not None, "rejects_unsent": self._rejects}
-            self._report({"request": self._lookup.name, "node": self.node, **results, "why": self._why})
+            self._report({"request": self._lookup.name, "node": self.node, **results, "why": self._failure})
 
     def _take_unsent(self, outcome: Outcome) -> None:
         kind, reason = outcome

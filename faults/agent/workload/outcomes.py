@@ -83,18 +83,18 @@ class Value:
     def __init__(self, described: Any) -> None:
         if not isinstance(described, Mapping) or not isinstance(described.get("text"), str):
             raise Refused(f"'value' needs a 'text', not {described!r:.50}")
-        self._place, self.text = tuple(described.get("place") or ()), str(described["text"])
+        self._json_path, self.text = tuple(described.get("place") or ()), str(described["text"])
 
     def compare(self, body: bytes, fill: Fill) -> Outcome:
         """Compare the value at the JSON path, or the whole body if there is no path."""
         wanted, found = fill(self.text), body.decode(errors="replace").strip()
-        if self._place:
+        if self._json_path:
             try:
-                value = value_at(json.loads(body), self._place)
+                value = value_at(json.loads(body), self._json_path)
             except (ValueError, RecursionError):
                 return UNKNOWN, "the response is not JSON"
             if value is None:
-                return REFUSED, f"{_dotted(self._place)} is null"
+                return REFUSED, f"{_dotted(self._json_path)} is null"
             found = value if isinstance(value, str) else json.dumps(value)
         if found in (wanted, f'"{wanted}"'):
             return DONE
@@ -118,12 +118,12 @@ class ResponseCondition:
             raise Refused(f"'ok' needs a 'place', a list of keys and indexes, not {place!r:.50}")
         if op not in _OPS:
             raise Refused(f"'ok' needs an 'op', one of {' '.join(_OPS)}, not {op!r:.50}")
-        self._place, self._op, self._value = tuple(place), str(op), _number(described.get("value"))
+        self._json_path, self._op, self._value = tuple(place), str(op), _number(described.get("value"))
         self.is_about_errors = place[:1] in (["error"], ["errors"])
 
     def mismatch(self, answer: Any, fill: Fill) -> str:
         """Describe the actual value if the condition fails; otherwise return ""."""
-        found = value_at(answer, self._place)
+        found = value_at(answer, self._json_path)
         value, wanted = _number(found), self._value
         if isinstance(wanted, str) and "$" in wanted:
             wanted = _number(fill(wanted))
@@ -132,7 +132,7 @@ class ResponseCondition:
         else:
             kinds = {float if isinstance(v, (int, float)) else type(v) for v in (value, wanted)}
             holds = kinds in ({float}, {str}) and _OPS[self._op](value, wanted)
-        where = _dotted(self._place) or "the response"
+        where = _dotted(self._json_path) or "the response"
         return "" if holds else f"{where} is {excerpt(json.dumps(found), _LONGEST)}"
 
 
@@ -143,10 +143,10 @@ class ResponseClassifier:
         ok = described.get("ok")
         if ok is not None and not isinstance(ok, Mapping):
             raise Refused(f"'ok' must be a mapping, not {ok!r:.50}")
-        self._wanted = ResponseCondition(ok) if ok is not None else None
+        self._success_condition = ResponseCondition(ok) if ok is not None else None
         self._value, self._errors = value_of(described), tuple(described.get("errors") or ())
         self._rpc, self._finding = bool(described.get("rpc")), finding
-        self._needs_json = self._wanted is not None or bool(self._errors)
+        self._needs_json = self._success_condition is not None or bool(self._errors)
 
     def judge(self, status: int, body: bytes, fill: Fill = str) -> Outcome:
         """Classify an HTTP response as a success, a definite failure or an unknown outcome."""
@@ -170,7 +170,7 @@ class ResponseClassifier:
             if error := _number(value_at(answer, place)):
                 why = f"{_dotted(place)} is {excerpt(json.dumps(error), _LONGEST)}"
                 return (UNKNOWN, f"error: {why}") if self._finding else (REFUSED, why)
-        if self._wanted is not None and (why := self._wanted.mismatch(answer, fill)):
+        if self._success_condition is not None and (why := self._success_condition.mismatch(answer, fill)):
             return REFUSED, why
         return DONE if self._value is None else self._value.compare(body, fill)
 
@@ -179,9 +179,9 @@ class ResponseClassifier:
         error = answer.get("error") or answer.get("errors")
         if self._rpc and answer.get("error") is not None:
             return self._error(answer["error"])
-        if error and not (self._wanted is not None and self._wanted.is_about_errors):
+        if error and not (self._success_condition is not None and self._success_condition.is_about_errors):
             return self._error(error[0] if isinstance(error, list) else error)
-        if self._wanted is not None or not succeeded:
+        if self._success_condition is not None or not succeeded:
             return None
         if answer.get("ok") is False or answer.get("success") is False or answer.get("status") == "error":
             return self._error(answer)

@@ -43,7 +43,7 @@ _NODE_ERROR = re.compile(rb"\s*(status 50[0-3]|error)")
 """How a program's explanation of an unknown outcome begins if the node responded with an error."""
 _AGAIN_S = 1.0
 """Minimum interval between starts of a program."""
-_MOST_OWED = 100_000
+_MAX_OUTSTANDING = 100_000
 _LONGEST = 80  # characters of a reason that are reported
 _SENT: Mapping[bytes, str] = {b"refused": REFUSED, b"unknown": UNKNOWN}
 _FOUND: Mapping[bytes, str] = {b"missing": REFUSED, b"twice": TWICE, b"unknown": UNKNOWN}
@@ -65,7 +65,7 @@ class ProgramTransport:
         command = read_command(node, {**described, "command": described["program"]})
         env = {"PYTHONUNBUFFERED": "1", **command.env}  # or Python would buffer the responses
         self._command = NodeCommand(node, command.words, env, command.cwd)
-        self._loop, self._nodes, self._words, self._done = loop, nodes, words, done
+        self._loop, self._nodes, self._argv, self._done = loop, nodes, words, done
         self._compare = compare
         """Checks the value after ``found``; None for a program that sends."""
         self._yes, self._no = (b"found", _FOUND) if compare else (b"ok", _SENT)
@@ -74,11 +74,11 @@ class ProgramTransport:
         self._began = 0.0
         self._pipes: dict[int, bytearray] = {}
         """File descriptor → buffer: the incomplete line of stdout, and the tail of stderr."""
-        self._owed: dict[bytes, Key | None] = {}
+        self._outstanding: dict[bytes, Key | None] = {}
         """Outstanding requests by key, in the order sent; None marks a request that timed out."""
         self._untils: deque[tuple[float, bytes]] = deque()
         self._waiting: deque[tuple[Key, bytes, bytes, float]] = deque()
-        self._why = ClientFailure("the program was not ready")
+        self._failure = ClientFailure("the program was not ready")
         self._timer: MonitorTimer | None = loop.at(0.0, self._start)
 
     def _start(self) -> None:
@@ -91,7 +91,7 @@ class ProgramTransport:
             for fd in (self._in, out_fd, err_fd):
                 os.close(fd)
             reason = getattr(error, "strerror", None) or error
-            self._why = ClientFailure(f"{self._command.words[0]} cannot be run: {reason}")
+            self._failure = ClientFailure(f"{self._command.words[0]} cannot be run: {reason}")
             self._schedule_restart()
             return
         finally:
@@ -114,7 +114,7 @@ class ProgramTransport:
         """Write a request to the program, or queue it until stdin is writable."""
         line = b"find %b\n" % key
         if self._compare is None:
-            line = b"send %b %d %b\n" % (key, asked[1], self._words.of(*asked))
+            line = b"send %b %d %b\n" % (key, asked[1], self._argv.of(*asked))
         self._submit(asked, key, line, until)
 
     def _submit(self, asked: Key, key: bytes, line: bytes, until: float) -> None:
@@ -138,7 +138,7 @@ class ProgramTransport:
             except OSError:  # broken pipe: EPOLLERR follows
                 return
             waiting.popleft()
-            self._owed[wire_key] = request_key
+            self._outstanding[wire_key] = request_key
             self._untils.append((deadline, wire_key))
         self._loop.change(self._in, 0)
 
@@ -171,11 +171,11 @@ class ProgramTransport:
         if not parts:
             return
         wire_key, response = parts[0], parts[1] if len(parts) > 1 else b""
-        if wire_key not in self._owed:
+        if wire_key not in self._outstanding:
             if wire_key[-10:-9] == b"n" and wire_key[-9:].isdigit():
                 return  # the request timed out long ago
-            wire_key, response = next(iter(self._owed), b""), line
-        request_key = self._owed.pop(wire_key, None)
+            wire_key, response = next(iter(self._outstanding), b""), line
+        request_key = self._outstanding.pop(wire_key, None)
         if request_key is None:
             return
         self._done(request_key, now, self._outcome(request_key, response))
@@ -201,13 +201,13 @@ class ProgramTransport:
         code = self._child.wait()
         stderr = bytes(list(self._pipes.values())[1])
         self._release()
-        self._why = ClientFailure(f"the program has ended: {describe_exit(code, stderr)}")
+        self._failure = ClientFailure(f"the program has ended: {describe_exit(code, stderr)}")
         now = monotonic()
-        pending, self._owed = self._owed, {}
+        pending, self._outstanding = self._outstanding, {}
         self._untils.clear()
         for request_key in pending.values():
             if request_key is not None:
-                self._done(request_key, now, (UNKNOWN, self._why))
+                self._done(request_key, now, (UNKNOWN, self._failure))
         if now - self._began > _AGAIN_S:
             self._start()
         else:
@@ -222,15 +222,15 @@ class ProgramTransport:
     def look(self, now: float) -> None:
         """Fail requests whose deadline has passed."""
         while self._waiting and self._waiting[0][3] <= now:
-            self._done(self._waiting.popleft()[0], now, (UNSENT, self._why))
+            self._done(self._waiting.popleft()[0], now, (UNSENT, self._failure))
         while self._untils and self._untils[0][0] <= now:
             _, wire_key = self._untils.popleft()
-            request_key = self._owed.get(wire_key)
+            request_key = self._outstanding.get(wire_key)
             if request_key is not None:
-                self._owed[wire_key] = None
+                self._outstanding[wire_key] = None
                 self._done(request_key, now, (UNKNOWN, "timeout"))
-        while len(self._owed) > _MOST_OWED and next(iter(self._owed.values())) is None:
-            del self._owed[next(iter(self._owed))]
+        while len(self._outstanding) > _MAX_OUTSTANDING and next(iter(self._outstanding.values())) is None:
+            del self._outstanding[next(iter(self._outstanding))]
 
     def reset(self, why: str) -> None:
         """Kill the program, so that it restarts in the node's new network namespace."""

@@ -24,22 +24,22 @@ class Reader:
         self.way = lookup.open_transport(described, self._responded)
         self.in_flight = 0
         self._results: dict[str, list[Key]] = {}
-        self._why = ""
+        self._failure = ""
 
     def _responded(self, key: Key, _: float, outcome: Outcome) -> None:
         self.in_flight -= 1
         if outcome[0] in _RESULTS:
             self._results.setdefault(_RESULTS[outcome[0]], []).append(key)
         else:
-            self._why = outcome[1]
+            self._failure = outcome[1]
 
     def report(self) -> dict[str, Any] | None:
         """Return the fields of a ``read`` event, or None if nothing is new."""
-        news: dict[str, Any] = {name: number_ranges.by_stream(keys) for name, keys in self._results.items()}
-        if self._why:
-            news["why"] = self._why
-        self._results, self._why = {}, ""
-        return {"node": self.node, "there": {}, "missing": {}, **news} if news else None
+        update: dict[str, Any] = {name: number_ranges.by_stream(keys) for name, keys in self._results.items()}
+        if self._failure:
+            update["why"] = self._failure
+        self._results, self._failure = {}, ""
+        return {"node": self.node, "there": {}, "missing": {}, **update} if update else None
 
 
 class Reads:

@@ -81,7 +81,7 @@ class HttpRegisters:
         for kind, request in ((WRITE, described), (READ, self._read), (CAS, register.get(CAS))):
             if request:
                 template = Template(str(described["node"]), request, 0, factory.words)
-                answered = partial(self._answered, ResponseClassifier(request, finding=kind == READ))
+                answered = partial(self._on_response, ResponseClassifier(request, finding=kind == READ))
                 most = max(2, factory.most // 3)
                 pool = Pool(factory.loop, factory.nodes, template.question, most, answered, self._failed)
                 self._routes[kind] = template, pool
@@ -94,7 +94,7 @@ class HttpRegisters:
     def _failed(self, token: tuple[Key, Call], begun: bool, why: str) -> None:
         self._responded(token[0], monotonic(), Response((UNKNOWN if begun else UNSENT, why)))
 
-    def _answered(
+    def _on_response(
         self, classifier: ResponseClassifier, token: tuple[Key, Call], at: float, status: int, body: bytes
     ) -> None:
         asked, call = token

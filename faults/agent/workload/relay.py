@@ -47,7 +47,7 @@ class LoadRelay:
         self._pid = 0
         self._stream: AgentStream | None = None
         self._socket: socket.socket | None = None
-        self._asked: dict[int, Request | None] = {}
+        self._pending: dict[int, Request | None] = {}
         self._number = 0
 
     def load(self, request: Request) -> None:
@@ -71,7 +71,7 @@ class LoadRelay:
     def _send(self, fields: dict[str, Any], request: Request | None) -> None:
         assert self._stream is not None
         self._number += 1
-        self._asked[self._number] = request
+        self._pending[self._number] = request
         self._stream.send({**fields, "id": self._number})
 
     def _start(self) -> None:
@@ -90,7 +90,7 @@ class LoadRelay:
             self._link.send_line(line)
             return
         reply = json.loads(line)
-        request = self._asked.pop(reply["id"], None)
+        request = self._pending.pop(reply["id"], None)
         if request is not None:
             request.respond({k: v for k, v in reply.items() if k != "id"})
 
@@ -101,7 +101,7 @@ class LoadRelay:
         self.close()
         text = "the load generator has exited"
         self._link.send({"event": "problem", "at": monotonic(), "text": text})
-        pending, self._asked = self._asked, {}
+        pending, self._pending = self._pending, {}
         for request in pending.values():
             if request is not None:
                 request.failed(Refused(text, "failed"))

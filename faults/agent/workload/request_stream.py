@@ -42,9 +42,9 @@ class Stream:
         timeout: float,
         number: int = 0,
     ) -> None:
-        self.node, self._place, self._beginning = node, place, stream_prefix(prefix, place)
+        self.node, self._node_index, self._key_prefix = node, place, stream_prefix(prefix, place)
         self.first, self._every, self._timeout = first, every, timeout
-        self.sent = self._settled = self._told = number
+        self.sent = self._settled = self._reported = number
         """All requests with a number below ``sent`` have been issued."""
         self.end: float = inf
         """The first request number that belongs to another host."""
@@ -60,7 +60,7 @@ class Stream:
 
     def send(self, now: float) -> float:
         """Send the requests that are due, and return the scheduled time of the next one."""
-        place, key, ask = self._place, self._beginning, self.way.ask
+        place, key, ask = self._node_index, self._key_prefix, self.way.ask
         number, until = self.sent, now + self._timeout
         due = self.first + number * self._every
         last = min(number + _AT_ONCE, self.end)
@@ -87,11 +87,11 @@ class Stream:
 
     def report(self) -> dict[str, Any] | None:
         """Return this stream's entry for a ``load`` event, or None if nothing is new."""
-        if self.sent == self._told and not self._acked and not self._others:
+        if self.sent == self._reported and not self._acked and not self._others:
             return None
         acked, others = sorted(self._acked), self._others
         causes = {cause: number_ranges.format_ranges(sorted(of)) for cause, of in self._causes.items()}
-        self._acked, self._others, self._causes, self._told = [], {}, {}, self.sent
+        self._acked, self._others, self._causes, self._reported = [], {}, {}, self.sent
         first, every = self.first, self._every
         return {
             "sent": self.sent,

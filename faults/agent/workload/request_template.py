@@ -17,7 +17,7 @@ from typing import Any
 from faults.agent.monitor.queries.model import HttpQuery, read_request
 from faults.agent.workload.keys import DOLLAR
 
-_PLACE = re.compile(r"\$(key_base64|key_hex|key|word|number)")
+_PLACEHOLDER = re.compile(r"\$(key_base64|key_hex|key|word|number)")
 _LENGTH = re.compile(rb"(\r\nContent-Length: )[0-9]+(?=\r\n)")
 _NUMBER = "\x01"
 """Marker for a JSON string that is exactly ``$number``, which is sent as a JSON number."""
@@ -40,7 +40,7 @@ def substitute(text: str, key: bytes, number: int, word: bytes) -> str:
     """Substitute the placeholders in a text."""
     made = {"key": key, "word": word, "number": b"%d" % number}
     made |= {"key_base64": _packed(key), "key_hex": binascii.b2a_hex(key)}
-    return _PLACE.sub(lambda place: made[place[1]].decode(), text).replace(DOLLAR, "$")
+    return _PLACEHOLDER.sub(lambda place: made[place[1]].decode(), text).replace(DOLLAR, "$")
 
 
 class Template:
@@ -58,9 +58,9 @@ class Template:
         self.question: HttpQuery = read_request(node, described, None)
         data = self.question.data
         self._head = data.index(b"\r\n\r\n") + 4
-        self._places = tuple(_PLACE.findall(data.decode()))
+        self._placeholders = tuple(_PLACEHOLDER.findall(data.decode()))
         self._key_length, self._words = key_length, words
-        self._most = 0  # the first number with more digits
+        self._next_power_of_ten = 0  # the first number with more digits
         self._format, self._keys = b"", 0
         self._fill(1)
 
@@ -71,12 +71,14 @@ class Template:
         length |= {"word": _LETTERS, "number": digits}
         data = self.question.data
         body = data[self._head :].decode()
-        size = len(_PLACE.sub("", body).encode()) + sum(length[name] for name in _PLACE.findall(body))
+        size = len(_PLACEHOLDER.sub("", body).encode()) + sum(
+            length[name] for name in _PLACEHOLDER.findall(body)
+        )
         head = _LENGTH.sub(rb"\g<1>%d" % size, data[: self._head], count=1)
         whole = (head + body.encode()).replace(b"%", b"%%").decode()
-        self._format = _PLACE.sub("%b", whole).replace(DOLLAR, "$").encode()
-        self._keys = len(self._places) if set(self._places) <= {"key"} else 0
-        self._most = 10**digits if "number" in self._places else 1 << 62
+        self._format = _PLACEHOLDER.sub("%b", whole).replace(DOLLAR, "$").encode()
+        self._keys = len(self._placeholders) if set(self._placeholders) <= {"key"} else 0
+        self._next_power_of_ten = 10**digits if "number" in self._placeholders else 1 << 62
 
     def filled(self, fill: Callable[[str], str]) -> bytes:
         """Return the serialized request, with ``fill`` substituting the variables of its head and body."""
@@ -90,10 +92,12 @@ class Template:
             return self._format % key
         if self._keys:
             return self._format % ((key,) * self._keys)
-        if number >= self._most or (number * 10 < self._most and "number" in self._places):
+        if number >= self._next_power_of_ten or (
+            number * 10 < self._next_power_of_ten and "number" in self._placeholders
+        ):
             self._fill(len(str(number)))
         made = []
-        for name in self._places:
+        for name in self._placeholders:
             if name == "key":
                 made.append(key)
             elif name == "key_base64":

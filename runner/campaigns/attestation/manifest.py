@@ -244,10 +244,10 @@ def _is_core(name: str) -> bool:
 
 def _runs(path: Path) -> Iterator[str]:
     """Yield a gate's run folders, ignoring symlinks."""
-    there = path / gates.TRIALS
-    if there.is_symlink() or not there.is_dir():
+    trials_folder = path / gates.TRIALS
+    if trials_folder.is_symlink() or not trials_folder.is_dir():
         return
-    with os.scandir(there) as entries:
+    with os.scandir(trials_folder) as entries:
         yield from sorted(f"{gates.TRIALS}/{e.name}" for e in entries if e.is_dir(follow_symlinks=False))
 
 

@@ -112,8 +112,8 @@ def verify_results(
 
 def _collapse_to_runs(names: Collection[str], others: Mapping[str, str]) -> list[str]:
     """Collapse paths to their run folder if ``others`` has no file in that folder."""
-    there = set(map(_run_of, others))
-    return sorted({name if (run := _run_of(name)) in there or not run else run for name in names})
+    other_runs = set(map(_run_of, others))
+    return sorted({name if (run := _run_of(name)) in other_runs or not run else run for name in names})
 
 
 def _run_of(name: str) -> str:

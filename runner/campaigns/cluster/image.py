@@ -67,9 +67,9 @@ def write_layer(file: IO[bytes], programs: Sequence[str] = ()) -> None:
     image.write_layer(file)
     file.seek(0)
     with tarfile.open(fileobj=file, mode="a", format=tarfile.GNU_FORMAT) as tar:
-        there = set(tar.getnames())
+        existing = set(tar.getnames())
         for place, path in contents(programs).items():
-            if place.lstrip("/") not in there:
+            if place.lstrip("/") not in existing:
                 tar.add(path.resolve(), place.lstrip("/"))
     file.seek(0, 2)
 

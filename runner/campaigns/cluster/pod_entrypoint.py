@@ -128,9 +128,9 @@ def _write_exit_code(code: int) -> None:
 
 
 def _write_atomically(path: Path, text: str) -> None:
-    draft = path.with_suffix(".new")
-    draft.write_text(text)
-    draft.replace(path)
+    temporary = path.with_suffix(".new")
+    temporary.write_text(text)
+    temporary.replace(path)
 
 
 def _serve() -> None:

@@ -112,10 +112,13 @@ def pod_settings(
         )
     if not found and not (context and image):
         raise SetupError("--in-cluster: no scenario names a cluster: pass --context and --image")
-    there, namespace = next(iter(found), (context, agent_namespace({})))
+    pod_context, namespace = next(iter(found), (context, agent_namespace({})))
     own = any(not s.shares for s in gate.series)
     most = gate.trials() if own else len({s.shares for s in gate.series})
-    cluster, deploy = Cluster(there), next(filter(None, map(namespace_deployment, scenarios.values())), None)
+    cluster, deploy = (
+        Cluster(pod_context),
+        next(filter(None, map(namespace_deployment, scenarios.values())), None),
+    )
     if deploy:
         require_for_deployment(cluster, namespace)
     privileged = len(places) < len(scenarios)  # the other networks run inside the pod
@@ -144,12 +147,12 @@ class PodPool(TrialProcesses):
         self._record: DeploymentRecord | None = None
         """The undo record of a Job that creates namespaces; a pod's own records are lost with the pod."""
         self._busy = 0
-        self._asked = 0
+        self._stop_requests = 0
         """The number of stop requests so far."""
         self._tasks: queue.SimpleQueue[_Task | None] = queue.SimpleQueue()
         """Trials that wait for a pod; None wakes a thread to check for shutdown."""
         self._threads: list[threading.Thread] = []
-        self._over: queue.SimpleQueue[ProcessExit[Key]] = queue.SimpleQueue()
+        self._exits: queue.SimpleQueue[ProcessExit[Key]] = queue.SimpleQueue()
         self._lost: dict[int, str] = {}
         """Index of an unavailable pod → the reason."""
         self._left = threading.Event()
@@ -223,9 +226,9 @@ class PodPool(TrialProcesses):
             why = NOT_STARTED if self.stopped else next(iter(self._lost.values()))
             while not self._tasks.empty():
                 if task := self._tasks.get():
-                    self._over.put(_not_started(task, why))
+                    self._exits.put(_not_started(task, why))
         try:
-            ended.append(self._over.get(timeout=0 if ended else within_s))
+            ended.append(self._exits.get(timeout=0 if ended else within_s))
             self._busy -= 1
         except queue.Empty:
             pass
@@ -234,7 +237,7 @@ class PodPool(TrialProcesses):
     def stop(self, why: str) -> None:
         """Stop starting trials, and make the running ones heal and end."""
         super().stop(why)
-        self._asked += 1
+        self._stop_requests += 1
 
     # -- a thread for each pod
 
@@ -270,7 +273,7 @@ class PodPool(TrialProcesses):
             trial = _serialize_task(task)
         except (NetworkError, SetupError, ValueError) as error:
             code = ABORTED if isinstance(error, NetworkError) else BAD_INPUT
-            self._over.put(ProcessExit(task.trial, code, "", str(error)))
+            self._exits.put(ProcessExit(task.trial, code, "", str(error)))
             return
         try:
             stream = pod.speak([*ENTRYPOINT, "trial"])
@@ -280,15 +283,15 @@ class PodPool(TrialProcesses):
         try:
             code, output, directory = unpack(self._exchange(stream, trial), task.out, task.run)
             run = json.dumps({"run": directory.name}) if directory else ""
-            if directory and self._heard:
+            if directory and self._on_event:
                 common = {"wall": datetime.now(UTC).isoformat(), RUN_KEY: directory.name}
                 if verdict := read_verdict(directory):
-                    self._heard({**verdict, "event": "verdict", **common})
-                self._heard({"event": "exit", "code": code, **common})
-            self._over.put(ProcessExit(task.trial, code, run, output))
+                    self._on_event({**verdict, "event": "verdict", **common})
+                self._on_event({"event": "exit", "code": code, **common})
+            self._exits.put(ProcessExit(task.trial, code, run, output))
         except Exception as error:  # the gate waits for a result, whatever went wrong
             reason = f"the trial returned no result: {error}"
-            self._over.put(ProcessExit(task.trial, -signal.SIGKILL, "", reason))  # treat it as killed
+            self._exits.put(ProcessExit(task.trial, -signal.SIGKILL, "", reason))  # treat it as killed
 
     def _exchange(self, stream: ExecStream, trial: str) -> bytes:
         """Send a trial and return its result archive. Raises NetworkError or OSError on disconnect."""
@@ -298,8 +301,8 @@ class PodPool(TrialProcesses):
                 writer.write(trial.encode() + b"\n")
                 writer.flush()
                 while True:
-                    if stops_sent < self._asked:
-                        stops_sent = self._asked
+                    if stops_sent < self._stop_requests:
+                        stops_sent = self._stop_requests
                         writer.write(b"end\n")
                         writer.flush()
                     if select.select([reader], [], [], POLL_INTERVAL_S)[0]:

@@ -358,7 +358,7 @@ class _Reader:
         file = _path(self._folder, item.file)
         written = _raw_scenario(file)
         network = item.network or ("" if "network" in written else self._fields.network)
-        there = self._network or (_path(self._folder, network) if network else "")
+        network_path = self._network or (_path(self._folder, network) if network else "")
         words = {name: self._format_argument(value, (*loc, "set", name)) for name, value in item.set.items()}
         known = written.get("parameters")
         known = known if isinstance(known, dict) else {}
@@ -368,13 +368,13 @@ class _Reader:
             Path(file),
             params=params,
             sets=[f"{n}={v}" for n, v in sets.items()],
-            network=there or None,
+            network=network_path or None,
             file=file,
             survey=self._survey,
             allow_exec=self._allow_exec,
         )
         self._report.told += loaded.told
-        if loaded.problems and words and load(Path(file), network=there or None, file=file).scenario:
+        if loaded.problems and words and load(Path(file), network=network_path or None, file=file).scenario:
             self._report.add((*loc, "set"), f"{item.file}: {loaded.problems[0].message}")
             return None
         for found in loaded.problems:
@@ -389,7 +389,7 @@ class _Reader:
             item.name or scenario.name,
             file,
             item.times,
-            there,
+            network_path,
             params,
             sets,
             shares=shared_network(scenario.network),

@@ -13,17 +13,17 @@ class AlertDeduplicator:
     """
 
     def __init__(self, heard: EventCallback) -> None:
-        self._heard = heard
-        self._unwell = self._steady = False
-        self._held: list[Event] = []
+        self._on_event = heard
+        self._unhealthy = self._steady = False
+        self._deferred: list[Event] = []
 
     def __call__(self, event: Event) -> None:
         """Process an event of the current trial, whose last event is ``exit``."""
         self._steady |= event["event"] == "steady"
-        self._held.append(event)
-        if self._steady or not self._unwell:
-            for one in self._held:
-                self._heard(one)
-            self._held = []
+        self._deferred.append(event)
+        if self._steady or not self._unhealthy:
+            for one in self._deferred:
+                self._on_event(one)
+            self._deferred = []
         if event["event"] == "exit":
-            self._unwell, self._steady, self._held = not self._steady, False, []
+            self._unhealthy, self._steady, self._deferred = not self._steady, False, []

@@ -94,10 +94,10 @@ def error_budget(text: str) -> ErrorBudget:
                 f"error budget '{text}' is exhausted before the first trial: write '1 in {window}'"
             )
         return ErrorBudget(window_s, violated=int(much))
-    unwell_s = parse_seconds(much)
-    if unwell_s > window_s:
+    unhealthy_s = parse_seconds(much)
+    if unhealthy_s > window_s:
         raise ValueError(f"error budget '{text}' can never be exhausted: {window} is shorter than {much}")
-    return ErrorBudget(window_s, unwell_s=unwell_s)
+    return ErrorBudget(window_s, unwell_s=unhealthy_s)
 
 
 def retention(texts: Sequence[str]) -> Retention:

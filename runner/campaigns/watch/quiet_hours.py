@@ -38,9 +38,9 @@ class QuietHours:
 
     def is_quiet(self, moment: datetime) -> bool:
         """Return whether fault injection is forbidden at this time."""
-        there = moment.astimezone(self.zone)
-        minute = there.hour * 60 + there.minute
-        return there.weekday() not in self.days or any(
+        local_time = moment.astimezone(self.zone)
+        minute = local_time.hour * 60 + local_time.minute
+        return local_time.weekday() not in self.days or any(
             a <= minute < b if a < b else minute >= a or minute < b for a, b in self.hours
         )
 

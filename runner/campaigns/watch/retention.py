@@ -97,14 +97,14 @@ def stored(trials: Path, past: Collection[HistoryEntry]) -> list[StoredRun]:
 
 def apply_retention(trials: Path, past: Collection[HistoryEntry], kept: Retention, now: datetime) -> None:
     """Compress journals as needed, then prune runs that still exceed the limits. Raises OSError."""
-    there = {s.run: s for s in stored(trials, past)}
+    stored_runs = {s.run: s for s in stored(trials, past)}
     try:
-        while run := kept.to_pack(there.values(), shutil.disk_usage(trials).free):
+        while run := kept.to_pack(stored_runs.values(), shutil.disk_usage(trials).free):
             compress(RunDirectory(trials / run).journal)
-            there[run] = replace(there[run], size=_droppable_size(trials / run), is_packed=True)
+            stored_runs[run] = replace(stored_runs[run], size=_droppable_size(trials / run), is_packed=True)
     finally:  # compression itself fails on a full disk
-        for run in kept.to_drop(there.values(), now):
-            drop(trials / run, with_verdict=there[run].is_idle)
+        for run in kept.to_drop(stored_runs.values(), now):
+            drop(trials / run, with_verdict=stored_runs[run].is_idle)
 
 
 def drop(folder: Path, *, with_verdict: bool = False) -> None:

@@ -61,8 +61,8 @@ class WatchScheduler:
         options: RunOptions | None = None,
     ) -> None:
         self._series, self._history, self._pace = {s.name: s for s in series}, history, pace
-        self._budgets, self._kept, self._limits = budgets, kept, limits or {}
-        self._words, self._told, self._note, self._waits = list(words), told, note, waits
+        self._budgets, self._retention, self._limits = budgets, kept, limits or {}
+        self._arguments, self._on_trial, self._note, self._waits = list(words), told, note, waits
         self._now, self._trials, self._options = now, trials, options or RunOptions()
         self._inputs: dict[str, trial_identity.Identity] = {}
         self.spent = ""
@@ -76,7 +76,7 @@ class WatchScheduler:
         """Resume from the history, and run until a budget is exhausted or another stop condition is met."""
         with locked(self._history.path, self._note) as lock, self._trials() as processes:
             processes.inherited = (lock,)
-            pool = TrialPool(processes, words=self._words, note=self._note)
+            pool = TrialPool(processes, words=self._arguments, note=self._note)
             self._recover()
             while not (processes.stopped or self.ended_by):
                 self._apply_retention()
@@ -140,9 +140,9 @@ class WatchScheduler:
         return tuple(trial_identity.differences(before, now))
 
     def _wait(self, until: datetime, processes: TrialProcesses) -> None:
-        there = until.astimezone(self._pace.quiet.zone)
+        local_time = until.astimezone(self._pace.quiet.zone)
         if (until - self._now()).total_seconds() > HEALTH_CHECK_INTERVAL_S:
-            self._note(f"the next trial begins at {there:%a %H:%M %Z}")
+            self._note(f"the next trial begins at {local_time:%a %H:%M %Z}")
         while not processes.stopped and (left := (until - self._now()).total_seconds()) > 0:
             processes.wait(min(left, SIGNAL_POLL_S))
 
@@ -181,18 +181,18 @@ class WatchScheduler:
         self._record_trial(HistoryEntry(began, ended, result))
 
     def _record_trial(self, one: HistoryEntry) -> None:
-        was_unwell = bool(self._history.past) and self._history.past[-1].result.unwell
+        was_unhealthy = bool(self._history.past) and self._history.past[-1].result.unwell
         one = replace(one, changes=self._changes(one.result))
         self._history.add(one)
-        self._told(one)
-        if one.result.unwell and not was_unwell:
+        self._on_trial(one)
+        if one.result.unwell and not was_unhealthy:
             spared = ", so no fault was injected" if one.result.run else ""
             self._note(f"the network failed its health check{spared}: {_first_reason(one.result)}")
             self._note(
                 f"repeating the health check every "
                 f"{format_time(min(self._pace.every_s, HEALTH_CHECK_INTERVAL_S))}"
             )
-        elif was_unwell and not one.result.unwell:
+        elif was_unhealthy and not one.result.unwell:
             self._note("the network is healthy again; resuming trials")
 
     def _refuse_full_disk(self) -> None:
@@ -203,7 +203,7 @@ class WatchScheduler:
     def _apply_retention(self) -> None:
         """Apply the retention policy to old trials."""
         try:
-            apply_retention(self._history.trials, self._history.past, self._kept, self._now())
+            apply_retention(self._history.trials, self._history.past, self._retention, self._now())
         except OSError as error:
             self._note(f"{error.filename}: old trials could not be compressed or deleted: {error.strerror}")
 

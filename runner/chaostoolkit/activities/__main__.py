@@ -50,18 +50,18 @@ class _Pending:
 class ActivityServer:
     """Reads requests from descriptor ``asks`` and responds on ``tells``; both are private to it."""
 
-    def __init__(self, asks: int, tells: int, world: chaoslib_adapter.ActivityContext) -> None:
-        self._asks, self._tells = asks, tells
+    def __init__(self, asks: int, response_fd: int, world: chaoslib_adapter.ActivityContext) -> None:
+        self._request_fd, self._response_fd = asks, response_fd
         self._life, self._lives = os.pipe()
         """A liveness pipe: every guard sees EOF on it when this process exits for any reason."""
         self._pending: dict[int, _Pending] = {}
         self._guards: set[int] = set()
-        self._kept: set[int] = set()
+        self._rollback_pids: set[int] = set()
         """PIDs started by rollbacks, which are left running."""
         self._copies: dict[tuple[str, ...], ForkServer] = {}
         """The fork servers, keyed by their preloaded modules."""
         self._world = world
-        self._held: list[Message] | None = None
+        self._queued: list[Message] | None = None
         """Requests queued while the configuration is loading."""
 
     def serve(self) -> None:
@@ -74,8 +74,8 @@ class ActivityServer:
                     self._read_fork_server(modules, one)
             for descriptor in ready & set(self._pending):
                 self._read_response(descriptor)
-            if self._asks in ready:
-                data = os.read(self._asks, _CHUNK)
+            if self._request_fd in ready:
+                data = os.read(self._request_fd, _CHUNK)
                 if not data:
                     break
                 *lines, rest = (rest + data).split(b"\n")
@@ -88,14 +88,14 @@ class ActivityServer:
                 with suppress(ProcessLookupError):
                     os.kill(one.pid, signal.SIGKILL)
         until = time.monotonic() + 2 * GONE_WITHIN_S
-        kept = frozenset(self._kept)
+        kept = frozenset(self._rollback_pids)
         while reap()[1] and descendants(os.getpid(), kept) and time.monotonic() < until:
             time.sleep(0.005)
         kill_and_reap(GONE_WITHIN_S, kept)
 
     def _wait(self) -> set[int]:
         poll = select.poll()
-        for descriptor in (self._asks, *self._pending, *(c.tells for c in self._copies.values())):
+        for descriptor in (self._request_fd, *self._pending, *(c.tells for c in self._copies.values())):
             poll.register(descriptor, select.POLLIN)
         ready = {found for found, _ in poll.poll(1000 * WAKE_S if self._pending or self._copies else None)}
         for pid in self._supervisor_pids():
@@ -108,8 +108,8 @@ class ActivityServer:
         return frozenset(self._guards | {one.pid for one in self._copies.values()})
 
     def _dispatch(self, message: Message) -> None:
-        if self._held is not None:
-            self._held.append(message)
+        if self._queued is not None:
+            self._queued.append(message)
             return
         known = {"open": self._open, "check": self._check, "run": self._run, "end": self._end}
         known[message["do"]](message)
@@ -123,7 +123,7 @@ class ActivityServer:
 
     def _open(self, message: Message) -> None:
         def over(answer: Mapping[str, Any]) -> None:
-            held, self._held = self._held or [], None
+            held, self._queued = self._queued or [], None
             self._respond(message, problem=answer.get("why", ""), about=answer.get("about", ""))
             for one in held:
                 self._dispatch(one)
@@ -160,7 +160,7 @@ class ActivityServer:
         except ActivityError as error:
             over({"why": str(error), "about": ALL})
         else:
-            self._held = []
+            self._queued = []
             self._start(Task(CONFIGURATION, lambda: chaoslib_adapter.load(message), OPEN_WITHIN_S), loaded)
 
     def _check(self, message: Message) -> None:
@@ -204,7 +204,7 @@ class ActivityServer:
             return
 
         def over(answer: dict[str, Any]) -> None:
-            self._kept.update(answer.pop("kept", ()))
+            self._rollback_pids.update(answer.pop("kept", ()))
             self._respond(message, **{**_NOTHING, **answer})
 
         task = Task(
@@ -220,7 +220,7 @@ class ActivityServer:
 
     def _start(self, task: Task, then: ResultCallback) -> None:
         copies = (d for one in self._copies.values() for d in (one.asks, one.tells))
-        guarded = start(task, self._life, (self._lives, self._asks, self._tells, *copies))
+        guarded = start(task, self._life, (self._lives, self._request_fd, self._response_fd, *copies))
         self._guards.add(guarded.pid)
         self._pending[guarded.answer] = _Pending(then, guarded.stop)
 
@@ -239,14 +239,14 @@ class ActivityServer:
             pending.then(json.loads(pending.told))
             return
         kill_descendants(
-            self._supervisor_pids() | self._kept
+            self._supervisor_pids() | self._rollback_pids
         )  # the dead guard's children were reparented here
         pending.then(_killed())
 
     def _respond(self, message: Message, **fields: Any) -> None:
         data = json.dumps({"id": message["id"], **fields}).encode() + b"\n"
         while data:
-            data = data[os.write(self._tells, data) :]
+            data = data[os.write(self._response_fd, data) :]
 
 
 def _killed() -> dict[str, Any]:

@@ -115,10 +115,10 @@ def find_program(provider: Mapping[str, Any]) -> None:
     path = provider.get("path")
     if provider.get("type") != "process" or not isinstance(path, str) or shutil.which(path):
         return
-    there = os.path.isfile(path)
-    if there and os.path.dirname(path):
+    exists = os.path.isfile(path)
+    if exists and os.path.dirname(path):
         raise ActivityError(f"'{path}' in {os.getcwd()} is not executable: run chmod +x")
-    if there:
+    if exists:
         raise ActivityError(
             f"'{path}' cannot be found on the PATH: write './{path}' for the file in {os.getcwd()}"
         )

@@ -51,7 +51,7 @@ class ForkServer:
     tells: int
     ready: bool = False
     owed: set[Any] = field(default_factory=set)
-    _rest: bytes = b""
+    _partial_line: bytes = b""
 
     def ask(self, message: Any) -> None:
         """Forward an activity request to the fork server."""
@@ -67,7 +67,7 @@ class ForkServer:
             os.close(self.tells)
             os.close(self.asks)
             return None
-        *lines, self._rest = (self._rest + data).split(b"\n")
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         self.ready = True
         answers = [json.loads(line) for line in lines if line]
         self.owed -= {answer["id"] for answer in answers}

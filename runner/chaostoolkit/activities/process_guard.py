@@ -114,8 +114,8 @@ def start(task: Task, life: int, close: tuple[int, ...]) -> RunningTask:
 
 class _Guard:
     def __init__(self, task: Task, life: int, answers: int, stops: int) -> None:
-        self._task, self._life, self._answers, self._stops = task, life, answers, stops
-        self._answer = b""
+        self._task, self._life, self._responses, self._stops = task, life, answers, stops
+        self._result = b""
         self._printed = _OutputLogger(task)
 
     def supervise(self) -> None:
@@ -137,12 +137,12 @@ class _Guard:
         elif not stays:
             self._end(child)
         answer |= {"from": since, "to": time.monotonic()}
-        with suppress(BrokenPipeError), open(self._answers, "w") as out:
+        with suppress(BrokenPipeError), open(self._responses, "w") as out:
             out.write(json.dumps(answer))
         if stays:
             self._linger()
             self._end(child)
-        while self._read in self._poll(0):
+        while self._output_fd in self._poll(0):
             pass
         self._printed.finish()
 
@@ -151,17 +151,17 @@ class _Guard:
         output_read, output_write = os.pipe()
         child = os.fork()
         if child == 0:
-            for descriptor in (result_read, output_read, self._life, self._answers, self._stops):
+            for descriptor in (result_read, output_read, self._life, self._responses, self._stops):
                 os.close(descriptor)
             _work(self._task, result_write, output_write)
         os.close(result_write)
         os.close(output_write)
-        self._told, self._read = result_read, output_read
+        self._result_fd, self._output_fd = result_read, output_read
         return child
 
     def _wait(self, child: int, ended: int, until: float) -> Response:
         """Return the worker's response, or report a timeout, cancellation, crash or memory limit."""
-        while not self._answer.endswith(b"\n"):
+        while not self._result.endswith(b"\n"):
             left_s = until - time.monotonic()
             if left_s <= 0:
                 return {
@@ -171,30 +171,30 @@ class _Guard:
             ready = self._poll(min(left_s, MEMORY_POLL_S), ended, self._stops)
             if {self._life, self._stops} & ready:
                 return {"status": "unfinished", "why": "it was cancelled"}
-            if ended in ready and self._told not in ready:
+            if ended in ready and self._result_fd not in ready:
                 return {"status": "failed", "why": f"{_describe_exit(child)} before returning a result"}
             if _memory_mb(child) > MEMORY_MB:
                 why = f"its process used more than {MEMORY_MB} MB of memory and was killed"
                 return {"status": "failed", "why": why}
-        found: Response = json.loads(self._answer)
+        found: Response = json.loads(self._result)
         return found
 
     def _poll(self, within_s: float, *more: int) -> set[int]:
         """Poll and read the response and output pipes; return the ready descriptors."""
         poll = select.poll()
-        for descriptor in (self._life, *more, *(d for d in (self._told, self._read) if d >= 0)):
+        for descriptor in (self._life, *more, *(d for d in (self._result_fd, self._output_fd) if d >= 0)):
             poll.register(descriptor, select.POLLIN)
         ready = {found for found, _ in poll.poll(math.ceil(within_s * 1000))}
-        if self._told in ready:
-            more_told = os.read(self._told, _CHUNK)
-            self._answer += more_told
-            if not more_told:
-                self._told = -1
-        if self._read in ready:
-            printed = os.read(self._read, _CHUNK)
+        if self._result_fd in ready:
+            result_chunk = os.read(self._result_fd, _CHUNK)
+            self._result += result_chunk
+            if not result_chunk:
+                self._result_fd = -1
+        if self._output_fd in ready:
+            printed = os.read(self._output_fd, _CHUNK)
             self._printed.take(printed)
             if not printed:
-                self._read = -1
+                self._output_fd = -1
         return ready
 
     def _linger(self) -> None:
@@ -224,7 +224,7 @@ def _memory_mb(pid: int) -> float:
     return 0.0
 
 
-def _work(task: Task, tells: int, prints: int) -> NoReturn:
+def _work(task: Task, response_fd: int, prints: int) -> NoReturn:
     """Run the task in a new session, write its response, and exit."""
     os.setsid()
     own = os.getpid()
@@ -247,7 +247,7 @@ def _work(task: Task, tells: int, prints: int) -> NoReturn:
         with suppress(Exception):
             stream.flush()
     if os.getpid() == own:  # if the task forked, only the original process responds
-        with suppress(OSError), open(tells, "w") as out:
+        with suppress(OSError), open(response_fd, "w") as out:
             out.write(answer + "\n")
     os._exit(0)
 

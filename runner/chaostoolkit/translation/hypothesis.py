@@ -59,7 +59,7 @@ class Hypothesis:
         called = raw.get("name") if isinstance(raw, Mapping) else None
         what = f"probe '{called}'" if called else f"probe {number} of the hypothesis"
         if func := seatrial_activities.func_of(raw):
-            self._own(func, raw, what)
+            self._seatrial_probe(func, raw, what)
             return
         if isinstance(raw, Mapping):
             for key in ("pauses", "background"):
@@ -94,7 +94,7 @@ class Hypothesis:
             return 0.0
         return total if 0 < total < inf else 0.0
 
-    def _own(self, func: str, raw: Mapping[str, Any], what: str) -> None:
+    def _seatrial_probe(self, func: str, raw: Mapping[str, Any], what: str) -> None:
         if func == "probes.proved":
             return  # every run checks this anyway
         if func != "probes.expect":

@@ -52,7 +52,7 @@ class Method:
             return
         before, after, pauses = _pauses(raw.get("pauses"))
         if func := seatrial_activities.func_of(raw):
-            self._own(func, raw, what, before, after)
+            self._seatrial_action(func, raw, what, before, after)
             return
         plain = {k: v for k, v in raw.items() if k not in ("background", "pauses")}
         kept = third_party.supported_fields({**plain, **pauses}, Activity, what, self.left_out)
@@ -68,7 +68,9 @@ class Method:
         if raw.get("background") is not True:
             self.anchor, self.pause_s = f"end of {name}", after
 
-    def _own(self, func: str, raw: Mapping[str, Any], what: str, before: float, after: float) -> None:
+    def _seatrial_action(
+        self, func: str, raw: Mapping[str, Any], what: str, before: float, after: float
+    ) -> None:
         """Convert a Seatrial action. It returns once active, so its start anchors the next step."""
         kind = func.removeprefix("actions.")
         try:

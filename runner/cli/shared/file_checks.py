@@ -37,12 +37,14 @@ def check_files(
             problems += sweep_problems(
                 file, scenario.sweep, network, inputs.parse_pairs("--param", param), sets
             )
-    warnings = [{"file": file, "text": text} for file, (_, told) in planned.items() for text in told]
+    warnings = [
+        {"file": file, "text": text} for file, (_, file_warnings) in planned.items() for text in file_warnings
+    ]
     good = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
     for file in gates:
-        found, told, size = _check_gate(file)
+        found, file_warnings, size = _check_gate(file)
         problems += found
-        warnings += [{"file": str(file), "text": text} for text in told]
+        warnings += [{"file": str(file), "text": text} for text in file_warnings]
         good.update({str(file): size} if size else {})
     if json:
         rows = [asdict(p) for p in problems]

@@ -52,11 +52,11 @@ def _with_status_events(scenario: Scenario, show: Listener) -> Listener:
 def _lines(color: bool) -> Listener:
     narrator, paint = ProgressReporter(), console.paint(sys.stderr, wanted=color)
 
-    def tell(event: Mapping[str, Any]) -> None:
+    def print_event(event: Mapping[str, Any]) -> None:
         for line in narrator.feed(event):
             console.note(line.show(paint))
 
-    return tell
+    return print_event
 
 
 def _guarded(show: Listener) -> Listener:

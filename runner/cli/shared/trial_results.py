@@ -100,10 +100,10 @@ def _report(done: list[TrialResult], options: TrialOptions) -> None:
         ),
         end="",
     )
-    told = " ".join(map(str, only.verdict.get("reasons", ())))
+    reasons = " ".join(map(str, only.verdict.get("reasons", ())))
     if (
         only.message
-        and only.message not in told
+        and only.message not in reasons
         and only.exit_code in (exit_codes.ABORTED, exit_codes.NOT_HEALED)
     ):
         console.note(f"seatrial: {clean(only.message)}")

@@ -66,7 +66,7 @@ class TimelineRequests:
         """Return the handlers by request name."""
         return {
             "inject": self._inject,
-            "begun": self._begun,
+            "begun": self._reply_when_active,
             "await": self._await,
             "heal": self._heal,
             "withdraw": self._withdraw,
@@ -116,7 +116,7 @@ class TimelineRequests:
         live.scheduler.send_ahead()
         reply(_injection_reply(grown, steps[0]["name"]))
 
-    def _begun(self, message: Mapping[str, Any], reply: Reply) -> None:
+    def _reply_when_active(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Reply with a step's targets and times once it is active."""
         live, name, over = self._live, str(message.get("step")), self._live.over
 

@@ -68,7 +68,7 @@ def shared_heights(chains: Sequence[NodeChain]) -> list[int]:
 class _NodeAudit:
     def __init__(self, chain: NodeChain, shared: Sequence[int], silence: str) -> None:
         assert chain.lookup is not None
-        self._fact, self._question, self._slots = chain.fact, chain.lookup.question, chain.slots.fresh_copy()
+        self._fact, self._query, self._slots = chain.fact, chain.lookup.question, chain.slots.fresh_copy()
         wanted = dict.fromkeys([*shared[:1], *chain.anchors.heights()[::-1], *shared[1:]])
         self._heights = [h for h in wanted if chain.reached is not None and h <= chain.reached]
         self._queue = list(self._heights)
@@ -84,10 +84,10 @@ class _NodeAudit:
         return self._queue.pop(0) if control is None and self._queue else control
 
     def request(self, requests: Mapping[str, Mapping[str, Any]], height: int) -> dict[str, Any]:
-        return at_height(requests[self._question.key], self._question.height(height))
+        return at_height(requests[self._query.key], self._query.height(height))
 
     def add_response(self, height: int, response: Mapping[str, Any]) -> None:
-        key, query, status = self._question.key, QueryState(self._question, patience=1), response["status"]
+        key, query, status = self._query.key, QueryState(self._query, patience=1), response["status"]
         outcome = 200 <= status < 300 or (f"status {status}" if status else response.get("why", ""))
         sample = {
             "answers": {key: outcome},

@@ -28,7 +28,7 @@ class CommonHeights:
     def __init__(self) -> None:
         self._heights: deque[int] = deque(maxlen=MAX_COMMON_HEIGHTS)
         self._turn = 0
-        self._stood: dict[str, int] = {}
+        self._previous_tips: dict[str, int] = {}
         """Node → its previous tip height."""
         self._left: dict[str, int] = {}
         """Node → the height to query again."""
@@ -52,10 +52,10 @@ class CommonHeights:
         for node, tip in tips.items():
             if node in busy:
                 continue
-            if (before := self._stood.get(node, tip)) != tip:
+            if (before := self._previous_tips.get(node, tip)) != tip:
                 # The oldest former tip: a later one may already be on the new chain.
                 self._left[node] = min(before, tip, self._left.get(node, tip))
-            self._stood[node] = tip
+            self._previous_tips[node] = tip
             open_ = [h for h in self._heights if h <= tip and h not in told.get(node, ())]
             if node in self._left and (not open_ or self._turn % 2 == 0):
                 out[node] = self._left.pop(node)

@@ -100,8 +100,8 @@ class QueryState:
             self.response = "error" if outcome.startswith("status") else "none"
         if self._absent and not self.facts:
             self.facts = before[2]  # an empty slot leaves the latest block in place
-        is_news = self.dated or bool(self.fresh) or self.asked is not None
-        return is_news or before != (self.answers, self.why, self.facts, self.dated)
+        is_new = self.dated or bool(self.fresh) or self.asked is not None
+        return is_new or before != (self.answers, self.why, self.facts, self.dated)
 
     @property
     def failed(self) -> bool:
@@ -234,8 +234,12 @@ def initial_states(questions: Sequence[NodeQuery], round_s: float) -> list[Query
     out = []
     for one in questions:
         interval = max(1, round(one.every_s / round_s))
-        patience = MAX_MISSED_POLLS * interval + math.ceil((one.timeout_s or 0.0) / round_s)
-        out.append(QueryState(one, patience, always_dated=one.every_s > round_s or one.timeout_s is not None))
+        max_missed_rounds = MAX_MISSED_POLLS * interval + math.ceil((one.timeout_s or 0.0) / round_s)
+        out.append(
+            QueryState(
+                one, max_missed_rounds, always_dated=one.every_s > round_s or one.timeout_s is not None
+            )
+        )
     return out
 
 

@@ -107,10 +107,10 @@ class NodeRecord:
             chain.restarted(at)
         return at
 
-    def _expire_logs(self, alive: bool | None, born: float | None) -> None:
+    def _expire_logs(self, alive: bool | None, started_at: float | None) -> None:
         for one in self.queries:
-            if one.question.ask.log is not None and (not alive or born):
-                one.forget(before=born or math.inf)
+            if one.question.ask.log is not None and (not alive or started_at):
+                one.forget(before=started_at or math.inf)
 
     def _changed_facts(self, facts: dict[str, Any], key: bool) -> dict[str, Any]:
         """Return the facts that changed; None for one that is no longer reported."""

@@ -49,9 +49,9 @@ class Observation:
         self._scenario, self._names = scenario, names
         self._helpers = [name for group in scenario.network.groups if group.helper for name in group.members]
         self._folder = Path(scenario.folder)
-        self._asked = queries.build_queries(scenario, names)
-        self._round_s = queries.sampling_interval_s(self._asked)
-        self._sampler = Sampler(names, self._asked)
+        self._queries = queries.build_queries(scenario, names)
+        self._round_s = queries.sampling_interval_s(self._queries)
+        self._sampler = Sampler(names, self._queries)
         self._schedule = HeightSchedule(self._sampler.records)
         self._sampled = 0.0
         self._watched = _watched(scenario)
@@ -60,8 +60,8 @@ class Observation:
         self._starts: dict[str, float] = {}
         self._ends: dict[str, float] = {}
         """The starts and ends that no sample has passed yet."""
-        self._begun = False
-        every = [one for of in self._asked.values() for one in of]
+        self._started = False
+        every = [one for of in self._queries.values() for one in of]
         self._sent: list[dict[str, Any]] = []
         self._templates: list[dict[str, Any]] = []
         """The entries of ``_sent`` that take facts as parameters."""
@@ -77,7 +77,7 @@ class Observation:
 
     def check(self) -> list[str]:
         """Return a problem for each unset environment variable and each unusable gRPC query."""
-        specs = [query.ask for queries in self._asked.values() for query in queries]
+        specs = [query.ask for queries in self._queries.values() for query in queries]
         step_problems = grpc_problems(step_queries(self._scenario), self._folder, "request")
         return list(
             dict.fromkeys([*missing_variables(specs), *grpc_problems(specs, self._folder), *step_problems])
@@ -85,10 +85,10 @@ class Observation:
 
     def begin(self, driver: Driver, *, swept: bool) -> None:
         """Start observing, or restart after nodes have moved. Raises LinkError, NetworkError."""
-        if not self._begun:
+        if not self._started:
             self._substitute_variables(driver)
         self._sent = self._entries(driver)
-        keys = {one.key for of in self._asked.values() for one in of if one.parameters}
+        keys = {one.key for of in self._queries.values() for one in of if one.parameters}
         self._templates = [entry for entry in self._sent if entry["key"] in keys]
         self._bound = self._bind_facts()
         driver.link.request(
@@ -119,13 +119,13 @@ class Observation:
     def _substitute_variables(self, driver: Driver) -> None:
         """Rebuild the queries with each node's variables substituted in its fact paths."""
         try:
-            self._asked = queries.build_queries(
+            self._queries = queries.build_queries(
                 self._scenario, self._names, node_substitutions(driver), self._watched
             )
         except command_variables.UnknownVariable as error:
             raise NetworkError(f"'observe': {error}") from None
         udp = UdpEdges(self._names, self._scenario.network.udp, self._helpers)
-        self._sampler, self._begun = Sampler(self._names, self._asked, self._watched, udp), True
+        self._sampler, self._started = Sampler(self._names, self._queries, self._watched, udp), True
         self._schedule = HeightSchedule(self._sampler.records)
 
     def _entries(self, driver: Driver) -> list[dict[str, Any]]:
@@ -135,7 +135,7 @@ class Observation:
         putters = node_substitutions(driver)
         for node in driver.nodes:
             put = putters[node.name]
-            for one in (one for one in self._asked[node.name] if one.is_polled):
+            for one in (one for one in self._queries[node.name] if one.is_polled):
                 try:
                     made = queries.fetch_entry(one, self._round_s, self._folder, node.address, put)
                 except CredentialUnavailable as why:
@@ -202,7 +202,7 @@ class Observation:
     def queries_of(self, node: str) -> list[tuple[queries.NodeQuery, Mapping[str, Any] | None]]:
         """Return a node's regular queries with their ``fetch`` entries; None for one that sends nothing."""
         entries = self._requests()
-        return [(query, entries.get(query.key)) for query in self._asked[node] if not query.on_demand]
+        return [(query, entries.get(query.key)) for query in self._queries[node] if not query.on_demand]
 
     def credential_problem(self, query: queries.NodeQuery) -> str:
         """Return why a query is sent without its credentials, or an empty string."""
@@ -270,7 +270,7 @@ def node_substitutions(driver: Driver, kept: Iterable[str] = ("height", "fact"))
     """Return each node's variable substitution function; variables in ``kept`` are left intact."""
     data_of: Any = getattr(driver, "data_of", lambda name: None)
     saved_of: Any = getattr(driver, "saved", lambda name: {})  # only drivers that support set-up
-    everyone = {
+    all_nodes = {
         node.name: command_variables.node_variables(
             node,
             run="",
@@ -281,6 +281,6 @@ def node_substitutions(driver: Driver, kept: Iterable[str] = ("height", "fact"))
         for node in driver.nodes
     }
     return {
-        name: partial(command_variables.substitute, values=own, others=everyone)
-        for name, own in everyone.items()
+        name: partial(command_variables.substitute, values=own, others=all_nodes)
+        for name, own in all_nodes.items()
     }

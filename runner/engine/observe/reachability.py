@@ -98,7 +98,7 @@ class ReachabilityMonitor:
         self._measurements = Measurements(link, clock, names, seed, write)
         self._watched: list[Pair] = []
         self._probed: list[Probe] = []
-        self._patience: dict[str, Any] | None = None
+        self._tolerances: dict[str, Any] | None = None
         self._model = NetworkModel(names)
         self._silent: list[Pair | Probe] = []
         self._is_slow = False
@@ -127,7 +127,7 @@ class ReachabilityMonitor:
         tolerances = link_tolerances([healthy_model(plan, 0.0), *models], self._names)
         unchanged = set(pairs) <= set(self._watched) and (probes, tolerances) == (
             self._probed,
-            self._patience,
+            self._tolerances,
         )
         if unchanged and not anew:
             return
@@ -135,7 +135,7 @@ class ReachabilityMonitor:
         rows = [list(p) for p in all_pairs]
         ports: dict[str, Any] = {"ports": [list(p) for p in probes]} if probes else {}
         self._link.request("watch", eye=True, pairs=rows, hz=20, patience=tolerances, within_s=20, **ports)
-        self._watched, self._probed, self._patience = all_pairs, probes, tolerances
+        self._watched, self._probed, self._tolerances = all_pairs, probes, tolerances
         self._is_slow = False
         self._expect_silence(resend=anew)
 
@@ -153,7 +153,7 @@ class ReachabilityMonitor:
         If a link is lossy at any time in the plan, only a long run of lost heartbeats is reported. A shorter
         cut of that link would otherwise look as if packets had passed.
         """
-        if self._patience is None:
+        if self._tolerances is None:
             return
         model = self._model
         cut: list[Pair | Probe] = [pair for pair in self._watched if model.is_cut(*pair)]

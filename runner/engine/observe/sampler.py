@@ -134,15 +134,15 @@ class Sampler:
 
     def _process_starts(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
         """Return the changed process start times. They also reveal restarts by a node's own supervisor."""
-        born: dict[str, float | None] = {}
+        start_times: dict[str, float | None] = {}
         for name, at in (sample.get("born") or {}).items():
-            since = born[name] = None if at is None else round(t - (sample["at"] - at), 2)
+            since = start_times[name] = None if at is None else round(t - (sample["at"] - at), 2)
             if since is not None and name in self._born:
                 self.restarted(name, since)
             elif since is not None:
                 self._restarts[name] = since
-        self._born.update(born)
-        return born
+        self._born.update(start_times)
+        return start_times
 
     def _add_graphs(
         self,

@@ -135,8 +135,8 @@ class Analysis:
                 attempt.onset.period.name for attempt in sorted(attempts, key=_period_start)
             )
         }
-        if len(alike := set(by_period.values())) <= 1:
-            return [replace(spot, nodes=(alike.pop() if alike else None) or ())]
+        if len(distinct := set(by_period.values())) <= 1:
+            return [replace(spot, nodes=(distinct.pop() if distinct else None) or ())]
         return [
             CaughtDefect(defect, name) if nodes is None else replace(spot, period=name, nodes=nodes)
             for name, nodes in by_period.items()

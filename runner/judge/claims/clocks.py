@@ -202,7 +202,7 @@ class ClockMeasurement(Measurement):
 
     def __init__(self, schedule: Schedule) -> None:
         super().__init__(schedule)
-        self._wrong: frozenset[str] = frozenset()
+        self._skewed: frozenset[str] = frozenset()
         """The nodes whose clocks are currently skewed."""
 
     def begun(self, phase: Phase) -> None:
@@ -211,7 +211,7 @@ class ClockMeasurement(Measurement):
         The first is needed because nodes started in the phase do not report their clock offset.
         """
         wrong = frozenset(phase.change.model.on_nodes(ClockCondition))
-        right, self._wrong = self._wrong - wrong, wrong
+        right, self._skewed = self._skewed - wrong, wrong
         if right:
             self._run.look(phase.now_s + SETTLE_S, partial(self._measure, sorted(right)))
         for trial in phase.present:

@@ -58,8 +58,8 @@ class Heartbeats:
     def spans(self, through: bool) -> Iterator[tuple[float, float]]:
         """Yield the time ranges in which heartbeats passed (``through``) or were dropped."""
         last = (self.account.last_t, None)
-        for (since, fared), (until, _) in pairwise([*self.told, last]):
-            if fared is through:
+        for (since, passing), (until, _) in pairwise([*self.told, last]):
+            if passing is through:
                 yield since, until
 
     def passed(self, trial: str, start: float, end: float) -> Iterator[Evidence]:

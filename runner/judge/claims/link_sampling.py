@@ -107,11 +107,11 @@ def requests(
 
     Measurements that would take longer than the available time, ``room_s`` seconds, are omitted.
     """
-    alike: dict[tuple[str, float | None], list[Pair]] = {}
+    pairs_by_key: dict[tuple[str, float | None], list[Pair]] = {}
     for pair, condition in conditions.items():
-        alike.setdefault((host_of(pair[1]), condition.rate_bit_s), []).append(pair)
+        pairs_by_key.setdefault((host_of(pair[1]), condition.rate_bit_s), []).append(pair)
     found = []
-    for (_, rate), pairs in alike.items():
+    for (_, rate), pairs in pairs_by_key.items():
         late = max(conditions[p].delay_s + conditions[p].jitter_s for p in pairs)
         wait = WAIT_S + 2 * late
         room = room_s - late - (0.0 if rate is None else _trains_s(len(pairs), rate, late))

@@ -32,7 +32,7 @@ class PartitionTraffic:
         self._last: dict[Key, int] = {}
         self._moved: set[Key] = set()
         self._idle: set[Key] = set()
-        self._there: set[tuple[str, str]] = set()
+        self._connected_before: set[tuple[str, str]] = set()
         """The node pairs that had a connection in any sample before the last."""
         self._unix: set[tuple[str, str]] = set()
         self._together: set[tuple[str, str]] = set()
@@ -54,7 +54,7 @@ class PartitionTraffic:
         ``unix`` lists node pairs connected by a Unix socket, and ``together`` those that share a network
         namespace.
         """
-        self._there |= {(a, b) for a, b, _ in self._last}
+        self._connected_before |= {(a, b) for a, b, _ in self._last}
         self._unix |= {(a, b) for a, b in unix}
         self._together |= {(a, b) for a, b in together}
         now = {(a, b, str(key)): acked for a, b, key, acked in streams}
@@ -80,7 +80,7 @@ class PartitionTraffic:
         In a shared network namespace, a packet may use any local address. Only a stalled connection shows
         that the partition affects the nodes themselves.
         """
-        unseen = {(a, b) for a, b in self._together if not {(a, b), (b, a)} & self._there}
+        unseen = {(a, b) for a, b in self._together if not {(a, b), (b, a)} & self._connected_before}
         return [(a, b, UNIX) for a, b in sorted(self._unix)] + [
             (a, b, SHARED_NAMESPACE) for a, b in sorted(unseen - self._unix)
         ]

@@ -15,7 +15,7 @@ class LayerGraphs:
     """Resolves each peer list among the nodes of its layer, which may share addresses with other layers."""
 
     def __init__(self, roster: Roster, layers: Layers) -> None:
-        self._layers, self._whole = layers, ReportedGraphTracker(roster)
+        self._layers, self._all_layers = layers, ReportedGraphTracker(roster)
         self._trackers = [
             (ReportedGraphTracker(Roster(tuple(n for n in roster.nodes if n.name in nodes))), nodes)
             for nodes in layers.members.values()
@@ -24,7 +24,7 @@ class LayerGraphs:
 
     def add_addresses(self, node: str, addresses: Collection[str]) -> None:
         """Record the new addresses of a node that has moved."""
-        for tracker in (self._whole, *(tracker for tracker, nodes in self._trackers if node in nodes)):
+        for tracker in (self._all_layers, *(tracker for tracker, nodes in self._trackers if node in nodes)):
             tracker.add_addresses(node, addresses)
 
     def update(
@@ -32,7 +32,7 @@ class LayerGraphs:
     ) -> Mapping[str, ReportedGraph]:
         """Return the graphs of the sample at ``t``. ``facts`` names all facts that any node has reported."""
         if not self._trackers:
-            return self._whole.update(nodes, facts, t)
+            return self._all_layers.update(nodes, facts, t)
         lists = {list_fact(f.partition(":")[2]) for f in facts if f.startswith((PREFIX, ERROR_PREFIX))}
         layered = lists & self._layers.facts
         parts = [
@@ -40,7 +40,7 @@ class LayerGraphs:
             for tracker, members in self._trackers
         ]
         joined = {name: self._join(name, [part[name] for part in parts]) for name in parts[0]}
-        return {**self._whole.update(nodes, lists - layered, t), **joined}
+        return {**self._all_layers.update(nodes, lists - layered, t), **joined}
 
     def _join(self, name: str, parts: Sequence[ReportedGraph]) -> ReportedGraph:
         """Return the union of the layers' graphs: the same object for as long as they are unchanged."""

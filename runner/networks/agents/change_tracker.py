@@ -12,19 +12,19 @@ class ChangeTracker:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._asked: dict[int, frozenset[str]] = {}
+        self._recipients: dict[int, frozenset[str]] = {}
         """Generation → the hosts that received it."""
-        self._told: dict[tuple[Any, str], dict[str, Mapping[str, Any]]] = {}
+        self._confirmations: dict[tuple[Any, str], dict[str, Mapping[str, Any]]] = {}
 
     def record_sent(self, generation: int, hosts: Collection[str]) -> None:
         """Record which hosts receive this generation (numbered batch) of scheduled fault changes."""
-        self._asked[generation] = frozenset(hosts)
+        self._recipients[generation] = frozenset(hosts)
 
     def record_began(self, host: str, event: Mapping[str, Any]) -> None:
         """Record a host's confirmation (``began`` event) that it applied a fault change."""
         with self._lock:
             key = (event.get("generation"), str(event.get("key", "")))
-            self._told.setdefault(key, {})[host] = event
+            self._confirmations.setdefault(key, {})[host] = event
 
     def pop_confirmed(self, hosts: Set[str], away: Set[str]) -> list[dict[str, Any]]:
         """Pop the fault changes that all reachable hosts have confirmed, as one event each.
@@ -34,19 +34,21 @@ class ChangeTracker:
         with self._lock:
             ready = [
                 key
-                for key, by_host in self._told.items()
-                if by_host.keys() >= self._asked.get(key[0], hosts) - away
+                for key, by_host in self._confirmations.items()
+                if by_host.keys() >= self._recipients.get(key[0], hosts) - away
             ]
-            return [_merge_events(self._told.pop(key), several=len(hosts) > 1) for key in ready]
+            return [_merge_events(self._confirmations.pop(key), several=len(hosts) > 1) for key in ready]
 
 
-def _merge_events(told: Mapping[str, Mapping[str, Any]], *, several: bool) -> dict[str, Any]:
+def _merge_events(events_by_host: Mapping[str, Mapping[str, Any]], *, several: bool) -> dict[str, Any]:
     """Merge per-host events, spanning the earliest start to the latest completion."""
     return {
-        **list(told.values())[-1],
-        "asked": min(e["asked"] for e in told.values()),
-        "at": min(e["at"] for e in told.values()),
-        "done": max(e["done"] for e in told.values()),
-        "problems": [f"{h}: {p}" if several else p for h, e in told.items() for p in e.get("problems", ())],
-        "hosts": {h: {k: e[k] for k in ("at", "done", "raw")} for h, e in told.items()},
+        **list(events_by_host.values())[-1],
+        "asked": min(e["asked"] for e in events_by_host.values()),
+        "at": min(e["at"] for e in events_by_host.values()),
+        "done": max(e["done"] for e in events_by_host.values()),
+        "problems": [
+            f"{h}: {p}" if several else p for h, e in events_by_host.items() for p in e.get("problems", ())
+        ],
+        "hosts": {h: {k: e[k] for k in ("at", "done", "raw")} for h, e in events_by_host.items()},
     }

@@ -68,7 +68,7 @@ class Fleet:
         self._introducing = threading.Lock()
         self._moving = threading.RLock()
         """A lock that keeps nodes from changing hosts while desired states are split and sent."""
-        self._begun = ChangeTracker()
+        self._changes = ChangeTracker()
         self._samples: routing.SampleMerger | None = None
         self._heartbeats = Heartbeats()
         self._node_of: dict[str, str] = {}
@@ -109,7 +109,7 @@ class Fleet:
             if self._comparing is None:
                 self._comparing = threading.Thread(target=self._keep_comparing, name="clocks", daemon=True)
                 self._comparing.start()
-        self._tell_clock(host)
+        self._emit_clock(host)
 
     def place(self, nodes: Mapping[str, str]) -> None:
         """Set the node → host mapping, which must be in network order."""
@@ -204,7 +204,7 @@ class Fleet:
         """Return a node's host, or the first host if the node is unassigned."""
         return self._host_of.get(node) or next(iter(self._hosts))
 
-    def _host_asked(self, key: str) -> str:
+    def _host_of_query(self, key: str) -> str:
         """Return the host whose monitor process runs the query with this key."""
         return self.host_of(self._node_of.get(key, key))
 
@@ -289,7 +289,7 @@ class Fleet:
             self._node_of = {g.get("key") or g["node"]: g["node"] for g in fields.get("fetch") or ()}
         for host in self._hosts.values():
             host_fields = routing.request_for_host(
-                do, fields, host.name, self._host_asked if do in routing.BY_QUERY_KEY else self.host_of
+                do, fields, host.name, self._host_of_query if do in routing.BY_QUERY_KEY else self.host_of
             )
             if host_fields is not None:
                 requests[host.name] = host.prepare_request(do, host_fields, **options)
@@ -297,13 +297,13 @@ class Fleet:
             host = next(iter(self._hosts.values()))
             requests[host.name] = host.prepare_request(do, fields, **options)
         if do == "reconcile":
-            self._begun.record_sent(fields["generation"], requests)
+            self._changes.record_sent(fields["generation"], requests)
         replies, errors = self._ask(requests)
         only_unreachable = all(e.kind == "away" or host in self._given_up for host, e in errors.items())
         if errors and only_unreachable and replies and do in BEST_EFFORT_REQUESTS:
             if do == "reconcile":
-                self._begun.record_sent(fields["generation"], replies)
-                self._tell_begun()
+                self._changes.record_sent(fields["generation"], replies)
+                self._emit_began()
         elif errors:
             name, error = next(iter(errors.items()))
             text = f"{name}: {error}" if self.several else str(error)
@@ -355,8 +355,8 @@ class Fleet:
         timestamp = event.get("since" if name in ("beat", "port_beat") else "at")
         converted |= {"host": host.name, **({} if timestamp is None else {"raw": timestamp})}
         if name == "began":
-            self._begun.record_began(host.name, converted)
-            self._tell_begun()
+            self._changes.record_began(host.name, converted)
+            self._emit_began()
         elif name == "sample":
             converted = converted if self._grpc is None else self._grpc.decode(converted)
             with self._lock:
@@ -373,17 +373,17 @@ class Fleet:
                 self._introduce_again()
             self._on_event(converted)
 
-    def _take_beat(self, host: Host, event: Mapping[str, Any], told: dict[str, Any]) -> None:
+    def _take_beat(self, host: Host, event: Mapping[str, Any], fields: dict[str, Any]) -> None:
         """Handle a heartbeat event. A loss between hosts needs reports from both ends."""
         with self._lock:
             if event["event"] == "sending":
-                confirmed = self._heartbeats.sending(host.name, told["from"], told["at"])
+                confirmed = self._heartbeats.sending(host.name, fields["from"], fields["at"])
             elif (sender := self.host_of(event["pair"][0])) == host.name:
-                confirmed = [told]
+                confirmed = [fields]
             else:  # the timestamp is on the sending host's clock
                 if event["since"] is not None:
-                    told["since"] = self._hosts[sender].offset.to_runner(event["since"])
-                confirmed = self._heartbeats.beat(sender, told)
+                    fields["since"] = self._hosts[sender].offset.to_runner(event["since"])
+                confirmed = self._heartbeats.beat(sender, fields)
         for beat in confirmed:
             self._on_event(beat)
 
@@ -402,12 +402,12 @@ class Fleet:
         else:
             self._away.discard(host)
             self._introduce_again()
-        self._tell_begun()
+        self._emit_began()
         return tagged
 
-    def _tell_begun(self) -> None:
+    def _emit_began(self) -> None:
         """Emit ``began`` for each change that all reachable hosts have confirmed."""
-        for event in self._begun.pop_confirmed(self._hosts.keys(), self._away):
+        for event in self._changes.pop_confirmed(self._hosts.keys(), self._away):
             self._on_event(event)
 
     # -- clocks
@@ -419,9 +419,9 @@ class Fleet:
                     host.measure_offset()
                 except LinkError:
                     continue  # unreachable: keep the last offset, whose error bound grows
-                self._tell_clock(host)
+                self._emit_clock(host)
 
-    def _tell_clock(self, host: Host) -> None:
+    def _emit_clock(self, host: Host) -> None:
         now = time.monotonic()
         fields = {"offset_s": round(host.offset.offset_s, 6), "error_s": round(host.offset.error_s(now), 6)}
         self._on_event({"event": "clocks", "host": host.name, "at": now, **fields})

@@ -34,7 +34,7 @@ class Heartbeats:
     def __init__(self) -> None:
         self._sent: dict[str, tuple[float, float]] = {}
         self._waiting: dict[_Pair, list[dict[str, Any]]] = {}
-        self._told: dict[_Pair, bool] = {}
+        self._reported: dict[_Pair, bool] = {}
 
     def sending(self, host: str, since: float, until: float) -> list[dict[str, Any]]:
         """Record a host's interval of uninterrupted sending; return newly confirmed events."""
@@ -63,8 +63,8 @@ class Heartbeats:
                     break
                 event["since"] = begun
             del events[0], event["sender"]
-            if self._told.get(pair) is not event["through"]:
-                self._told[pair] = event["through"]
+            if self._reported.get(pair) is not event["through"]:
+                self._reported[pair] = event["through"]
                 certain.append(event)
         if not events:
             del self._waiting[pair]

@@ -75,7 +75,7 @@ class AgentLink:
         """Whether the agent's end is closed."""
         self.heard = time.monotonic()
         """The monotonic time at which data last arrived."""
-        self._spoke = False
+        self._has_received = False
         """Whether a valid message has arrived. Earlier lines may be a login banner."""
         self.hello: Mapping[str, Any] = {}
         self._thread = threading.Thread(target=self._run, name="agent-link", daemon=True)
@@ -179,13 +179,13 @@ class AgentLink:
         except (ValueError, RecursionError):
             message = None
         if not isinstance(message, dict):
-            if not self._spoke:
+            if not self._has_received:
                 return
             start = redact(line[:1000].decode(errors="replace")).encode()[:200]
             text = f"the agent sent a line that is not a valid protocol message: {start!r}"
             self._on_event({"event": "problem", "text": text})
             return
-        self._spoke = True
+        self._has_received = True
         if "event" in message:
             self._on_event(message)
         else:

@@ -71,7 +71,7 @@ class Relay:
         self._pipe: Pipe | None = None
         self._seen = self._acknowledged = 0
         self._closing = threading.Event()
-        self._why = ""
+        self._close_reason = ""
         """The reason that the link is permanently closed."""
         self._generation: int | None = None
         self.hello: Mapping[str, Any] = {}
@@ -115,15 +115,15 @@ class Relay:
         self._closing.set()
         with self._lock:
             link, pipe, self._link, self._pipe = self._link, self._pipe, None, None
-            self._why = self._why or "the connection to the agent was closed"
+            self._close_reason = self._close_reason or "the connection to the agent was closed"
         if link is not None:
             link.close()
         if pipe is not None:
             pipe.end()
 
     def _absent(self) -> LinkError:
-        if self._why:
-            return LinkError(self._why, "lost")
+        if self._close_reason:
+            return LinkError(self._close_reason, "lost")
         return LinkError(f"the connection to the agent on {self._host} is interrupted", "away")
 
     def _acknowledge(self, link: AgentLink) -> None:
@@ -229,5 +229,5 @@ class Relay:
             backoff_s = min(2 * backoff_s, MAX_BACKOFF_S)
 
     def _give_up(self, why: str, *, healed: bool = False) -> None:
-        self._why = why
+        self._close_reason = why
         self._on_event({"event": "gone", "why": why, "healed": healed})

@@ -52,10 +52,15 @@ class ExitRecorder:
         self,
         model: Model,
         nodes: Collection[str],
-        book: ledger.ContainerLedger,
+        container_ledger: ledger.ContainerLedger,
         output: Callable[[str, int], str],
     ) -> None:
-        self._services, self._nodes, self._ledger, self._output = model["services"], nodes, book, output
+        self._services, self._nodes, self._ledger, self._output = (
+            model["services"],
+            nodes,
+            container_ledger,
+            output,
+        )
         self._changed = threading.Condition()
         self._seen: set[tuple[str, str, int]] = set()
         self._exits: Counter[str] = Counter()

@@ -41,15 +41,15 @@ class DeploymentRecord:
         holder |= {"folder": str(owner_folder.resolve())} if owner_folder else {}
         self._content = {"kind": kind, "undo": undo, "holder": holder}
         self._path = folder() / f"{name}{SUFFIX}"
-        draft = self._path.with_suffix(".draft")
+        temporary = self._path.with_suffix(".draft")
         try:
             folder().mkdir(mode=0o700, parents=True, exist_ok=True)
-            self._file = os.fdopen(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w")
+            self._file = os.fdopen(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w")
             fcntl.flock(self._file, fcntl.LOCK_EX)
             json.dump(self._content, self._file)
             self._file.flush()
             os.fsync(self._file)
-            draft.rename(self._path)
+            temporary.rename(self._path)
         except OSError as error:
             remedy = "set SEATRIAL_STATE to a writable directory"
             raise NetworkError(f"cannot write {self._path}: {error.strerror}; {remedy}") from None

@@ -36,8 +36,8 @@ def discover(engine: DockerEngine, network: Network) -> Groups:
     if enclave := network.place.get("enclave"):
         return match_groups(kurtosis.services(engine, enclave), network, None)
     project = network.place.get("project")
-    everyone = engine.containers([f"{PROJECT}={project}"] if project else [])
-    return match_groups(everyone, network, project)
+    all_containers = engine.containers([f"{PROJECT}={project}"] if project else [])
+    return match_groups(all_containers, network, project)
 
 
 def match_groups(everyone: Sequence[Container], network: Network, project: str | None) -> Groups:
@@ -58,8 +58,8 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
         out[group.name] = {named(c): c for c in everyone if selects(group, c)}
         if not out[group.name]:
             scope = f"enclave '{enclave}'" if enclave else project and f"project '{project}'"
-            there = [replace(c, name=named(c)) for c in everyone] if enclave else everyone
-            raise Missing(_no_match_message(group, scope, there), group=group.name)
+            candidates = [replace(c, name=named(c)) for c in everyone] if enclave else everyone
+            raise Missing(_no_match_message(group, scope, candidates), group=group.name)
         for problem in () if group.waits else _not_running(out[group.name]):
             _raise_if_kept_down(out[group.name].values())
             raise Missing(problem, group=group.name)
@@ -103,13 +103,16 @@ def matches(container: Container, find: Mapping[str, object]) -> bool:
 def _no_match_message(group: Group, scope: str | None, containers: Sequence[Container]) -> str:
     """Describe a selector that matched nothing, and list the available containers."""
     labels = [f"label {key}={value}" for key, value in group.find.get("labels", {}).items()]
-    ways = [f"{method} '{text}'" for method, text in group.find.items() if method != "labels"]
+    selectors = [f"{method} '{text}'" for method, text in group.find.items() if method != "labels"]
     in_scope = f" in {scope}" if scope else ""
     available = sorted(
         {c.labels.get(SERVICE, c.name) if "service" in group.find else c.name for c in containers}
     )
     listing = ", ".join(available[:8]) + (" …" if len(available) > 8 else "")
-    return f"no container matches {' and '.join([*ways, *labels])}{in_scope}; available: {listing or 'none'}"
+    return (
+        f"no container matches {' and '.join([*selectors, *labels])}{in_scope}; available: "
+        f"{listing or 'none'}"
+    )
 
 
 def _not_running(nodes: Mapping[str, Container]) -> Iterator[str]:

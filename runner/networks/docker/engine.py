@@ -114,8 +114,8 @@ class DockerEngine:
         except NetworkError as error:
             if "no such" not in str(error).lower():
                 raise
-            there = set(self.ask("ps", "--all", "--quiet", "--no-trunc").split())
-            return self.inspect([one for one in ids if one in there])
+            existing_ids = set(self.ask("ps", "--all", "--quiet", "--no-trunc").split())
+            return self.inspect([one for one in ids if one in existing_ids])
 
     def endpoint(self) -> str:
         """Return the endpoint, such as ``unix:///run/docker.sock``. Raises NetworkError."""

@@ -26,12 +26,12 @@ def services(engine: DockerEngine, enclave: str) -> list[Container]:
 
     Raises Missing if the enclave has none, and NetworkError.
     """
-    everyone = [
+    all_containers = [
         c for c in engine.containers([ENCLAVE]) if c.labels.get(_KIND, "user-service") == "user-service"
     ]
-    found = [replace(c, labels=_labels(c)) for c in everyone if c.labels[ENCLAVE] == enclave]
+    found = [replace(c, labels=_labels(c)) for c in all_containers if c.labels[ENCLAVE] == enclave]
     if not found:
-        others = ", ".join(sorted({c.labels[ENCLAVE] for c in everyone}))
+        others = ", ".join(sorted({c.labels[ENCLAVE] for c in all_containers}))
         remedy = (
             f"available: {others}" if others else "check 'kurtosis enclave ls', and the network's 'engine'"
         )

@@ -106,8 +106,12 @@ class ContainerWatcher:
     def _report_changes(self) -> bool:
         """Report changed containers and return whether that succeeded."""
         try:
-            there = self._engine.ids()
-            fresh = {name: there.get(name) for name, one in self._known.items() if there.get(name) != one}
+            existing_ids = self._engine.ids()
+            fresh = {
+                name: existing_ids.get(name)
+                for name, one in self._known.items()
+                if existing_ids.get(name) != one
+            }
             if fresh:
                 self._changed(fresh)
         except (NetworkError, ConnectionError):

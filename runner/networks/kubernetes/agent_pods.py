@@ -82,17 +82,19 @@ class AgentPods:
         self.namespace = agent_namespace(place)
         self._image = image_of(place)
         self._cluster, self._run, self._state = cluster, run, state
-        self._complaints = complaints
+        self._stderr_file = complaints
         self._label = label_of(run)
         self._deployment = {LABEL: place["deployment"]} if "deployment" in place else {}
         """The label with which the agents are removed together with a deployed network."""
         self._jobs: dict[str, str] = {}
         """Host → the name of its job."""
         self._pods: dict[str, str] = {}
-        self._begun: dict[str, Pipe] = {}
+        self._unused_pipes: dict[str, Pipe] = {}
         """Host → an open connection to its agent that has not been used yet."""
-        self._looks = HostProbes(lambda host: cluster.execute(self.namespace, self._pods[host], ["true"]))
-        self._over = False
+        self._host_probes = HostProbes(
+            lambda host: cluster.execute(self.namespace, self._pods[host], ["true"])
+        )
+        self._removed = False
         """Whether ``remove`` was called; it can race with following a pod to a new host."""
 
     def dry_run(self) -> None:
@@ -138,10 +140,10 @@ class AgentPods:
 
     def connect(self, host: str) -> Pipe:
         """Connect to the host's daemon, starting it if needed. Raises OSError."""
-        begun = self._begun.pop(host, None)
+        begun = self._unused_pipes.pop(host, None)
         if begun is not None:
             return begun
-        if why := self._looks.unreachable_reason(host):
+        if why := self._host_probes.unreachable_reason(host):
             raise _lost(why)
         try:
             sock = self._cluster.execute(
@@ -153,7 +155,9 @@ class AgentPods:
             raise ConnectionError(0, str(error)) from None
         except NetworkError as error:
             raise ConnectionError(0, str(error)) from None
-        return ExecStream(sock, os.open(self._complaints, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)).pipe
+        return ExecStream(
+            sock, os.open(self._stderr_file, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
+        ).pipe
 
     def heal(self, host: str) -> state_directories.HealResult:
         """Apply a host's undo records unless its daemon is alive. Raises NetworkError."""
@@ -161,9 +165,9 @@ class AgentPods:
 
     def remove(self) -> None:
         """Delete the agent Jobs, including any being created concurrently. Raises NetworkError."""
-        self._over = True
-        self._looks.end()
-        for pipe in list(self._begun.values()):
+        self._removed = True
+        self._host_probes.end()
+        for pipe in list(self._unused_pipes.values()):
             pipe.end()
         for host, name in list(self._jobs.items()):
             self._cluster.delete(JOBS, name, self.namespace, propagationPolicy="Background")
@@ -174,7 +178,7 @@ class AgentPods:
     def _create_job(self, job: Json) -> None:
         made = self._cluster.create(JOBS, job, self.namespace)
         self._jobs[job["spec"]["template"]["spec"]["nodeName"]] = made["metadata"]["name"]
-        if self._over:
+        if self._removed:
             self.remove()
             raise NetworkError("the run ended while an agent was being deployed")
 
@@ -223,23 +227,23 @@ class AgentPods:
         """Wait until the agents' pods run."""
         waiting, began = set(hosts), time.monotonic()
         while waiting:
-            if self._over:
+            if self._removed:
                 raise NetworkError("the run ended while an agent was being deployed")
             items, _ = self._cluster.list(PODS, self.namespace, f"{RUN}={self._label}")
             jobs = {name: host for host, name in self._jobs.items()}
             made = {jobs.get(item["metadata"]["ownerReferences"][0]["name"]): item for item in items}
-            there = {host: item for host, item in made.items() if host is not None}
-            for host in waiting & there.keys():
-                if _is_out_of_resources(there[host]):
+            scheduled = {host: item for host, item in made.items() if host is not None}
+            for host in waiting & scheduled.keys():
+                if _is_out_of_resources(scheduled[host]):
                     self._recreate_without_cpu_request(host)
                     continue
-                self._raise_if_failed(host, there[host])
-                if there[host]["status"].get("phase") == "Running":
-                    self._pods[host] = there[host]["metadata"]["name"]
+                self._raise_if_failed(host, scheduled[host])
+                if scheduled[host]["status"].get("phase") == "Running":
+                    self._pods[host] = scheduled[host]["metadata"]["name"]
             waiting -= self._pods.keys()
             took_s = time.monotonic() - began
-            if waiting - there.keys() and took_s > MADE_WITHIN_S:
-                host = min(waiting - there.keys())
+            if waiting - scheduled.keys() and took_s > MADE_WITHIN_S:
+                host = min(waiting - scheduled.keys())
                 raise NetworkError(
                     f"the cluster created no agent pod for {host}; for details, run: kubectl --context "
                     f"{self._cluster.context} -n {self.namespace} describe job {self._jobs[host]}"
@@ -270,7 +274,7 @@ class AgentPods:
         """Upload and start the agent now, so that all hosts start in parallel."""
         self._exec(host, deployment.unpack(), code)
         with contextlib.suppress(OSError):  # the next connect retries and reports the error
-            self._begun[host] = self.connect(host)
+            self._unused_pipes[host] = self.connect(host)
 
     def _exec(self, host: str, argv: Sequence[str], data: bytes = b"") -> bytes:
         """Run a command in the agent's container and return its stdout. Raises NetworkError."""

@@ -214,7 +214,7 @@ class Cluster:
         query = urlencode([*words, ("stdin", "true"), ("stdout", "true"), ("stderr", "true")])
         path = f"/api/v1/namespaces/{quote(namespace)}/pods/{quote(pod)}/exec?{query}"
         url = "ws" + self._config.host.removeprefix("http") + path
-        patience = Backoff(reads=False)
+        backoff = Backoff(reads=False)
         while True:
             self.requests += 1
             try:
@@ -222,10 +222,10 @@ class Cluster:
                 return sock
             except WebSocketBadStatusException as error:
                 status, body = error.status_code, error.resp_body or b""
-                if not patience.wait(status, (error.resp_headers or {}).get("retry-after")):
+                if not backoff.wait(status, (error.resp_headers or {}).get("retry-after")):
                     kind = Kind("pods/exec")
                     refused = self._api_error(
-                        "create", kind, namespace, pod, status, body, patience.error_suffix
+                        "create", kind, namespace, pod, status, body, backoff.error_suffix
                     )
                     raise refused from None
             except (WebSocketException, OSError) as error:

@@ -65,9 +65,9 @@ class ChaosMesh:
         self._cluster, self._namespace, self._pod_of = cluster, namespace, pod_of
         self._label = label_of(run)
         self._duration = f"{LONGEST_S if lasts_s is None else lasts_s + SPARE_S:.0f}s"
-        self._made: dict[str, str] = {}
+        self._created: dict[str, str] = {}
         """Serialized spec → the name of the resource created for it."""
-        self._news = threading.Condition()
+        self._changed = threading.Condition()
         self._coming: list[Mapping[str, Any]] = []
         self._ended = False
         self.on_begun: OnEvent
@@ -80,15 +80,15 @@ class ChaosMesh:
 
     def take(self, changes: Sequence[Mapping[str, Any]]) -> None:
         """Replace all scheduled link fault changes. Times are on the runner's monotonic clock."""
-        with self._news:
+        with self._changed:
             self._coming = sorted(changes, key=lambda change: float(change["at"]))
-            self._news.notify()
+            self._changed.notify()
 
     def end(self) -> None:
         """Delete all of the run's resources. Raises NetworkError if any remain."""
-        with self._news:
+        with self._changed:
             self._ended = True
-            self._news.notify()
+            self._changed.notify()
         self._thread.join()
         self._remove_all(self._names(f"{RUN}={self._label}"))
 
@@ -116,11 +116,11 @@ class ChaosMesh:
 
     def _next(self) -> Mapping[str, Any] | None:
         """Wait until the next change is due and return it; return None after ``end``."""
-        with self._news:
+        with self._changed:
             while not self._ended:
                 if self._is_due():
                     return self._coming.pop(0)
-                self._news.wait(self._coming[0]["at"] - time.monotonic() if self._coming else None)
+                self._changed.wait(self._coming[0]["at"] - time.monotonic() if self._coming else None)
         return None
 
     def _is_due(self) -> bool:
@@ -133,14 +133,14 @@ class ChaosMesh:
         }
         problems = []
         try:
-            new = {self._create(text, wanted[text]) for text in wanted.keys() - self._made.keys()}
+            new = {self._create(text, wanted[text]) for text in wanted.keys() - self._created.keys()}
             done = time.monotonic()
             problems = self._await(new)
             done = done if problems else time.monotonic()
-            old = {name for text, name in self._made.items() if text not in wanted}
+            old = {name for text, name in self._created.items() if text not in wanted}
             if left := self._remove(old, GONE_WITHIN_S):
                 problems.append(f"Chaos Mesh has not finished deleting NetworkChaos {join_names(left)} yet")
-            self._made = {text: name for text, name in self._made.items() if name not in old}
+            self._created = {text: name for text, name in self._created.items() if name not in old}
         except NetworkError as error:
             return time.monotonic(), [*problems, f"Chaos Mesh: {error}"]
         return time.monotonic() if old else done, problems
@@ -157,7 +157,7 @@ class ChaosMesh:
             "spec": {**spec, "duration": self._duration},
         }
         name = str(self._cluster.create(NETWORK_CHAOS, made, self._namespace)["metadata"]["name"])
-        self._made[text] = name
+        self._created[text] = name
         return name
 
     def _await(self, names: Collection[str]) -> list[str]:
@@ -215,7 +215,7 @@ class MeshFleet(Fleet):
 
     def __init__(self, on_event: OnEvent) -> None:
         super().__init__(self._heard)
-        self._tell = on_event
+        self._forward_event = on_event
         self._mesh: ChaosMesh | None = None
         self._part: dict[str, Event] = {}
         """Change key → its first ``began`` event, from either Chaos Mesh or the agents."""
@@ -248,14 +248,14 @@ class MeshFleet(Fleet):
 
     def _heard(self, event: Event) -> None:
         if event["event"] != "began":
-            self._tell(event)
+            self._forward_event(event)
             return
         with self._both:
             other = self._part.pop(event["key"], None)
             if other is None:
                 self._part[event["key"]] = event
                 return
-        self._tell(_merge_began(*sorted((event, other), key=lambda one: "hosts" in one)))
+        self._forward_event(_merge_began(*sorted((event, other), key=lambda one: "hosts" in one)))
 
 
 def _without_links(state: Mapping[str, Any]) -> dict[str, Any]:

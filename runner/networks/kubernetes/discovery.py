@@ -47,12 +47,12 @@ def discover(cluster: Cluster, network: Network) -> DiscoveredPods:
     if network.place.get("mechanism"):
         require_chaos_mesh(cluster, namespace)
     items, version = cluster.list(PODS, namespace)
-    everyone = [pods.read(item) for item in items]
+    all_pods = [pods.read(item) for item in items]
     groups: dict[str, dict[str, Pod]] = {}
     for group in network.groups:
-        groups[group.name] = pods.nodes_of(pods.matching(everyone, group.find))
+        groups[group.name] = pods.nodes_of(pods.matching(all_pods, group.find))
         if not groups[group.name]:
-            raise Missing(_no_match_message(group, namespace, everyone), group=group.name)
+            raise Missing(_no_match_message(group, namespace, all_pods), group=group.name)
     out = {name: pod for nodes in groups.values() for name, pod in nodes.items()}
     if any(pod.wrong for pod in out.values()):
         raise_if_locked(cluster, namespace)
@@ -154,10 +154,10 @@ def _host_network_errors(network: Network, groups: Groups) -> Iterator[str]:
 # -- node metadata
 
 
-def _labels_from_hosts(group: Group, there: Collection[Pod]) -> set[str]:
+def _labels_from_hosts(group: Group, all_pods: Collection[Pod]) -> set[str]:
     """Return the zone and stake labels that some pods lack and their hosts may provide."""
     keys = {source["label"] for source in (group.zone_from, group.stake_from) if "label" in source}
-    return {key for key in keys if any(key not in pod.labels for pod in there)}
+    return {key for key in keys if any(key not in pod.labels for pod in all_pods)}
 
 
 def _infos(group: Group, nodes: Mapping[str, Pod], hosts: Mapping[str, Json]) -> tuple[NodeInfo, ...]:

@@ -76,7 +76,7 @@ class KubernetesDriver(FoundDriver):
         self._hold: NamespaceLock | None = None
         self._follower: PodWatcher | None = None
         self._mesh: ChaosMesh | None = None
-        self._untold: dict[str, Pod] = {}
+        self._unreported: dict[str, Pod] = {}
         """Pod replacements to report once the connection to their host is restored."""
 
     @staticmethod
@@ -271,8 +271,8 @@ class KubernetesDriver(FoundDriver):
             help_it = self._renew if renews else self._hasten
             threading.Thread(target=help_it, args=(event["node"],), daemon=True).start()
         elif event["event"] == "link" and event["back"] is not None:
-            untold, self._untold = self._untold, {}
-            for name, pod in untold.items():
+            unreported, self._unreported = self._unreported, {}
+            for name, pod in unreported.items():
                 threading.Thread(target=self._changed, args=(name, pod), daemon=True).start()
         self._on_event(event)
 
@@ -310,7 +310,7 @@ class KubernetesDriver(FoundDriver):
                 self._move(name, pod)
         except (NetworkError, LinkError, OSError) as error:
             if pod is not None and isinstance(error, LinkError) and error.kind == "away":
-                self._untold[name] = pod
+                self._unreported[name] = pod
                 return
             fields = {
                 "text": f"{name} was replaced, and the agent cannot attach to the new pod: {error}",

@@ -44,21 +44,21 @@ class FrameParser:
     """An incremental parser for WebSocket frames from a server."""
 
     def __init__(self) -> None:
-        self._rest = bytearray()
+        self._buffer = bytearray()
 
     def take(self, data: bytes) -> Iterator[tuple[int, bytes]]:
         """Add received bytes and yield (opcode, payload) for each complete frame."""
-        self._rest += data
-        while len(self._rest) >= 2:
-            size, at = self._rest[1] & 0x7F, 2
+        self._buffer += data
+        while len(self._buffer) >= 2:
+            size, at = self._buffer[1] & 0x7F, 2
             if size > 125:
                 at += 2 if size == 126 else 8
-                size = int.from_bytes(self._rest[2:at], "big")
-            if len(self._rest) < at + size:
+                size = int.from_bytes(self._buffer[2:at], "big")
+            if len(self._buffer) < at + size:
                 return
-            opcode = self._rest[0] & 0x0F
-            body = bytes(self._rest[at : at + size])
-            del self._rest[: at + size]
+            opcode = self._buffer[0] & 0x0F
+            body = bytes(self._buffer[at : at + size])
+            del self._buffer[: at + size]
             yield opcode, body
 
 
@@ -72,7 +72,7 @@ class ExecStream:
     def __init__(self, sock: socket.socket, complaints: int | None = None) -> None:
         """Start the stream. It writes stderr to the descriptor ``complaints`` and closes it."""
         self._sock = sock
-        self._complaints = complaints
+        self._stderr_file = complaints
         self.said = b""
         """The tail of the command's stderr."""
         self.status: dict[str, object] | None = None
@@ -118,7 +118,7 @@ class ExecStream:
             os.set_blocking(self._output, True)
             while self._to_us and self._wake >= 0:  # flush unless the caller aborted
                 os.write(self._output, self._to_us.popleft())
-        for fd in (self._output, self._woken, self._input, self._complaints):
+        for fd in (self._output, self._woken, self._input, self._stderr_file):
             if fd is not None and fd >= 0:
                 os.close(fd)
         self.end()
@@ -138,8 +138,8 @@ class ExecStream:
         wanted = (select.POLLIN if taking else 0) | (select.POLLOUT if self._to_server else 0)
         if wanted:  # otherwise a hangup during backpressure would cause a busy loop
             poll.register(self._sock, wanted)
-        there = taking and isinstance(self._sock, ssl.SSLSocket) and self._sock.pending() > 0
-        ready = dict(poll.poll(0 if there else None))
+        has_buffered_data = taking and isinstance(self._sock, ssl.SSLSocket) and self._sock.pending() > 0
+        ready = dict(poll.poll(0 if has_buffered_data else None))
         if self._woken in ready:
             return False
         if self._input in ready:
@@ -148,7 +148,7 @@ class ExecStream:
             self._write_output()
         if self._to_server:
             self._send()
-        return not (taking and (there or self._sock.fileno() in ready)) or self._receive()
+        return not (taking and (has_buffered_data or self._sock.fileno() in ready)) or self._receive()
 
     def _read_input(self) -> None:
         data = os.read(self._input, CHUNK)
@@ -192,8 +192,8 @@ class ExecStream:
             self._to_us.append(body)
         elif self._channel == STDERR:
             self.said = (self.said + body)[-CHUNK:]
-            if self._complaints is not None:
-                os.write(self._complaints, body)
+            if self._stderr_file is not None:
+                os.write(self._stderr_file, body)
         elif self._channel == STATUS:
             with contextlib.suppress(ValueError):
                 self.status = json.loads(body)

@@ -34,14 +34,14 @@ class HostProbes:
         self._execute = execute
         self._reached: set[str] = set()
         """Hosts with an earlier connection attempt; the first attempt needs no probe."""
-        self._looks: dict[str, tuple[ExecStream, float]] = {}
+        self._probes: dict[str, tuple[ExecStream, float]] = {}
 
     def unreachable_reason(self, host: str) -> str:
         """Return why the host is unreachable, once per failed probe, or else an empty string."""
         if host not in self._reached:
             self._reached.add(host)
             return ""
-        probe, started_at = self._looks.get(host, (None, 0.0))
+        probe, started_at = self._probes.get(host, (None, 0.0))
         reason = ""
         if probe is not None:
             is_fresh = time.monotonic() - started_at < MAX_AGE_S
@@ -54,7 +54,7 @@ class HostProbes:
 
     def end(self) -> None:
         """Cancel all probes."""
-        for host in list(self._looks):
+        for host in list(self._probes):
             self._end(host)
 
     def _begin(self, host: str) -> str:
@@ -64,10 +64,10 @@ class HostProbes:
         except NetworkError as error:
             return dial_failure(str(error))
         os.close(stream.write_fd)
-        self._looks[host] = stream, time.monotonic()
+        self._probes[host] = stream, time.monotonic()
         return ""
 
     def _end(self, host: str) -> None:
-        probe, _ = self._looks.pop(host)
+        probe, _ = self._probes.pop(host)
         probe.end()
         os.close(probe.read_fd)

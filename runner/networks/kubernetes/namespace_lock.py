@@ -73,9 +73,9 @@ class NamespaceLock:
                 if error.status != 409:
                     raise
             try:
-                there = self._cluster.get(LEASES, NAME, self._namespace)
-                _raise_if_unexpired(there.get("spec") or {}, self._namespace, self._now())
-                return self._cluster.update(LEASES, {**there, "spec": spec}, self._namespace)
+                current = self._cluster.get(LEASES, NAME, self._namespace)
+                _raise_if_unexpired(current.get("spec") or {}, self._namespace, self._now())
+                return self._cluster.update(LEASES, {**current, "spec": spec}, self._namespace)
             except ApiError as error:
                 if error.status not in (404, 409):  # 404, 409: concurrently released or acquired
                     raise
@@ -86,12 +86,12 @@ class NamespaceLock:
         A renewal whose response was lost leaves this run as the holder of an unknown resource version.
         """
         try:
-            there = self._cluster.get(LEASES, NAME, self._namespace)
+            current = self._cluster.get(LEASES, NAME, self._namespace)
         except ApiError as error:
             if error.status != 404:
                 raise
             return None
-        return there if (there.get("spec") or {}).get("holderIdentity") == self._holder else None
+        return current if (current.get("spec") or {}).get("holderIdentity") == self._holder else None
 
     def _renew(self) -> None:
         while self._object is not None and not self._done.wait(self._lease_s / RENEWALS):
@@ -105,15 +105,15 @@ class NamespaceLock:
 
         Return None if the lock was lost. When the Lease expired, the agents' leases expired too.
         """
-        there: Json | None = held
-        while there is not None:
-            spec = {**there["spec"], "renewTime": self._now().strftime(_FORM)}
+        current: Json | None = held
+        while current is not None:
+            spec = {**current["spec"], "renewTime": self._now().strftime(_FORM)}
             try:
-                return self._cluster.update(LEASES, {**there, "spec": spec}, self._namespace)
+                return self._cluster.update(LEASES, {**current, "spec": spec}, self._namespace)
             except ApiError as error:
                 if error.status not in (404, 409):
                     raise
-            there = self._lease_if_owned()
+            current = self._lease_if_owned()
         return None
 
 
@@ -123,11 +123,11 @@ def raise_if_locked(cluster: Cluster, namespace: str) -> None:
     The check is skipped if the user cannot read the Lease.
     """
     try:
-        there = cluster.get(LEASES, NAME, namespace)
+        current = cluster.get(LEASES, NAME, namespace)
     except ApiError:
         return
     _raise_if_unexpired(
-        there.get("spec") or {}, namespace, _clock(cluster) + timedelta(seconds=time.monotonic())
+        current.get("spec") or {}, namespace, _clock(cluster) + timedelta(seconds=time.monotonic())
     )
 
 
@@ -142,12 +142,12 @@ def holder_is_alive(cluster: Cluster, namespace: str, spec: Json) -> bool:
     while time.monotonic() < until:
         time.sleep(POLL_S)
         try:
-            there = cluster.get(LEASES, NAME, namespace).get("spec") or {}
+            current = cluster.get(LEASES, NAME, namespace).get("spec") or {}
         except ApiError as error:
             if error.status != 404:
                 raise
             return True  # the holder has just released it
-        if there.get("renewTime") != spec.get("renewTime"):
+        if current.get("renewTime") != spec.get("renewTime"):
             return True
     return False
 

@@ -119,20 +119,23 @@ def missing(cluster: Cluster, namespace: str, agents: str, mechanism: str | None
     Each verb gets its own SelfSubjectAccessReview, the only check that every cluster supports.
     """
     if namespace:
-        yield from _lacking(cluster, _in_network(mechanism), namespace)
-    yield from _lacking(cluster, FOR_AGENTS, agents)
+        yield from _missing_permissions(cluster, _in_network(mechanism), namespace)
+    yield from _missing_permissions(cluster, FOR_AGENTS, agents)
 
 
 def missing_to_deploy(cluster: Cluster, agents: str, mechanism: str | None = None) -> Iterator[str]:
     """Describe each additional permission that the user lacks for a network with ``deploy``."""
     in_trial = () if _can_bind(cluster, agents) else (*_IN_TRIAL, *_in_network(mechanism))
-    yield from _lacking(cluster, (*_EVERYWHERE, *in_trial), "")
-    yield from _lacking(cluster, TO_DEPLOY_FOR_AGENTS, agents)
+    yield from _missing_permissions(cluster, (*_EVERYWHERE, *in_trial), "")
+    yield from _missing_permissions(cluster, TO_DEPLOY_FOR_AGENTS, agents)
 
 
 def require_for_deployment(cluster: Cluster, agents: str) -> None:
     """Raise NetworkError unless the user can create a deployment's namespace, and remove it again."""
-    for lack in (*_lacking(cluster, [_OWN_NAMESPACES], ""), *_lacking(cluster, [_OWN_JOBS], agents)):
+    for lack in (
+        *_missing_permissions(cluster, [_OWN_NAMESPACES], ""),
+        *_missing_permissions(cluster, [_OWN_JOBS], agents),
+    ):
         raise NetworkError(f"{lack}: 'seatrial kube plan-rights --deploy' prints the required RBAC rules")
 
 
@@ -142,20 +145,20 @@ def grant_in_trial(cluster: Cluster, namespace: str, agents: str) -> Callable[[]
     Return a function that describes a permission until the API server has applied the binding.
     """
     needed = [_RELEASE_RECORDS, _IN_TRIAL[0]]
-    if not any(_lacking(cluster, needed, namespace)) or not _can_bind(cluster, agents):
+    if not any(_missing_permissions(cluster, needed, namespace)) or not _can_bind(cluster, agents):
         return lambda: ""  # an administrator, or an account with the cluster-wide rules of an earlier version
     trial_access.bind(cluster, namespace, ACCOUNT, agents)
-    return lambda: next(_lacking(cluster, _IN_TRIAL[:1], namespace), "")
+    return lambda: next(_missing_permissions(cluster, _IN_TRIAL[:1], namespace), "")
 
 
 def missing_for_helm(cluster: Cluster, agents: str) -> Iterator[str]:
     """Describe each additional permission that the user lacks for a network with ``deploy.helm``."""
-    return _lacking(cluster, () if _can_bind(cluster, agents) else FOR_HELM, "")
+    return _missing_permissions(cluster, () if _can_bind(cluster, agents) else FOR_HELM, "")
 
 
 def require_for_helm(cluster: Cluster, agents: str) -> None:
     """Raise NetworkError unless Helm can keep a release record. Other kinds depend on the chart."""
-    for lack in _lacking(cluster, () if _can_bind(cluster, agents) else [_RELEASE_RECORDS], ""):
+    for lack in _missing_permissions(cluster, () if _can_bind(cluster, agents) else [_RELEASE_RECORDS], ""):
         raise NetworkError(
             f"{lack}, which Helm needs: 'seatrial kube plan-rights --deploy' prints the required RBAC rules"
         )
@@ -170,12 +173,14 @@ def _to_bind(agents: str) -> tuple[Permission, ...]:
 
 
 def _can_bind(cluster: Cluster, agents: str) -> bool:
-    return not any(_lacking(cluster, _to_bind(agents), ""))
+    return not any(_missing_permissions(cluster, _to_bind(agents), ""))
 
 
-def _lacking(cluster: Cluster, rights: Sequence[Permission], namespace: str) -> Iterator[str]:
+def _missing_permissions(
+    cluster: Cluster, permissions: Sequence[Permission], namespace: str
+) -> Iterator[str]:
     where = f"in namespace '{namespace}'" if namespace else "cluster-wide"
-    for right in rights:
+    for right in permissions:
         if lacks := [verb for verb in right.verbs if not _allowed(cluster, verb, right, namespace)]:
             yield f"no permission to {' or '.join(lacks)} {right.kind.plural} {where}"
 
@@ -239,8 +244,8 @@ def manifests(
         _object("v1", "Namespace", agents, labels={"pod-security.kubernetes.io/enforce": "privileged"}),
         _object("v1", "ServiceAccount", ACCOUNT, agents),
     ]
-    for namespace, rights in places.items():
-        out += _role_and_binding("Role", rights, agents, namespace)
+    for namespace, permissions in places.items():
+        out += _role_and_binding("Role", permissions, agents, namespace)
     if deploy:  # separate roles, so that applying the basic ones later does not revoke them
         name = f"{agents}-deploy"
         out += _role_and_binding("Role", (*TO_DEPLOY_FOR_AGENTS, *_FOR_DRY_RUNS), agents, agents, name=name)

@@ -21,7 +21,7 @@ class Backoff:
         self._reads = reads
         self._began = time.monotonic()
         self._pause = FIRST_PAUSE_S
-        self._over = False
+        self._stopped = False
 
     def wait(self, status: int, after: str | None) -> bool:
         """Sleep before a retry, honouring the ``Retry-After`` seconds in ``after``.
@@ -33,7 +33,7 @@ class Backoff:
         pause_s = float(after) if after and after.isdecimal() else self._pause
         self._pause = min(2 * self._pause, LONGEST_PAUSE_S)
         if time.monotonic() + pause_s > self._began + MAX_RETRY_S:
-            self._over = True
+            self._stopped = True
             return False
         time.sleep(pause_s)
         return True
@@ -41,4 +41,4 @@ class Backoff:
     @property
     def error_suffix(self) -> str:
         """A suffix for the error message if the retry time was exhausted."""
-        return f"; gave up, because retries are limited to {MAX_RETRY_S:g} s" if self._over else ""
+        return f"; gave up, because retries are limited to {MAX_RETRY_S:g} s" if self._stopped else ""

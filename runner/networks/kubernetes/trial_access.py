@@ -24,9 +24,9 @@ def role(agents: str) -> str:
     return f"{agents}-trial"
 
 
-def bind(cluster: Cluster, namespace: str, account: str, agents: str) -> None:
+def bind(cluster: Cluster, namespace: str, service_account: str, agents: str) -> None:
     """Give the role in a namespace to a service account and to the current user. Raises NetworkError."""
-    subjects = [{"kind": "ServiceAccount", "name": account, "namespace": agents}]
+    subjects = [{"kind": "ServiceAccount", "name": service_account, "namespace": agents}]
     with suppress(ApiError):  # before Kubernetes 1.28
         user = cluster.create(_IDENTITY, {})["status"]["userInfo"]["username"]
         subjects.append({"kind": "User", "name": user})
@@ -38,7 +38,7 @@ def bind(cluster: Cluster, namespace: str, account: str, agents: str) -> None:
     cluster.create(BINDINGS, binding, namespace)
 
 
-def admission_policy(name: str, account: str, agents: str) -> list[Json]:
+def admission_policy(name: str, service_account: str, agents: str) -> list[Json]:
     """Return a policy and its binding: the account may delete, and bind roles in, only trials' namespaces."""
     rules = [
         {"apiGroups": [group], "apiVersions": ["*"], "operations": [operation], "resources": [plural]}
@@ -47,7 +47,7 @@ def admission_policy(name: str, account: str, agents: str) -> list[Json]:
             ("", "namespaces", "DELETE"),
         )
     ]
-    is_account = f"request.userInfo.username == 'system:serviceaccount:{agents}:{account}'"
+    is_account = f"request.userInfo.username == 'system:serviceaccount:{agents}:{service_account}'"
     specs = {
         "ValidatingAdmissionPolicy": {
             "matchConstraints": {"resourceRules": rules},

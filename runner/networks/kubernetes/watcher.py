@@ -71,11 +71,11 @@ class PodWatcher:
             items, self._version = self._cluster.list(PODS, self._namespace)
         except NetworkError:
             return  # the watch will also fail, which triggers another attempt
-        there = {pod.uid: pod for pod in map(read, items)}
+        current = {pod.uid: pod for pod in map(read, items)}
         self._spare.clear()
-        for pod in [p for p in self._nodes.values() if p.uid not in there]:
+        for pod in [p for p in self._nodes.values() if p.uid not in current]:
             self._take(pod, gone=True)
-        for pod in there.values():
+        for pod in current.values():
             self._take(pod, gone=False)
 
     def _take(self, pod: Pod, *, gone: bool) -> None:

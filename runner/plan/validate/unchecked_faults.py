@@ -22,8 +22,8 @@ def _missing_expectations(plan: Plan) -> Iterator[str]:
     if not plan.scenario.expect:
         yield "the scenario has no expectations, so the run checks nothing: add them under 'expect'"
         return
-    looks_until_s = max(_last_window_end(plan, expectation) for expectation in plan.scenario.expect)
-    unseen = [t.step for t in plan.trials if t.start_s >= looks_until_s and not t.fault.beside]
+    last_check_s = max(_last_window_end(plan, expectation) for expectation in plan.scenario.expect)
+    unseen = [t.step for t in plan.trials if t.start_s >= last_check_s and not t.fault.beside]
     for step in dict.fromkeys(unseen):
         yield (
             f"{step}: no expectation applies during or after this fault, so its impact is not checked: add"

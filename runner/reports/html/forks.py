@@ -59,11 +59,11 @@ class ForkTracker:
         # A branch without an observed conflict may be part of the main chain.
         sides = [main, *(b for b in others if main.fork(b) is not None)]
         found = self._assign_ids([b.nodes for b in sides])
-        tellers = [ledger.reported_chain(b.nodes[0], tips[b.nodes[0]], LAG, since) for b in sides]
+        chains = [ledger.reported_chain(b.nodes[0], tips[b.nodes[0]], LAG, since) for b in sides]
         for node, (height, digest) in tips.items():
             if node not in near:
                 same = (
-                    b.nodes[0] for b, told in zip(sides, tellers, strict=True) if told.at(height) == digest
+                    b.nodes[0] for b, chain in zip(sides, chains, strict=True) if chain.at(height) == digest
                 )
                 found[node] = found.get(next(same, ""))
         return {name: found.get(name) for name in tips}

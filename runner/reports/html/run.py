@@ -170,14 +170,14 @@ def _metadata(
         "programs": ", ".join(programs),
         "samples": f"every {format_duration(verdict['sampled_s'])}" if verdict.get("sampled_s") else "",
     }
-    return [(what, str(said)) for what, said in found.items() if said not in (None, "")]
+    return [(what, str(value)) for what, value in found.items() if value not in (None, "")]
 
 
 def _expectation(one: Mapping[str, Any]) -> dict[str, Any]:
     nodes = one.get("nodes") or {}
     groups: dict[tuple[str, str], list[str]] = {}
-    for name, said in nodes.items():
-        groups.setdefault((said["verdict"], said["reason"]), []).append(name)
+    for name, node_result in nodes.items():
+        groups.setdefault((node_result["verdict"], node_result["reason"]), []).append(name)
     order = sorted(groups, key=lambda g: (("violated", "unknown", "held").index(g[0]), -len(groups[g])))
     return {
         "name": one["name"],
@@ -203,10 +203,10 @@ def _recoveries(verdict: Mapping[str, Any]) -> dict[str, dict[tuple[float, str],
     everybody = set().union(*hit.values())
     found: dict[str, dict[tuple[float, str], list[str]]] = {}
     for one in verdict.get("expectations", ()):
-        for name, said in (one.get("nodes") or {}).items() if one["phase"] == "after" else ():
-            if said.get("recovery_s") is not None:
+        for name, node_result in (one.get("nodes") or {}).items() if one["phase"] == "after" else ():
+            if node_result.get("recovery_s") is not None:
                 kind = "hit" if name in hit.get(one.get("of", ""), everybody) else ""
-                key = round(said["recovery_s"], 1), kind
+                key = round(node_result["recovery_s"], 1), kind
                 found.setdefault(one["name"], {}).setdefault(key, []).append(name)
     return found
 

@@ -58,7 +58,7 @@ class Recording:
 
     def __post_init__(self) -> None:
         self._index = {name: i for i, name in enumerate(self.names)}
-        self._told = {fact: Track(fact, fact, "number") for fact in self.facts if not is_peer_fact(fact)}
+        self._reported = {fact: Track(fact, fact, "number") for fact in self.facts if not is_peer_fact(fact)}
         self._hashes = {
             fact: Track(f"hash:{fact}", f"Hash of {fact} at height {height}", "text")
             for fact, height in self.conflicts.items()
@@ -71,7 +71,7 @@ class Recording:
 
     def add_snapshot(self, at: int, snapshot: Snapshot, history: History) -> None:
         """Add a snapshot to the time bucket ``at``."""
-        asked = {fact: track for fact, track in self._told.items() if fact in history.memory.known}
+        asked = {fact: track for fact, track in self._reported.items() if fact in history.memory.known}
         self._nodes(at, snapshot.nodes, asked)
         self._record_crashes(at, snapshot, history)
         self._record_derived(at, snapshot, history)
@@ -116,7 +116,7 @@ class Recording:
         for fact in self.computed:
             view, track = (
                 view_of(history, snapshot, phase="always", since=zero, begun=zero, units={}),
-                self._told[fact],
+                self._reported[fact],
             )
             for name, node in snapshot.nodes.items():
                 track.record(
@@ -165,12 +165,12 @@ class Recording:
 
     def tracks(self) -> list[Track]:
         """Return the per-node time series that have data, starting with the node states."""
-        told = [track for track in self._told.values() if track.has_data][:MAX_FACTS]
+        reported = [track for track in self._reported.values() if track.has_data][:MAX_FACTS]
         return [
             self.state,
             *(
                 t
-                for t in (self.chain, self.height, *told, *self._hashes.values(), self.clock, self.cut)
+                for t in (self.chain, self.height, *reported, *self._hashes.values(), self.clock, self.cut)
                 if t.has_data
             ),
         ]

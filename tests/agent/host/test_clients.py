@@ -63,7 +63,7 @@ def test_relay_starts_a_daemon_even_if_its_timeout_has_already_expired(tmp_path:
 import sys; sys.path.insert(0, {str(AGENT.parents[2])!r})
 from faults.agent.host import relay
 from faults.agent.host.state_folder import StateFolder as Folder
-relay._PATIENCE_S = 0
+relay._TIMEOUT_S = 0
 relay.relay(Folder({str(tmp_path / "state")!r}), "test", "")
 """
     client = FoundAgent(folder=str(tmp_path / "state"), relay=[sys.executable, "-E", "-s", "-c", code])

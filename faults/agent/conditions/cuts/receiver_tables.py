@@ -91,8 +91,8 @@ class ReceiverPartitions:
         self._undo = undo
         self._spare = spare
         self._ends: dict[int, ReceiverTable] = {}
-        self._places: Mapping[str, NodeLocation] = {}
-        self._held = PreparedSets(DesiredPartitions(), 0, {})
+        self._locations: Mapping[str, NodeLocation] = {}
+        self._installed = PreparedSets(DesiredPartitions(), 0, {})
         self._view = 0
         self._alive_until = 0.0
 
@@ -113,7 +113,7 @@ class ReceiverPartitions:
     @property
     def cutting(self) -> bool:
         """Whether a partition is active, even if none of the affected nodes is present."""
-        return bool(self._held.wanted)
+        return bool(self._installed.wanted)
 
     def prepare(
         self, wanted: DesiredPartitions, places: Mapping[str, NodeLocation], now: float
@@ -123,7 +123,7 @@ class ReceiverPartitions:
         Raises ValueError (indistinguishable nodes, an undeclared port, another run's table), KeyError for a
         node that is not in ``places``, or OSError.
         """
-        self._places = places
+        self._locations = places
         prepared = PreparedSets(wanted, self._view, wanted_sets(wanted, places))
         for name in sorted(set(wanted.names())):
             place = places[name]
@@ -143,8 +143,8 @@ class ReceiverPartitions:
         fail, the rest are still updated and OSError lists the failures.
         """
         if prepared.view != self._view:  # a node has moved since the sets were prepared
-            prepared = self.prepare(prepared.wanted, self._places, now)
-        self._held = prepared
+            prepared = self.prepare(prepared.wanted, self._locations, now)
+        self._installed = prepared
         problems = []
         for inode, end in self._ends.items():
             sets = prepared.sets.get(inode, {})
@@ -155,7 +155,7 @@ class ReceiverPartitions:
             except (OSError, ForeignTableError) as problem:
                 problems.append(f"{end.where}: {problem}")
         for inode in prepared.sets.keys() - self._ends.keys():
-            where = ", ".join(n for n, p in self._places.items() if p.inode == inode)
+            where = ", ".join(n for n, p in self._locations.items() if p.inode == inode)
             problems.append(f"the network namespace of {where or 'a node'} is gone")
         if problems:
             raise OSError("; ".join(problems))
@@ -180,12 +180,12 @@ class ReceiverPartitions:
         when they are committed. Raises as ``prepare``.
         """
         self._view += 1
-        self._places = places
-        inodes = {p.inode for p in self._places.values()}
+        self._locations = places
+        inodes = {p.inode for p in self._locations.values()}
         for inode in [i for i in self._ends if i not in inodes]:
             self._ends.pop(inode).remove()
         if self.cutting:
-            self.commit(self.prepare(self._held.wanted, self._places, now), now)
+            self.commit(self.prepare(self._installed.wanted, self._locations, now), now)
 
     def renew(self, seconds: float, now: float) -> float | None:
         """Extend the lease of the partitions to ``seconds`` from ``now``.
@@ -207,7 +207,9 @@ class ReceiverPartitions:
 
         Cheap unless another process has changed the ruleset.
         """
-        found = [end.check(bool(self._alive_until)) for i, end in self._ends.items() if i in self._held.sets]
+        found = [
+            end.check(bool(self._alive_until)) for i, end in self._ends.items() if i in self._installed.sets
+        ]
         return "; ".join(text for text in found if text) or None
 
     def rest(self) -> None:

@@ -118,8 +118,8 @@ def _to_and_from(
             f"{place.name} cannot be partitioned: it shares its network namespace and declares no ports; "
             "declare 'ports' to identify its traffic"
         )
-    alike = sum(p.inode == place.inode and p.address == place.address for p in places.values())
-    ports = [*place.ports.values(), *probe_ports(alike)]
+    same_address = sum(p.inode == place.inode and p.address == place.address for p in places.values())
+    ports = [*place.ports.values(), *probe_ports(same_address)]
     found: dict[str, set[bytes]] = {}
     for sender in senders:
         ends = _address_pairs(known[sender.name], place.addresses)

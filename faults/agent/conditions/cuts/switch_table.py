@@ -39,7 +39,7 @@ from faults.agent.ports import Ports, numbers
 TABLE = "seatrial"
 _ALIVE, _BLOCK, _CUT = ("alive", 1), ("block", 2), ("cut", 3)
 _PORT_BLOCK, _TO, _FROM = ("port_block", 4), ("to", 5), ("from", 6)
-_HELD = {
+_REPLACED_SETS = {
     _CUT[0]: "the nftables set of partitions",
     _BLOCK[0]: "the nftables map of partition groups",
     _PORT_BLOCK[0]: "the nftables map of port partition groups",
@@ -67,7 +67,7 @@ class PreparedTransaction:
         self.cuts = cuts
 
 
-_NOTHING = PreparedTransaction(b"", {name: {} for name in _HELD}, False)
+_NOTHING = PreparedTransaction(b"", {name: {} for name in _REPLACED_SETS}, False)
 
 
 class SwitchPartitions:
@@ -76,7 +76,7 @@ class SwitchPartitions:
     def __init__(self) -> None:
         self._nft = nft.Nft()
         self._next_block = 1
-        self._held = _NOTHING
+        self._installed = _NOTHING
         self._rules: list[bytes] = []
         self._generation = -1
         self._alive_until = 0.0
@@ -86,7 +86,7 @@ class SwitchPartitions:
     @property
     def cutting(self) -> bool:
         """Whether a partition is active."""
-        return self._held.cuts
+        return self._installed.cuts
 
     def _install(self, now: float) -> None:
         """Recreate the table, empty except for the remaining lease."""
@@ -97,7 +97,7 @@ class SwitchPartitions:
         self._nft.commit([nft.table(TABLE), nft.delete_table(TABLE), *_ruleset(), *lease])
         self._rules = self._nft.rules(TABLE)
         self._generation = self._nft.generation()
-        self._held = _NOTHING
+        self._installed = _NOTHING
         self._damaged = None
 
     def prepare(
@@ -111,7 +111,7 @@ class SwitchPartitions:
         if self._next_block + len(places) + len(wanted.blocks) > _LAST_BLOCK:
             self._next_block = 1
         held = {**self._whole(wanted, places), **self._by_port(wanted, places)}
-        commands = [nft.flush(TABLE, name) for name in _HELD]
+        commands = [nft.flush(TABLE, name) for name in _REPLACED_SETS]
         for name, elements in held.items():
             is_map = name in (_BLOCK[0], _PORT_BLOCK[0])
             commands += nft.elements(TABLE, name, elements if is_map else sorted(elements))
@@ -174,7 +174,7 @@ class SwitchPartitions:
             self._install(now)
             self._nft.commit_prepared(prepared.batch)
         self._generation += 1
-        self._held = prepared
+        self._installed = prepared
 
     def renew(self, seconds: float, now: float) -> float | None:
         """Extend the lease of the partitions to ``seconds`` from ``now``.
@@ -208,8 +208,8 @@ class SwitchPartitions:
         if self._nft.rules(TABLE) != self._rules:
             return "the nftables rules for partitions were changed by another program"
         try:
-            for name, what in _HELD.items():
-                if self._nft.contents(TABLE, name) != self._held.held[name]:
+            for name, what in _REPLACED_SETS.items():
+                if self._nft.contents(TABLE, name) != self._installed.held[name]:
                     return f"{what} was changed by another program"
             if self._alive_until and not self._nft.contents(TABLE, _ALIVE[0]):
                 return "the nftables lease element for the partitions is gone"
@@ -250,11 +250,11 @@ def _ruleset() -> list[bytes]:
     mark = (nft.TYPE_MARK, 4)
     at_port = (nft.TYPE_MARK << 12 | nft.TYPE_IPV4 << 6 | nft.TYPE_PORT, 12)
     first = nft.REG32_00
-    nobody_renews = (
+    lease_expired = (
         nft.load_protocol(first), nft.lookup(*_ALIVE, first, missing=True), nft.verdict(nft.ACCEPT)
     )  # fmt: skip
     rules = (
-        nobody_renews,
+        lease_expired,
         _mark_expressions(_BLOCK),
         _drop_expressions(_CUT),
         _mark_expressions(_PORT_BLOCK),

@@ -110,7 +110,7 @@ class DnsReconciler:
         self._emit = emit
         self._nodes = nodes
         self._undo = undo
-        self._wanted: dict[str, list[str]] = {}
+        self._desired: dict[str, list[str]] = {}
         self._silences: dict[str, DnsDropTable] = {}
         self._alive_until = 0.0
         self._now = 0.0
@@ -133,11 +133,11 @@ class DnsReconciler:
 
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
         """Make DNS resolution fail for exactly these host names."""
-        before, self._wanted = self._wanted, dict(prepared)
+        before, self._desired = self._desired, dict(prepared)
         self._now = max(self._now, since)
         problems: list[str] = []
-        for name in {**before, **self._wanted}:
-            if before.get(name) != self._wanted.get(name) or self._is_damaged(name):
+        for name in {**before, **self._desired}:
+            if before.get(name) != self._desired.get(name) or self._is_damaged(name):
                 problems += self._reconcile(name)
         done(problems)
 
@@ -147,7 +147,7 @@ class DnsReconciler:
 
     def _reconcile(self, name: str) -> list[str]:
         """Reconcile a node's table with the desired state and return any problems."""
-        node, hosts = self._nodes[name], self._wanted.get(name)
+        node, hosts = self._nodes[name], self._desired.get(name)
         silence = self._silences.get(name)
         self._report_drops(name)
         try:
@@ -173,7 +173,7 @@ class DnsReconciler:
     def follow(self, node: Node) -> None:
         """Reinstall the table if the node has a new network namespace."""
         silence = self._silences.get(node.name)
-        if node.name in self._wanted and (silence is None or silence.inode != node.place.inode):
+        if node.name in self._desired and (silence is None or silence.inode != node.place.inode):
             for text in self._reconcile(node.name):
                 self._emit("problem", text=text, node=node.name)
 
@@ -215,7 +215,7 @@ class DnsReconciler:
 
     def close(self) -> None:
         """Remove the nftables tables that cause DNS failures."""
-        self._wanted = {}
+        self._desired = {}
         for name in list(self._silences):
             for text in self._reconcile(name):
                 self._emit("problem", text=text, node=name)

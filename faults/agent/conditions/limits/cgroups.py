@@ -37,7 +37,7 @@ PREFIX = "seatrial."
 _ENABLED = "user.seatrial"
 _PASSES = 50
 """Maximum passes when moving processes. Each pass catches those forked during the previous one."""
-_PATIENCE_S = 2.0
+_TIMEOUT_S = 2.0
 _PAUSE_S = 0.01
 Note = Callable[[Mapping[str, Any]], None]
 """A callback that writes a cgroup's undo record, replacing the previous one. Raises OSError."""
@@ -92,7 +92,7 @@ def works(controller: str) -> str | None:
         return str(problem)
     finally:
         if group:
-            restore_and_remove(group.record, patience_s=_PATIENCE_S)
+            restore_and_remove(group.record, patience_s=_TIMEOUT_S)
         os.close(gate)
         os.waitpid(pid, 0)
 
@@ -238,7 +238,7 @@ def restore_and_remove(record: Mapping[str, Any], *, patience_s: float) -> str |
 
 def undo_group(record: Mapping[str, Any]) -> str | None:
     """Undo a ``group`` record: ``folder``, ``home``, ``was`` (pid → [started, original cgroup])."""
-    return restore_and_remove(record, patience_s=_PATIENCE_S)
+    return restore_and_remove(record, patience_s=_TIMEOUT_S)
 
 
 def own_ancestors() -> list[str]:
@@ -267,7 +267,7 @@ def leftovers() -> list[str]:
 def remove_leftover(folder: str) -> str | None:
     """Remove a cgroup listed by ``leftovers``; return an error message or None."""
     record = {"folder": folder, "home": os.path.dirname(folder), "was": {}}
-    return restore_and_remove(record, patience_s=_PATIENCE_S)
+    return restore_and_remove(record, patience_s=_TIMEOUT_S)
 
 
 def _dead(name: str) -> bool:

@@ -65,7 +65,7 @@ class NodeLimits:
         """(pid, start time) → bytes in use when it joined, which stay charged to its old cgroup."""
         self._ended: set[tuple[int, int]] = set()
         """Processes that were killed for exceeding the memory limit and are still exiting."""
-        self._astray: list[int] = []
+        self._misplaced_pids: list[int] = []
         self._device: str | None = None
         self._through = 0
 
@@ -183,7 +183,7 @@ class NodeLimits:
         return group
 
     def _enter(self, group: Cgroup, pids: Pids) -> None:
-        for pid in group.enter(lambda: [p for p in pids() if p not in self._astray]):
+        for pid in group.enter(lambda: [p for p in pids() if p not in self._misplaced_pids]):
             if MEMORY in group.tree.controllers:
                 self._before[pid, start_ticks(pid)] = memory_of(pid)
         self._known = {(pid, start_ticks(pid)) for pid in pids()}
@@ -272,12 +272,12 @@ class NodeLimits:
                 for what in RESOURCES:
                     if what in self.wanted:
                         self._limit(what, pids)
-            self._astray = []
+            self._misplaced_pids = []
             known = self._known  # snapshot: entering the first cgroup updates self._known
             for group in self._groups.values():
                 outside = [p for p in members if group.tree.group_of(p) not in (None, group.folder)]
-                self._astray += [p for p in outside if (p, start_ticks(p)) in known]
-                if set(outside) - set(self._astray):
+                self._misplaced_pids += [p for p in outside if (p, start_ticks(p)) in known]
+                if set(outside) - set(self._misplaced_pids):
                     self._enter(group, pids)
             self._known = {(pid, start_ticks(pid)) for pid in members}
             if "memory" in self.wanted and self.group(MEMORY):
@@ -292,10 +292,10 @@ class NodeLimits:
         for what, values in self._set.items():
             group = self.group(RESOURCES[what][0])
             for file, value in values.items():
-                if (there := group.get(file) if group else "") != value:
-                    return f"{group.folder if group else what}/{file} is {there or 'gone'}, not {value}"
-        if self._astray:
-            return f"processes {sorted(set(self._astray))} were moved out of their cgroup"
+                if (actual := group.get(file) if group else "") != value:
+                    return f"{group.folder if group else what}/{file} is {actual or 'gone'}, not {value}"
+        if self._misplaced_pids:
+            return f"processes {sorted(set(self._misplaced_pids))} were moved out of their cgroup"
         io = self.group(IO)
         if self._device and not (io and disk_throttle.is_throttled(io, self._device)):
             return f"the bandwidth limit on device {self._device} is gone"

@@ -22,7 +22,7 @@ from faults.agent.node_state import Emit, Node
 from faults.agent.processes.reconciler import Nodes
 from faults.agent.undo import UndoLog
 
-_LOOK_S = 0.2
+_CHECK_INTERVAL_S = 0.2
 _AGAIN_S = 0.02
 _SETTLED_WITHIN_S = 3.0
 _LEAST_SHARE, _LEAST_BYTES = 0.001, 1
@@ -47,9 +47,9 @@ class LimitsReconciler:
         self._starved: dict[str, NodeLimits] = {}
         self._full: dict[str, TmpfsShrinker | Ballast] = {}
         self._ballasts: dict[str, int] = {}
-        self._wanted: WantedLimits = {}
+        self._desired: WantedLimits = {}
         self._timer: Timer | None = None
-        self._told: set[str] = set()
+        self._reported: set[str] = set()
 
     # --- validation
 
@@ -110,16 +110,16 @@ class LimitsReconciler:
 
         Calls ``done`` when the disks are full and unused cgroups have been removed.
         """
-        before, self._wanted = self._wanted, dict(prepared)
+        before, self._desired = self._desired, dict(prepared)
         problems: list[str] = []
-        for name in {**before, **self._wanted}:
-            node, limits = self._nodes[name], self._wanted.get(name, {})
+        for name in {**before, **self._desired}:
+            node, limits = self._nodes[name], self._desired.get(name, {})
             if name not in self._starved:
                 self._starved[name] = NodeLimits(name, Owner.name, self._trees, self._undo, node.spec.data)
             problems += self._starved[name].hold(limits, partial(self._pids, node))
             if before.get(name, {}).get("disk_full") and not limits.get("disk_full"):
                 problems += self._free(name)
-        filling = [name for name, limits in self._wanted.items() if limits.get("disk_full")]
+        filling = [name for name, limits in self._desired.items() if limits.get("disk_full")]
         left = len(filling) + 1
 
         def one(more: list[str]) -> None:
@@ -132,34 +132,34 @@ class LimitsReconciler:
         for name in filling:
             self._fill(name, lambda why: one([why] if why else []))
         self._settle(now() + _SETTLED_WITHIN_S, one)
-        if self._wanted and self._timer is None:
-            self._timer = self._loop.after(_LOOK_S, self._maintain)
+        if self._desired and self._timer is None:
+            self._timer = self._loop.after(_CHECK_INTERVAL_S, self._maintain)
 
     def _settle(self, until: float, done: Done) -> None:
         left = [why for starved in self._starved.values() for why in starved.settle()]
         if left and now() < until:
             self._loop.after(_AGAIN_S, partial(self._settle, until, done))
             return
-        self._starved = {n: s for n, s in self._starved.items() if n in self._wanted or s.leaving}
+        self._starved = {n: s for n, s in self._starved.items() if n in self._desired or s.leaving}
         done(left)
 
     def follow(self, node: Node) -> None:
         """Apply the node's active limits to its new processes."""
         starved = self._starved.get(node.name)
-        if starved and self._wanted.get(node.name):
+        if starved and self._desired.get(node.name):
             self._report_problems(starved.maintain(partial(self._pids, node), self._pids(node)))
 
     def follow_peers(self) -> None:
         """Do nothing: limits do not depend on nodes of other hosts."""
 
     def _maintain(self) -> None:
-        self._timer = self._loop.after(_LOOK_S, self._maintain) if self._wanted else None
-        nodes = [self._nodes[name] for name in self._wanted]
+        self._timer = self._loop.after(_CHECK_INTERVAL_S, self._maintain) if self._desired else None
+        nodes = [self._nodes[name] for name in self._desired]
         found = self._nodes.members(nodes)
         for node in nodes:
             members = [m.pid for m in found[node.name]]
             self._report_problems(self._starved[node.name].maintain(partial(self._pids, node), members))
-            if self._wanted[node.name].get("disk_full"):
+            if self._desired[node.name].get("disk_full"):
                 self._fill(node.name, lambda why: self._report_problems([why] if why else []))
 
     def _pids(self, node: Node) -> list[int]:
@@ -168,8 +168,8 @@ class LimitsReconciler:
     def _report_problems(self, problems: list[str]) -> None:
         """Emit each distinct problem from background maintenance once."""
         for text in problems:
-            if text not in self._told:
-                self._told.add(text)
+            if text not in self._reported:
+                self._reported.add(text)
                 self._emit("problem", text=text)
 
     # --- full disks
@@ -210,7 +210,7 @@ class LimitsReconciler:
     def find_drift(self, now: float) -> Mapping[str | None, str]:
         """Report changed limits, processes moved out of their cgroup, and deleted ballast files."""
         found: dict[str | None, str] = {}
-        for name in self._wanted:
+        for name in self._desired:
             why = self._starved[name].missing()
             full = self._full.get(name)
             if why is None and full and isinstance(full, Ballast) and not os.path.exists(full.path):
@@ -232,12 +232,12 @@ class LimitsReconciler:
 
     def close(self) -> None:
         """Lift all resource limits and copy the nodes' data out of their temporary volumes."""
-        for name in self._wanted:
+        for name in self._desired:
             self._free(name)
             self._starved[name].hold({}, partial(self._pids, self._nodes[name]))
         for starved in self._starved.values():
             starved.settle()
-        self._wanted = {}
+        self._desired = {}
         if self._timer:
             self._timer.cancel()
             self._timer = None
@@ -246,7 +246,7 @@ class LimitsReconciler:
 
     def wanted(self, name: str) -> Mapping[str, Any] | None:
         """Return a node's active limits, or None."""
-        return self._wanted.get(name)
+        return self._desired.get(name)
 
     def node_limits(self, name: str) -> NodeLimits | None:
         """Return a node's cgroup state, or None if it is not limited."""

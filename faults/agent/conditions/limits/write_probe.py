@@ -41,13 +41,13 @@ class WriteProbe:
         self._loop = loop
         self._done = done
         self._free = _free(folder)
-        self._first, self._rest, self._why = _sizes(speed, self._free)
-        self._told, tell = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+        self._first, self._rest, self._reason = _sizes(speed, self._free)
+        self._result_fd, write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
         self._began = now()
         self._child = os.fork()
         if self._child == 0:
-            _write_and_report(folder, self._first, self._rest, group, tell)
-        os.close(tell)
+            _write_and_report(folder, self._first, self._rest, group, write_fd)
+        os.close(write_fd)
         self._pidfd = syscalls.pidfd_open(self._child)
         self._timer: Timer | None = loop.after(WITHIN_S, self._on_timeout)
         loop.when_readable(self._pidfd, self._ended)
@@ -65,18 +65,18 @@ class WriteProbe:
             self._report("the process of the test write was killed")
         self._loop.forget(self._pidfd)
         os.close(self._pidfd)
-        os.close(self._told)
+        os.close(self._result_fd)
         os.waitpid(self._child, 0)
 
     def _report(self, unfinished: str) -> None:
         """Report the child's timings. ``unfinished`` is the reason to give if they are incomplete."""
         reports: list[dict[str, Any]] = []
         with contextlib.suppress(BlockingIOError):
-            reports = [json.loads(line) for line in os.read(self._told, 1 << 16).splitlines()]
+            reports = [json.loads(line) for line in os.read(self._result_fd, 1 << 16).splitlines()]
         times = [float(report["at"]) for report in reports if report["why"] is None]
         expected_count = 3 if self._rest else 1
         error = next((str(report["why"]) for report in reports if report["why"]), None)
-        reason = error or (unfinished if len(times) < expected_count else self._why)
+        reason = error or (unfinished if len(times) < expected_count else self._reason)
         max_speed = None
         if self._rest and not error and len(times) < 2 and self._timer is None:
             size, since = (self._rest, times[0]) if times else (self._first, self._began)
@@ -114,11 +114,11 @@ def _speed(size: int, since: float, until: float) -> int:
     return max(1, round(size / max(until - since, 1e-6)))
 
 
-def _write_and_report(folder: str, first: int, rest: int, group: Cgroup | None, tell: int) -> None:
+def _write_and_report(folder: str, first: int, rest: int, group: Cgroup | None, result_fd: int) -> None:
     """Write the data; send a timestamp after the first fsync, the second write and its fsync."""
 
-    def say(why: str | None) -> None:
-        os.write(tell, json.dumps({"at": now(), "why": why}).encode() + b"\n")
+    def report(why: str | None) -> None:
+        os.write(result_fd, json.dumps({"at": now(), "why": why}).encode() + b"\n")
 
     try:
         if group:
@@ -126,14 +126,14 @@ def _write_and_report(folder: str, first: int, rest: int, group: Cgroup | None, 
         handle, parts = _open_anonymous(folder), (os.urandom(first), os.urandom(rest))
         _write_all(handle, parts[0])
         os.fsync(handle)
-        say(None)
+        report(None)
         if rest:
             _write_all(handle, parts[1])
-            say(None)
+            report(None)
             os.fsync(handle)
-            say(None)
+            report(None)
     except OSError as problem:
-        say(problem.strerror or str(problem))
+        report(problem.strerror or str(problem))
     finally:
         os._exit(0)
 

@@ -203,8 +203,8 @@ class Rules:
     def _install(self, now: float) -> list[bytes]:
         """Build the commands that recreate the table, empty except for the remaining lease."""
         spot, family, first = self._spot, self._spot.family, nft.REG32_00
-        there = self._sets is not None and self._nft.has_table(TABLE, family=family)
-        commands = [nft.delete_table(TABLE, family=family)] if there else []
+        table_exists = self._sets is not None and self._nft.has_table(TABLE, family=family)
+        commands = [nft.delete_table(TABLE, family=family)] if table_exists else []
         commands += [
             nft.table(TABLE, family=family, note=spot.note),
             nft.new_set(TABLE, *_ALIVE, (nft.TYPE_NFPROTO, 1), flags=nft.SET_TIMEOUT, family=family),

@@ -16,7 +16,7 @@ from faults.agent.kernel import syscalls
 
 _AT_ONCE = 500
 """Maximum number of traffic classes per message."""
-_PATIENCE_S = 1.0
+_TIMEOUT_S = 1.0
 
 Opened = Callable[[Optional[str]], None]
 """A callback that is called once, with an error message or None."""
@@ -31,7 +31,7 @@ class DelayEngineClient:
         self._pidfd = syscalls.pidfd_open(self.pid)
         self._socket.setblocking(False)
         self._opening: dict[str, Opened] = {}
-        self._asked: float | None = None
+        self._requested_at: float | None = None
         self._deaf = False
         self.ended = False
         self.lost = 0
@@ -64,10 +64,10 @@ class DelayEngineClient:
         """Describe any failure of the engine, and send a ping whose reply a later call checks."""
         if self.ended:
             return "the delay engine has exited: link faults no longer affect packets"
-        if self._deaf or (self._asked is not None and now - self._asked > _PATIENCE_S):
+        if self._deaf or (self._requested_at is not None and now - self._requested_at > _TIMEOUT_S):
             return "the delay engine does not respond"
-        if self._asked is None:
-            self._asked = now
+        if self._requested_at is None:
+            self._requested_at = now
             self._send({"ping": 1})
         if self.lost:
             lost, self.lost = self.lost, 0
@@ -109,7 +109,7 @@ class DelayEngineClient:
             if "lost" in message:
                 self.lost += message["lost"]
             elif "pong" in message:
-                self._asked = None
+                self._requested_at = None
             elif on_open := self._opening.pop(message["open"], None):
                 on_open(message["error"])
 

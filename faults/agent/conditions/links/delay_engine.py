@@ -39,7 +39,7 @@ LARGEST = 120_000
 _IN_A_ROW = 64
 """Maximum packets read from one queue before checking for packets that are due."""
 _EARLY_S = 20e-6
-_LOOK_EVERY_S = 0.5
+_CHECK_INTERVAL_S = 0.5
 _PR_SET_TIMERSLACK = 29
 
 Waiting = tuple[float, int, "Namespace", "Queue | None", bytes]
@@ -91,7 +91,7 @@ class PacketEngine:
         self._waiting: list[Waiting] = []
         self._order = 0
         self._random = random.Random()
-        self._next_look = 0.0
+        self._next_check = 0.0
 
     def run(self) -> None:
         """Work until the agent's end of the socket is closed."""
@@ -99,7 +99,7 @@ class PacketEngine:
         self._poll.register(control, select.EPOLLIN)
         while True:
             self._release(now() + _EARLY_S)
-            wait = _LOOK_EVERY_S
+            wait = _CHECK_INTERVAL_S
             if waiting:
                 wait = min(wait, waiting[0][0] - now())
             select.select([self._poll], (), (), max(0.0, wait))
@@ -109,8 +109,8 @@ class PacketEngine:
             for fd in ready:
                 if queue := self._queues.get(fd):
                     self._take(queue)
-            if now() >= self._next_look:
-                self._next_look = now() + _LOOK_EVERY_S
+            if now() >= self._next_check:
+                self._next_check = now() + _CHECK_INTERVAL_S
                 self._report_drops()
         self._release(float("inf"))
 
@@ -191,20 +191,20 @@ class PacketEngine:
                 return False
             self._handle_command(json.loads(data), fds)
 
-    def _handle_command(self, told: dict[str, Any], fds: list[int]) -> None:
-        if "classes" in told:
-            for class_id, impairment in told["classes"]:
+    def _handle_command(self, command: dict[str, Any], fds: list[int]) -> None:
+        if "classes" in command:
+            for class_id, impairment in command["classes"]:
                 self._classes[class_id] = PacketModel(Impairment(*impairment), self._random.random)
-        elif "forget" in told:
-            for class_id in told["forget"]:
+        elif "forget" in command:
+            for class_id in command["forget"]:
                 self._classes.pop(class_id, None)
-        elif "open" in told:
-            error = self._open(told["open"], fds[0])
-            self._send({"open": told["open"], "error": error})
-        elif "shut" in told:
-            self._shut(told["shut"])
-        elif "ping" in told:
-            self._send({"pong": told["ping"]})
+        elif "open" in command:
+            error = self._open(command["open"], fds[0])
+            self._send({"open": command["open"], "error": error})
+        elif "shut" in command:
+            self._shut(command["shut"])
+        elif "ping" in command:
+            self._send({"pong": command["ping"]})
 
     def _open(self, key: str, namespace: int) -> str | None:
         try:

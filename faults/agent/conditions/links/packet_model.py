@@ -19,12 +19,21 @@ class PacketModel:
     """The impairment model of one traffic class. ``chance`` is called once per random decision."""
 
     __slots__ = (
-        "_backlog_s", "_chance", "_corrupt", "_delay_s", "_duplicate", "_free", "_jitter_s", "_loss", "_rate",
-        "_reorder", "timed",
+        "_backlog_s",
+        "_corrupt",
+        "_delay_s",
+        "_duplicate",
+        "_free",
+        "_jitter_s",
+        "_loss",
+        "_random",
+        "_rate",
+        "_reorder",
+        "timed",
     )  # fmt: skip
 
     def __init__(self, condition: Impairment, chance: RandomSource) -> None:
-        self._chance = chance
+        self._random = chance
         self._delay_s, self._jitter_s, self._loss, self._duplicate = condition[:4]
         self._reorder, self._corrupt, self._rate = condition[4:]
         self._backlog_s = condition.backlog_bytes * 8 / self._rate if self._rate else 0.0
@@ -35,15 +44,15 @@ class PacketModel:
     def copies(self) -> int:
         """Choose how many copies of a packet to deliver: 0 (lost), 1 or 2."""
         copies = 1
-        if self._duplicate and self._chance() < self._duplicate:
+        if self._duplicate and self._random() < self._duplicate:
             copies += 1
-        if self._loss and self._chance() < self._loss:
+        if self._loss and self._random() < self._loss:
             copies -= 1
         return copies
 
     def corrupts(self) -> bool:
         """Decide whether to flip a bit in a packet."""
-        return self._corrupt > 0 and self._chance() < self._corrupt
+        return self._corrupt > 0 and self._random() < self._corrupt
 
     def due(self, now: float, link: bytes, size: int) -> float | None:
         """Return a packet's release time in seconds, on the clock of ``now``; None if the link is full.
@@ -57,10 +66,10 @@ class PacketModel:
                 return None
             at += size * 8 / self._rate
             self._free[link] = at
-        if self._reorder and self._chance() < self._reorder:
+        if self._reorder and self._random() < self._reorder:
             return at
         if self._jitter_s:
-            return at + max(0.0, self._delay_s + self._jitter_s * (2 * self._chance() - 1))
+            return at + max(0.0, self._delay_s + self._jitter_s * (2 * self._random() - 1))
         return at + self._delay_s
 
 

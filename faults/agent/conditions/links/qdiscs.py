@@ -50,23 +50,23 @@ class QdiscTrees:
 
     def __init__(self) -> None:
         self._netlink = Netlink(buffer=1 << 20)
-        self._held: dict[int, dict[int, Impairment]] = {}
+        self._installed: dict[int, dict[int, Impairment]] = {}
         self._seen: dict[tuple[int, int], Qdisc] = {}
         """Snapshot of the qdiscs as the kernel reported them, by interface and parent."""
 
     @property
     def links(self) -> Collection[int]:
         """The indices of the interfaces that have a Seatrial root qdisc."""
-        return self._held.keys()
+        return self._installed.keys()
 
     def classes(self, link: int) -> Mapping[int, Impairment]:
         """Return the classes on an interface."""
-        return self._held.get(link, {})
+        return self._installed.get(link, {})
 
     def conflict(self, links: Collection[int]) -> str | None:
         """Return an error message if an interface has a foreign, non-default root qdisc, else None."""
         for one in netlink.list_qdiscs(self._netlink):
-            is_foreign = one.parent == netlink.TC_ROOT and one.handle and one.link not in self._held
+            is_foreign = one.parent == netlink.TC_ROOT and one.handle and one.link not in self._installed
             if one.link in links and is_foreign:
                 hint = "left by an earlier run; `seatrial heal` removes it" if one.handle == ROOT else ""
                 return (
@@ -81,13 +81,13 @@ class QdiscTrees:
         Raises OSError with the kernel's reason; classes created before the error remain.
         """
         for link, classes in wanted.items():
-            held = self._held.get(link)
+            held = self._installed.get(link)
             new = {n: c for n, c in classes.items() if held is None or n not in held}
             if not new:
                 continue
             if held is None:
-                self._do([netlink.add_qdisc(link, "htb", _root_options(), handle=ROOT)])
-                held = self._held[link] = {}
+                self._transact([netlink.add_qdisc(link, "htb", _root_options(), handle=ROOT)])
+                held = self._installed[link] = {}
             numbers = sorted(new)
             for at in range(0, len(numbers), _AT_ONCE):
                 for number in numbers[at : at + _AT_ONCE]:
@@ -98,18 +98,20 @@ class QdiscTrees:
     def _class(self, link: int, number: int, condition: Impairment) -> None:
         handle = class_of(number)
         kind, options = leaf_of(condition)
-        self._do([netlink.traffic_class(link, handle, ROOT, "htb", _class_options(condition.rate_bit_s))])
+        self._transact(
+            [netlink.traffic_class(link, handle, ROOT, "htb", _class_options(condition.rate_bit_s))]
+        )
         try:
-            self._do([netlink.add_qdisc(link, kind, options, parent=handle)])
+            self._transact([netlink.add_qdisc(link, kind, options, parent=handle)])
         except OSError as problem:
             with contextlib.suppress(OSError):
-                self._do([netlink.delete_class(link, handle)])
+                self._transact([netlink.delete_class(link, handle)])
             raise OSError(problem.errno, f"{kind} on interface {link}: {problem.strerror}") from None
 
     def drop(self, numbers: Collection[int]) -> None:
         """Delete these classes from all interfaces, dropping any packets queued in them."""
         gone = set(numbers)
-        for link, held in self._held.items():
+        for link, held in self._installed.items():
             for number in gone & held.keys():
                 self._delete(netlink.delete_class(link, class_of(number)))
                 del held[number]
@@ -117,10 +119,10 @@ class QdiscTrees:
 
     def remove(self, links: Collection[int] | None = None) -> None:
         """Delete the root qdiscs of ``links`` (None: all); the kernel restores its default qdisc."""
-        for link in list(self._held if links is None else links):
-            if self._held.pop(link, None) is not None:
+        for link in list(self._installed if links is None else links):
+            if self._installed.pop(link, None) is not None:
                 self._delete(netlink.delete_qdisc(link, handle=ROOT))
-        self._seen = {key: one for key, one in self._seen.items() if key[0] in self._held}
+        self._seen = {key: one for key, one in self._seen.items() if key[0] in self._installed}
 
     def snapshot(self) -> None:
         """Snapshot the current qdiscs as the reference for ``check``."""
@@ -128,12 +130,12 @@ class QdiscTrees:
 
     def check(self) -> dict[int, str]:
         """Describe missing or modified qdiscs, by interface index."""
-        if not self._held:
+        if not self._installed:
             return {}
-        there = self._owned()
+        installed = self._owned()
         wrong: dict[int, str] = {}
         for (link, parent), one in self._seen.items():
-            now = there.get((link, parent))
+            now = installed.get((link, parent))
             if now is None:
                 wrong[link] = f"the {one.kind} qdisc of interface {link} is gone"
             elif now != one:
@@ -147,13 +149,13 @@ class QdiscTrees:
     def _owned(self) -> dict[tuple[int, int], Qdisc]:
         found = {}
         for one in netlink.list_qdiscs(self._netlink):
-            if one.link in self._held:
+            if one.link in self._installed:
                 root = one.parent == netlink.TC_ROOT
                 # Ignore the root's options (they hold a packet counter) and kernel-assigned leaf handles.
                 found[one.link, one.parent] = one._replace(options=b"") if root else one._replace(handle=0)
         return found
 
-    def _do(self, messages: list[bytes]) -> None:
+    def _transact(self, messages: list[bytes]) -> None:
         self._netlink.transact(messages)
 
     def _delete(self, message: bytes) -> None:

@@ -75,7 +75,7 @@ class LinksReconciler:
         kernel_support.start_probe()
         self._delayer: DelayEngineClient | None = None
         self._links = Links((), ())
-        self._places: dict[int, ShapedNamespace] = {}
+        self._namespaces: dict[int, ShapedNamespace] = {}
         self._numbers: dict[Key, int] = {}
         self._leaving: dict[int, float] = {}
         """Replaced classes that may still hold packets, with the time by which each has drained."""
@@ -164,20 +164,20 @@ class LinksReconciler:
         self._trouble = []
         if self._delayer and self._delayer.ended and prepared.shaped:
             self._restart_engine()
-        self._apply(done, anew=True)
+        self._apply(done, rebuild=True)
 
     def _restart_engine(self) -> None:
         """Restart the delay engine after it has exited."""
         self._delayer = DelayEngineClient(self._loop)
         self._broken.clear()
-        for place in self._places.values():
+        for place in self._namespaces.values():
             self._serve(place)
         self._delayer.classes({n: key[0] for key, n in self._numbers.items()})
 
-    def _apply(self, done: Done, *, anew: bool) -> None:
+    def _apply(self, done: Done, *, rebuild: bool) -> None:
         for _ in self._work or ():  # finish any change in progress without yielding to the loop
             pass
-        self._work = self._change(done, anew)
+        self._work = self._change(done, rebuild)
         self._continue(self._work)
 
     def _continue(self, work: Iterator[None]) -> None:
@@ -241,7 +241,7 @@ class LinksReconciler:
             if place and name not in own.setdefault(place.inode, []):
                 own[place.inode].append(name)
         wanted = []
-        for inode, place in self._places.items():
+        for inode, place in self._namespaces.items():
             names = own.get(inode)
             if names is None:
                 layout = Layout({}, {})
@@ -301,14 +301,14 @@ class LinksReconciler:
         if namespace < 0:
             return None
         inode = os.fstat(namespace).st_ino
-        if inode not in self._places:
+        if inode not in self._namespaces:
             made = ShapedNamespace(namespace, self._hook, netem=self._netem, undo=self._undo)
             made.names = [name]
             left = self._alive_until - now()
             made.rules.renew(left if left > 0 else _FIRST_LEASE_S, now())
-            self._places[inode] = made
+            self._namespaces[inode] = made
             self._serve(made)
-        return self._places[inode]
+        return self._namespaces[inode]
 
     def _namespace(self, name: str) -> int:
         node = self._nodes[name]
@@ -337,9 +337,9 @@ class LinksReconciler:
             del self._leaving[number]
         if self._delayer:
             self._delayer.forget(gone)
-        for place in self._places.values():
+        for place in self._namespaces.values():
             place.drop(gone)
-        for place in [p for p in self._places.values() if p.idle and not self._leaving]:
+        for place in [p for p in self._namespaces.values() if p.idle and not self._leaving]:
             if self._ground.central:
                 place.remove_if_idle()
             else:
@@ -358,7 +358,7 @@ class LinksReconciler:
         if self._delayer:
             self._delayer.shut(str(place.inode))
         place.close()
-        del self._places[place.inode]
+        del self._namespaces[place.inode]
 
     # --- maintenance
 
@@ -368,13 +368,13 @@ class LinksReconciler:
 
     def follow_peers(self) -> None:
         """Rebuild the packet classification after an address change."""
-        if not self._places or self._ground.central:
+        if not self._namespaces or self._ground.central:
             return
         inhabited = {n.place.inode for n in self._nodes.values()}
-        for place in [p for p in self._places.values() if p.inode not in inhabited]:
+        for place in [p for p in self._namespaces.values() if p.inode not in inhabited]:
             self._leave(place)
         if self._links.shaped:
-            self._apply(self._save_errors, anew=False)
+            self._apply(self._save_errors, rebuild=False)
 
     def _save_errors(self, problems: list[str]) -> None:
         """Save the errors of an automatic update for ``find_drift`` to report."""
@@ -385,7 +385,7 @@ class LinksReconciler:
         found: dict[str | None, str] = {None: "; ".join(self._trouble)} if self._trouble else {}
         if self._delayer and (wrong := self._delayer.check(now)):
             found[None] = wrong
-        for place in self._places.values():
+        for place in self._namespaces.values():
             try:
                 wrong = place.check(now)
             except OSError as problem:
@@ -397,7 +397,7 @@ class LinksReconciler:
     def renew(self, seconds: float, now: float) -> None:
         """Extend the lease to ``seconds`` from ``now``."""
         self._alive_until = now + seconds
-        for place in self._places.values():
+        for place in self._namespaces.values():
             with contextlib.suppress(OSError):  # ``find_drift`` reports a missing table
                 place.rules.renew(seconds, now)
 
@@ -409,7 +409,7 @@ class LinksReconciler:
 
     def close(self) -> None:
         """Remove all impairments. Never raises."""
-        for place in list(self._places.values()):
+        for place in list(self._namespaces.values()):
             self._leave(place)
         if self._timer:
             self._timer.cancel()

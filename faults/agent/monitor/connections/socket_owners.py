@@ -28,21 +28,21 @@ class Owners:
 
     def __init__(self) -> None:
         self._owner: dict[int, int] = {}  # inode → index of the node
-        self._nobodys: set[int] = set()
+        self._unowned: set[int] = set()
         self._pids: list[tuple[int, ...]] = []
-        self._looked = 0.0
+        self._scanned_at = 0.0
 
     def of(self, nodes: Iterable[WatchedNode], inodes: set[int]) -> Mapping[int, int]:
         """Return inode → node index for the sockets that belong to a node."""
         nodes = list(nodes)
         pids = [n.pids for n in nodes]
         now = monotonic()
-        if pids != self._pids or now - self._looked >= REFRESH_EVERY_S:
-            self._nobodys.clear()
-        if inodes - self._owner.keys() - self._nobodys:
+        if pids != self._pids or now - self._scanned_at >= REFRESH_EVERY_S:
+            self._unowned.clear()
+        if inodes - self._owner.keys() - self._unowned:
             self._owner = _unique_owners({node.index: open_socket_inodes(node.pids) for node in nodes})
-            self._nobodys = inodes - self._owner.keys()
-            self._pids, self._looked = pids, now
+            self._unowned = inodes - self._owner.keys()
+            self._pids, self._scanned_at = pids, now
         return self._owner
 
 

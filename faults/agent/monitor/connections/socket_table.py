@@ -231,7 +231,7 @@ class Sockets:
 
     def __init__(self, nodes: WatchedNodes) -> None:
         self._nodes = nodes
-        self._kept: dict[str, socket.socket] = {}
+        self._diag_sockets: dict[str, socket.socket] = {}
         self._buffer = bytearray(1 << 18)
         self._listening: dict[str, tuple[float, set[int]]] = {}
         """Node → (time of the last read, listening ports)."""
@@ -240,14 +240,14 @@ class Sockets:
         nodes.on_change(self._replaced)
 
     def _replaced(self, names: frozenset[str]) -> None:
-        for name in names & self._kept.keys():
-            self._kept.pop(name).close()
+        for name in names & self._diag_sockets.keys():
+            self._diag_sockets.pop(name).close()
         for name in names & self._listening.keys():
             del self._listening[name]
 
     def close(self) -> None:
         """Close all netlink sockets."""
-        self._replaced(frozenset(self._kept))
+        self._replaced(frozenset(self._diag_sockets))
 
     def table(self, names: Iterable[str] | None, *, listened_s: float = 0.0) -> Task[Table]:
         """Read the tables of these nodes (None: all) in time slices. Raises Refused.
@@ -391,12 +391,12 @@ class Sockets:
     def _query(self, node: WatchedNode, ask: Callable[[socket.socket], R]) -> R:
         """Run a sock_diag query in the node's namespace. Raises Refused."""
         current = self._nodes.get(node.name)  # the node may have been replaced
-        if node.name not in self._kept:
-            self._kept[node.name] = open_diag_socket(self._nodes, current)
+        if node.name not in self._diag_sockets:
+            self._diag_sockets[node.name] = open_diag_socket(self._nodes, current)
         try:
-            return ask(self._kept[node.name])
+            return ask(self._diag_sockets[node.name])
         except Refused:
-            self._kept.pop(node.name).close()  # it may hold a partial response
+            self._diag_sockets.pop(node.name).close()  # it may hold a partial response
             raise
 
     def _exclude_own(self, ends: dict[End, tuple[int, int]]) -> None:

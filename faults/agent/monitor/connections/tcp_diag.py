@@ -31,7 +31,7 @@ _FLOW = struct.Struct("=I60xQQ")  # and tcpi_bytes_received
 _ACKED_AT = 56
 _LOOPBACK, _LOOPBACK6 = 127, bytes(15) + b"\1"
 _INFO_LEAST = 4 + _ACKED_AT + _FLOW.size
-_PATIENCE = struct.pack("ll", 2, 0)
+_RECEIVE_TIMEOUT = struct.pack("ll", 2, 0)
 """The receive timeout, as a timeval."""
 
 
@@ -42,7 +42,7 @@ def _dump_request(*states: int) -> bytes:
     )
 
 
-_QUESTION = _dump_request(ESTABLISHED, LISTEN)
+_DUMP_REQUEST = _dump_request(ESTABLISHED, LISTEN)
 _CONNECTIONS = _dump_request(ESTABLISHED)
 """A much faster request that skips listening sockets, which all namespaces keep in one large table."""
 
@@ -52,7 +52,7 @@ SHIFT = 10
 """An address ID is ``node index << SHIFT``, plus the address's position among the node's addresses."""
 
 
-_UNTOLD = (1 << SHIFT) - 1
+_UNKNOWN = (1 << SHIFT) - 1
 
 
 class Row(NamedTuple):
@@ -74,12 +74,12 @@ def node_of(address: int) -> int:
 
 def address_position(address: int) -> int:
     """Return an address's position within its node: 0 for the primary or an unlisted address."""
-    return (address & _UNTOLD) % _UNTOLD
+    return (address & _UNKNOWN) % _UNKNOWN
 
 
 def unlisted_address_id(node: int) -> int:
     """Return the ID for any source address that a node uses but does not list as its own."""
-    return node << SHIFT | _UNTOLD
+    return node << SHIFT | _UNKNOWN
 
 
 def unmap_address(address: bytes) -> bytes:
@@ -97,7 +97,7 @@ def address_ids(nodes: Iterable[WatchedNode]) -> dict[bytes, int]:
     for node in nodes:
         first = node.index << SHIFT
         found |= dict.fromkeys(_encodings(node.address), first)
-        for i, address in enumerate(node.others[: _UNTOLD - 1], 1):
+        for i, address in enumerate(node.others[: _UNKNOWN - 1], 1):
             for key in _encodings(address):
                 further[key] = _SEVERAL if key in further else first + i
     return {key: number for key, number in further.items() if number != _SEVERAL} | found
@@ -119,7 +119,7 @@ def open_diag_socket(nodes: WatchedNodes, node: WatchedNode) -> socket.socket:
     """Open a reusable sock_diag socket in the node's namespace."""
     sock = nodes.open(node, socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_SOCK_DIAG)
     sock.setblocking(True)  # the kernel replies synchronously; a Python timeout would add a poll per call
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _PATIENCE)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _RECEIVE_TIMEOUT)
     return sock
 
 
@@ -142,7 +142,7 @@ def dump(
     another node are kept. ``strange`` lists peers that their address does not identify (see
     ``socket_owners``). Connections to unknown addresses go to ``strays``. Raises Refused if the dump fails.
     """
-    request = _CONNECTIONS if connections_only else _QUESTION
+    request = _CONNECTIONS if connections_only else _DUMP_REQUEST
     _request_dump(
         sock,
         buffer,
@@ -166,7 +166,7 @@ def closed_rows(sock: socket.socket, buffer: bytearray) -> list[Row]:
 
 
 def _request_dump(
-    sock: socket.socket, buffer: bytearray, read: Callable[[int], bool], request: bytes = _QUESTION
+    sock: socket.socket, buffer: bytearray, read: Callable[[int], bool], request: bytes = _DUMP_REQUEST
 ) -> None:
     """Request a dump and call ``read`` with the length of each part until it returns True."""
     try:
@@ -186,7 +186,7 @@ def _read(
     index: Mapping[bytes, int],
     ends: dict[End, tuple[int, int]],
     listening: set[int],
-    strange: Mapping[tuple[bytes, bytes], int],
+    foreign_pairs: Mapping[tuple[bytes, bytes], int],
     strays: list[UnmatchedEndpoint],
 ) -> bool:
     head, fields, node = _HEAD.unpack_from, _SOCKET.unpack_from, index.get
@@ -202,8 +202,8 @@ def _read(
             listening.add(int.from_bytes(port, "big"))
         else:
             peer = node(target)
-            if strange:
-                peer = strange.get((unmap_address(target), peer_port), peer)
+            if foreign_pairs:
+                peer = foreign_pairs.get((unmap_address(target), peer_port), peer)
             if (
                 peer is not None
                 and peer >> SHIFT != own

@@ -20,7 +20,7 @@ _SHOW, _NAME, _PEER = 0x1 | 0x4, 0, 2  # names and peers
 _HEAD = struct.Struct("=IH10x")
 _SOCKET = struct.Struct("=4xI8x")  # unix_diag_msg: inode
 _ATTRIBUTE = struct.Struct("=HHI")
-_QUESTION = struct.pack("=IHHII", 40, _BY_FAMILY, _REQUEST_DUMP, 1, 0) + struct.pack(
+_DUMP_REQUEST = struct.pack("=IHHII", 40, _BY_FAMILY, _REQUEST_DUMP, 1, 0) + struct.pack(
     "=BBHIIIII", socket.AF_UNIX, 0, 0, _ESTABLISHED, 0, _SHOW, 0, 0
 )
 
@@ -32,7 +32,7 @@ def connected(sock: socket.socket, buffer: bytearray) -> dict[int, int]:
     """
     found: dict[int, int] = {}
     try:
-        sock.send(_QUESTION)
+        sock.send(_DUMP_REQUEST)
         while _read(buffer, sock.recv_into(buffer), found):
             pass
     except OSError as error:

@@ -150,15 +150,15 @@ class Splitter:
     """Turns the bytes of one file into blocks of lines, without a container runtime's framing."""
 
     def __init__(self) -> None:
-        self._rest = _Partial()
+        self._partial_line = _Partial()
         self._streams: dict[str, _Partial] = {}
         """Lines that the runtime continues in a later entry."""
 
     def feed(self, data: bytes, written: Interval) -> Iterator[Block]:
         """Yield the lines that ``data`` completes."""
-        if self._rest.text and b"\n" in data:
+        if self._partial_line.text and b"\n" in data:
             end, _, data = data.partition(b"\n")
-            first, self._rest = self._rest, _Partial()
+            first, self._partial_line = self._partial_line, _Partial()
             whole = first.add(end, written)
             yield from self._entry(first.text, whole, first.matched)
         lines, newline, rest = data.rpartition(b"\n")
@@ -168,7 +168,7 @@ class Splitter:
         elif newline:
             yield Block(lines, written, set())
         if rest:
-            yield from _extend(self._rest, rest, written)
+            yield from _extend(self._partial_line, rest, written)
 
     def _entry(self, line: bytes, written: Interval, matched: set[str]) -> Iterator[Block]:
         entry = container_logs.read(line)
@@ -182,16 +182,18 @@ class Splitter:
 
     def unsearched_since(self) -> float:
         """Return the earliest time at which an unsearched partial line may have been written."""
-        waiting = (p.unsearched for p in (self._rest, *self._streams.values()))
+        waiting = (p.unsearched for p in (self._partial_line, *self._streams.values()))
         return min((written.start for written in waiting if written), default=float("inf"))
 
     def flush(self, before: float) -> Iterator[Block]:
         """Yield partial lines begun before a time: a program that dies does not finish its last line."""
-        for partial in (self._rest, *self._streams.values()):
+        for partial in (self._partial_line, *self._streams.values()):
             written = partial.unsearched
             if written and written.start <= before:
                 partial.unsearched = None
-                text = container_logs.read(partial.text).text if partial is self._rest else partial.text
+                text = (
+                    container_logs.read(partial.text).text if partial is self._partial_line else partial.text
+                )
                 yield Block(text, written, partial.matched)
 
 

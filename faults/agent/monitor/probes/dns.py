@@ -133,7 +133,7 @@ class _DnsQuery:
         self._number = int.from_bytes(os.urandom(2), "big")
         self._question = name + _A_IN
         self._timers: list[MonitorTimer] = []
-        self._why = "timeout"
+        self._failure = "timeout"
         try:
             self._sock = nodes.open(node, family, socket.SOCK_DGRAM)
         except OSError as error:
@@ -147,7 +147,7 @@ class _DnsQuery:
         self._loop.watch(self._sock.fileno(), select.EPOLLIN, lambda _: self._ready())
         self._timers = [
             *(self._loop.at(now + timeout * i / _TRIES, self._send) for i in range(_TRIES)),
-            self._loop.at(now + timeout, lambda: self._end(False, self._why)),
+            self._loop.at(now + timeout, lambda: self._end(False, self._failure)),
         ]
 
     def _send(self) -> None:
@@ -155,15 +155,15 @@ class _DnsQuery:
         try:
             self._sock.send(head + self._question)
         except ConnectionRefusedError:
-            self._why = "no DNS server is listening"
+            self._failure = "no DNS server is listening"
         except OSError:
-            self._why = "unreachable"
+            self._failure = "unreachable"
 
     def _ready(self) -> None:
         try:
             data = self._sock.recv(4096)
         except ConnectionRefusedError:
-            self._why = "no DNS server is listening"
+            self._failure = "no DNS server is listening"
             return
         except OSError:
             return

@@ -43,7 +43,7 @@ _DROPS = 8  # index of the count of dropped datagrams in SO_MEMINFO
 OURS = frozenset({errno.EAGAIN, errno.ENOBUFS, errno.ENOMEM})
 """Send errors caused by local overload rather than by the network."""
 
-_NO_PATIENCE = ProbeTolerances()
+_NO_TOLERANCES = ProbeTolerances()
 _Key = tuple[str, int]
 """An endpoint: a node name and a protocol (``Pair.protocol``)."""
 
@@ -83,7 +83,7 @@ class Heartbeats:
         """Whether a node's namespace or address has changed since the last ``_index``."""
         self._steady = 0.0
         """The time since which all heartbeats were sent on schedule."""
-        self._told = 0.0
+        self._reported_at = 0.0
         self._period = 0.05
         self.is_slow = False
         self._due = 0.0
@@ -96,7 +96,7 @@ class Heartbeats:
         self,
         pairs: Iterable[tuple[str, str]],
         hz: float,
-        patience: ProbeTolerances = _NO_PATIENCE,
+        patience: ProbeTolerances = _NO_TOLERANCES,
         mark: str | int | None = None,
         ports: Iterable[tuple[str, str, Port]] = (),
         routes: Routes | None = None,
@@ -266,8 +266,8 @@ class Heartbeats:
         self._drain()
         for pair in self._judged:
             self._judge(pair)
-        if len(self._judged) < len(self._pairs) and now - self._told >= REPORT_EVERY_S:
-            self._told = now
+        if len(self._judged) < len(self._pairs) and now - self._reported_at >= REPORT_EVERY_S:
+            self._reported_at = now
             self._emit({"event": "sending", "at": now, "from": self._steady})
         self._due += self._period
         if self._due < now:  # late by a period or more: skip the missed ticks

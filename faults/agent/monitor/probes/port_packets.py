@@ -25,7 +25,7 @@ SYN, _ACK = 0x02, 0x10
 _IP_PKTINFO, _SO_RCVBUFFORCE = 8, 33
 _BUFFER = 4 << 20
 _ATTACH_FILTER = 26  # SO_ATTACH_FILTER
-_WRONG = 0x5A5A
+_CORRUPTION_MASK = 0x5A5A
 MOST = 60 + 20 + 64
 """The maximum packet size in bytes, including headers."""
 
@@ -71,7 +71,7 @@ class Path(NamedTuple):
             return made[:16] + self._checksum(made + data) + made[18:] + data
         made = struct.pack(">HHHH", self.from_port, self.to_port, 8 + len(data), 0)
         (right,) = struct.unpack(">H", self._checksum(made + data))
-        return made[:6] + struct.pack(">H", right ^ _WRONG or 1) + data
+        return made[:6] + struct.pack(">H", right ^ _CORRUPTION_MASK or 1) + data
 
     def _checksum(self, packet: bytes) -> bytes:
         """Compute the TCP or UDP checksum, including the pseudo-header."""

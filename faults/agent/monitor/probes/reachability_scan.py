@@ -245,7 +245,7 @@ class _Arrivals:
 
     def __init__(self, numbers: Sequence[int], far: Container[int], mark: int) -> None:
         self._mark = (mark & 0x7FFFFFFF) + 1 << 32
-        self._places = {number: i for i, number in enumerate(numbers)}
+        self._positions = {number: i for i, number in enumerate(numbers)}
         self._numbers = [self._mark | number for number in numbers]
         everybody = set(self._numbers)
         self._lack = [set() if j in far else everybody - {own} for j, own in enumerate(self._numbers)]
@@ -268,5 +268,5 @@ class _Arrivals:
 
     def missing(self) -> list[tuple[int, int]]:
         """Return the (sender, receiver) pairs whose datagram has not arrived."""
-        places = self._places
+        places = self._positions
         return [(places[number & 0xFFFFFFFF], j) for j, lack in enumerate(self._lack) for number in lack]

@@ -27,7 +27,7 @@ from faults.agent.monitor.queries.model import Exchange, NodeCommand, QueryResul
 from faults.agent.reply import Refused
 
 _NEW_PIDS = 0x20000000  # CLONE_NEWPID
-_BESIDE = {"SEATRIAL_BESIDE": "1"}
+_AUXILIARY_ENV = {"SEATRIAL_BESIDE": "1"}
 ERRORS = 4096
 """The number of trailing stderr bytes to keep."""
 _LONGEST = 200  # characters of stderr to report
@@ -94,7 +94,7 @@ class Run(Exchange):
         self._child: subprocess.Popen[bytes] | None = None
         self._pidfd = -1
         self._timer: MonitorTimer | None = None
-        self._out, self._errors = bytearray(), bytearray()
+        self._stdout, self._errors = bytearray(), bytearray()
         self._pipes: dict[int, bytearray] = {}
 
     def start(self) -> None:
@@ -123,7 +123,7 @@ class Run(Exchange):
             for _, write_fd in pipes:
                 os.close(write_fd)
         self._commands.running.add(self)
-        self._pipes = {pipes[0][0]: self._out, pipes[1][0]: self._errors}
+        self._pipes = {pipes[0][0]: self._stdout, pipes[1][0]: self._errors}
         for fd in self._pipes:
             loop.watch(fd, select.EPOLLIN, partial(self._on_readable, fd))
         self._pidfd = syscalls.pidfd_open(self._child.pid)
@@ -171,7 +171,7 @@ class Run(Exchange):
         self._commands.loop.forget(self._pidfd)
         os.close(self._pidfd)
         if code == 0:
-            self.settle(QueryResult(monotonic(), 200, bytes(self._out), code=0))
+            self.settle(QueryResult(monotonic(), 200, bytes(self._stdout), code=0))
         else:
             self.settle(QueryResult(monotonic(), why=describe_exit(code, self._errors), code=code))
 
@@ -200,7 +200,7 @@ def spawn(
             stdin=stdin,
             stdout=stdout,
             stderr=stderr,
-            env={**os.environ, **command.env, **_BESIDE},
+            env={**os.environ, **command.env, **_AUXILIARY_ENV},
             cwd=command.cwd,
             close_fds=False,  # all descriptors are close-on-exec
         )

@@ -27,7 +27,7 @@ class _Stream:
 
     def __init__(self, owner: Forwarder, number: int, target: HttpQuery) -> None:
         self._owner, self._number, self.node = owner, number, target.node
-        self._out, self._received, self._connected = b"", 0, False
+        self._unsent, self._received, self._connected = b"", 0, False
         family = socket.AF_INET6 if ":" in target.host else socket.AF_INET
         self._sock = owner.nodes.open(owner.nodes.get(target.node), family, socket.SOCK_STREAM)
         self._sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -43,7 +43,7 @@ class _Stream:
         owner.loop.watch(self._sock.fileno(), select.EPOLLOUT, self._ready)
 
     def write(self, data: bytes) -> None:
-        self._out += data
+        self._unsent += data
         if self._connected:
             self._ready(0)
 
@@ -72,10 +72,10 @@ class _Stream:
             part = {"offset": self._received, "octets": b64encode(data).decode()}
             self._owner.emit({"event": "forwarded", "stream": self._number, **part})
             self._received += len(data)
-        if self._out:
+        if self._unsent:
             with suppress(BlockingIOError):
-                self._out = self._out[self._sock.send(self._out) :]
-        return select.EPOLLIN | (select.EPOLLOUT if self._out else 0)
+                self._unsent = self._unsent[self._sock.send(self._unsent) :]
+        return select.EPOLLIN | (select.EPOLLOUT if self._unsent else 0)
 
     def close(self) -> None:
         self._owner.loop.forget(self._sock.fileno())

@@ -38,7 +38,7 @@ class _GrpcConnection(Connection):
         assert isinstance(exchange, _Call)
         self.current, exchange.connection = exchange, self
         self._session.start(exchange.question)
-        self._out += self._session.output()
+        self._unsent += self._session.output()
         if self.sock is None:
             self._connect(node)
         else:
@@ -56,13 +56,13 @@ class _GrpcConnection(Connection):
             return
         if exchange is not None and exchange.done is None and session.outcome is None and self.is_streaming:
             session.cancel(Outcome())  # an abandoned stream may never end
-        self._out += session.output()
+        self._unsent += session.output()
         if exchange is not None and session.outcome is not None:
             keep = not session.is_closing and not exchange.question.once
             self._complete(QueryResult(monotonic(), *session.outcome), keep)
         elif not data or session.is_refused or (session.is_closing and exchange is None):
             self._broken("reset")
-        if self._out:
+        if self._unsent:
             self._send()
 
 

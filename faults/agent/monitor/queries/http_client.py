@@ -37,8 +37,8 @@ class Connection:
         self._used = False  # whether it has delivered a response
         self.current: Exchange | None = None
         self.next: Exchange | None = None
-        self._out = b""
-        self._answer = Response()
+        self._unsent = b""
+        self._response = Response()
         self._port = 0
         self._blocked = False  # whether it waits to send more
         self._handshake: Callable[[], int] | None = None
@@ -46,7 +46,7 @@ class Connection:
     def ask(self, node: WatchedNode, exchange: Exchange) -> None:
         """Send a request. The connection must be idle."""
         self.current = exchange
-        self._out, self._answer = exchange.question.data, Response(exchange.question.most or MAX_BODY)
+        self._unsent, self._response = exchange.question.data, Response(exchange.question.most or MAX_BODY)
         if self.sock is None:
             self._connect(node)
         else:
@@ -93,22 +93,22 @@ class Connection:
             self._send()
         elif events & ~select.EPOLLOUT:
             self._receive()
-        elif self._out:
+        elif self._unsent:
             self._send()
 
     def _send(self) -> None:
         if self.sock is None or not self._connected:
             return
         try:
-            self._out = self._out[self.sock.send(self._out) :]
+            self._unsent = self._unsent[self.sock.send(self._unsent) :]
         except BlockingIOError:
             pass
         except OSError as error:
             self._broken(reason_of(error))
             return
-        if bool(self._out) != self._blocked:
-            self._blocked = bool(self._out)
-            more = select.EPOLLOUT if self._out else 0
+        if bool(self._unsent) != self._blocked:
+            self._blocked = bool(self._unsent)
+            more = select.EPOLLOUT if self._unsent else 0
             self._fetcher.loop.change(self.sock.fileno(), select.EPOLLIN | more)
 
     def _receive(self) -> None:
@@ -129,14 +129,14 @@ class Connection:
             self.close()
             return
         try:
-            complete = self._answer.feed(data) if data else self._answer.end()
+            complete = self._response.feed(data) if data else self._response.end()
         except MalformedResponse as error:
             self.fail(str(error))
             return
         if complete:
-            answer = self._answer
+            answer = self._response
             why = f"it redirects to {answer.elsewhere}" if answer.elsewhere else ""
-            keep = answer.keep and bool(data) and not self._out and not exchange.question.once
+            keep = answer.keep and bool(data) and not self._unsent and not exchange.question.once
             self._complete(QueryResult(monotonic(), answer.status, answer.body, why), keep)
         elif not data:
             self._broken("reset")
@@ -153,7 +153,7 @@ class Connection:
             self._fetcher.submit(following)
 
     def _has_response(self) -> bool:
-        return self._answer.begun
+        return self._response.begun
 
     def _broken(self, why: str) -> None:
         """Handle a premature close. Retry if the connection was reused: the node may have restarted."""
@@ -216,7 +216,7 @@ class HttpClient:
 
     def __init__(self, loop: MonitorLoop, nodes: WatchedNodes) -> None:
         self.loop, self.nodes = loop, nodes
-        self._kept: dict[Endpoint, list[Connection]] = {}
+        self._idle: dict[Endpoint, list[Connection]] = {}
         nodes.on_change(self._replaced)
 
     def ask(self, asked: HttpQuery, done: Callable[[QueryResult], None]) -> Exchange:
@@ -238,7 +238,7 @@ class HttpClient:
             exchange.settle(QueryResult(monotonic(), why="unreachable"))
             return
         place = exchange.question.endpoint
-        kept = self._kept.setdefault(place, [])
+        kept = self._idle.setdefault(place, [])
         for connection in [c for c in kept if c.lost]:
             connection.close()
         for connection in () if exchange.question.once else kept:
@@ -257,12 +257,12 @@ class HttpClient:
 
     def forget(self, connection: Connection) -> None:
         """Remove a closed connection from the pool."""
-        kept = self._kept.get(connection.place, [])
+        kept = self._idle.get(connection.place, [])
         if connection in kept:
             kept.remove(connection)
 
     def _replaced(self, names: frozenset[str]) -> None:
-        for place, kept in list(self._kept.items()):
+        for place, kept in list(self._idle.items()):
             if place[0] in names:
                 for connection in list(kept):
                     if connection.next is not None:
@@ -271,4 +271,4 @@ class HttpClient:
 
     def close(self) -> None:
         """Close all connections."""
-        self._replaced(frozenset(place[0] for place in self._kept))
+        self._replaced(frozenset(place[0] for place in self._idle))

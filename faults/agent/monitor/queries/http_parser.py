@@ -34,9 +34,9 @@ class _Head(NamedTuple):
 
 
 @lru_cache(maxsize=1024)
-def _read_head(told: bytes) -> _Head:
+def _read_head(raw_head: bytes) -> _Head:
     """Parse a header block. Cached, because headers often repeat. Raises MalformedResponse."""
-    head = told.lower()
+    head = raw_head.lower()
     status_line = _STATUS.match(head)
     status = int(status_line[2]) if status_line else 101
     if status == 101:
@@ -46,7 +46,7 @@ def _read_head(told: bytes) -> _Head:
     length, chunked, keep_alive = _framing(
         head, status, newer=status_line is not None and status_line[1] == b"1"
     )
-    location = _LOCATION.search(told) if status // 100 == 3 else None
+    location = _LOCATION.search(raw_head) if status // 100 == 3 else None
     for packed in _ENCODING.findall(head):
         if packed != b"identity":
             raise MalformedResponse(
@@ -78,12 +78,12 @@ class Response:
     """
 
     __slots__ = (
-        *("_body", "_chunked", "_data", "_in_body", "_left", "_most", "_size"),
+        *("_body", "_chunked", "_data", "_in_body", "_left", "_max_bytes", "_size"),
         *("body", "elsewhere", "keep", "status"),
     )
 
     def __init__(self, most: int = MAX_BODY) -> None:
-        self._most = most
+        self._max_bytes = most
         self.elsewhere = ""
         self._data = b""
         self._body: list[bytes] = []
@@ -129,7 +129,7 @@ class Response:
         return True
 
     def _bounded(self, size: int) -> None:
-        if size > self._most:
+        if size > self._max_bytes:
             raise MalformedResponse("too large")
 
     def _head(self) -> bool:

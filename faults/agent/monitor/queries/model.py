@@ -155,8 +155,10 @@ class Entry:
         self.timeout = _seconds(described, "timeout", self.node)
         self._keep = tuple(w.encode() for w in _string_list(described, "keep", self.node))
         self._described = described
-        self._asked = {k: described.get(k) for k in ("path", "post", "body", "command") if k in described}
-        self.by_height = HEIGHT in json.dumps(self._asked)
+        self._request_fields = {
+            k: described.get(k) for k in ("path", "post", "body", "command") if k in described
+        }
+        self.by_height = HEIGHT in json.dumps(self._request_fields)
         """Whether the query is sent only when a height is supplied."""
         self.seldom = self.by_height or self.every is not None
         """Whether the query may skip rounds."""
@@ -172,7 +174,9 @@ class Entry:
         """Return the query with this height, which ``call`` has serialized for gRPC. Raises Refused."""
         if isinstance(height, bool) or not isinstance(height, (int, str)) or len(str(height)) > _MOST_HEIGHT:
             raise Refused(f"{self.key}: {height!r} is not a height")
-        return self._read({**self._described, **substitute_height(self._asked, height), **(call or {})})
+        return self._read(
+            {**self._described, **substitute_height(self._request_fields, height), **(call or {})}
+        )
 
     def amended(self, change: Mapping[str, Any]) -> Entry:
         """Return the entry with some fields replaced. Raises Refused."""

@@ -75,9 +75,9 @@ class Rollout:
 
         def pending(items: list[Json]) -> str:
             by_name = {item["metadata"]["name"]: item for item in items}
-            everyone = [pods.read(item) for item in items]
+            all_pods = [pods.read(item) for item in items]
             for group in self._groups:
-                found = pods.nodes_of(pods.matching(everyone, group.find))
+                found = pods.nodes_of(pods.matching(all_pods, group.find))
                 for node in group.members:
                     if node not in found:
                         return f"the pod of {node} was not created"
@@ -184,8 +184,8 @@ class Rollout:
         pod = pods.read(item)
         if group.waits:
             return bool(pod.addresses)
-        everyone = item["status"].get("containerStatuses", ())
-        needed = [c for c in everyone if not self._may_fail(c["name"], pod.workload_name)] or everyone
+        statuses = item["status"].get("containerStatuses", ())
+        needed = [c for c in statuses if not self._may_fail(c["name"], pod.workload_name)] or statuses
         return bool(needed) and all("running" in c["state"] and (c["ready"] or not ready) for c in needed)
 
 

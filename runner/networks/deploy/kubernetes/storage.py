@@ -8,7 +8,7 @@ from runner.networks.deploy.backend import Replacement
 from runner.networks.kubernetes.api_client import Json
 from runner.networks.kubernetes.pods import TERMINAL_PHASES
 
-_WITHOUT_LASTING_DATA = {"emptyDir", "ephemeral", "configMap", "secret", "projected", "downwardAPI", "image"}
+_NOT_PERSISTENT = {"emptyDir", "ephemeral", "configMap", "secret", "projected", "downwardAPI", "image"}
 
 
 def plan_wipe(
@@ -29,7 +29,7 @@ def plan_wipe(
     read_only = {m["name"] for m in mounts} - {m["name"] for m in mounts if not m.get("readOnly")}
     claims, kept = [], []
     for volume in pod["spec"].get("volumes", ()):
-        if volume["name"] in read_only or volume.keys() & _WITHOUT_LASTING_DATA:
+        if volume["name"] in read_only or volume.keys() & _NOT_PERSISTENT:
             continue
         if (claim := _claim(volume)) in renewable and claim not in shared:
             claims.append(claim)

@@ -68,12 +68,12 @@ def _pods(one: Json, template: Json) -> Iterator[pods.Pod]:
 
 def predict(groups: Sequence[Group], workloads: Sequence[Workload]) -> Mapping[str, tuple[NodeInfo, ...]]:
     """Return each group's nodes. Raises Missing."""
-    everyone = [pod for workload in workloads for pod in workload.pods]
+    all_pods = [pod for workload in workloads for pod in workload.pods]
     predicted = {}
     for group in groups:
         nodes = [
             discovered_node(group, name, labels=p.labels, annotations=p.annotations, comes_back=p.comes_back)
-            for name, p in pods.nodes_of(pods.matching(everyone, group.find)).items()
+            for name, p in pods.nodes_of(pods.matching(all_pods, group.find)).items()
         ]
         if not nodes:
             available = join_names([title(w.source) for w in workloads]) or "the manifests"
