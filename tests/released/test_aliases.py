@@ -7,8 +7,10 @@ from importlib import import_module
 from pathlib import Path
 
 import pytest
+import typer
 
 from faults.alias_table import MODULES, NAMES
+from runner.records import exit_codes
 
 ROOT = Path(__file__).parents[2]
 
@@ -61,3 +63,18 @@ def test_each_form_of_import_works_in_a_new_process(code):
 def test_an_unknown_name_is_still_an_error():
     with pytest.raises(ImportError):
         from runner.networks.ways import no_such_name  # noqa: F401
+
+
+@pytest.mark.parametrize(
+    ("module", "function", "arguments"),
+    [
+        ("runner.cli.exporting", "refuse_targets", [["nonsense"]]),
+        ("runner.cli.shared.export_targets", "validate_targets", [["nonsense"]]),
+        ("runner.cli.shared.html_reports", "write_run", [Path("absent"), Path("absent.html")]),
+        ("runner.cli.shared.manifest", "validate_key", [Path("absent.key")]),
+    ],
+)
+def test_released_command_helpers_exit_on_bad_input(module, function, arguments):
+    with pytest.raises(typer.Exit) as raised:
+        getattr(import_module(module), function)(*arguments)
+    assert raised.value.exit_code == exit_codes.BAD_INPUT
