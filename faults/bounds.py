@@ -50,21 +50,21 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
         if yes is None:
             raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a boolean")
         return Comparison(yes != bound.negated, yes)
-    wanted: Any = bound.value
-    if isinstance(wanted, Duration):
+    expected: Any = bound.value
+    if isinstance(expected, Duration):
         try:
-            wanted = wanted.seconds(units)
+            expected = expected.seconds(units)
         except KeyError as unit:
             raise Incomparable(f"the length of {unit} is not known") from None
     if is_point(value):
-        value = value[1] if isinstance(wanted, str) else value[0]
+        value = value[1] if isinstance(expected, str) else value[0]
     elif isinstance(value, str) and (items := fact_sets.members(value)) is not None:
-        if isinstance(wanted, str):
+        if isinstance(expected, str):
             raise Incomparable(f"reports {bound.fact} as a set: compare its size with a number")
         value = len(items)
     if bound.fact == "clock_error" and isinstance(value, int | float):
         value = abs(value)  # ahead or behind
-    one, other = _coerce(value, wanted)
+    one, other = _coerce(value, expected)
     if one is None:
         raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a number")
     ok = _OPERATORS[bound.op](one, other)
@@ -72,13 +72,13 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
     return Comparison(ok != bound.negated, value, abs(one - other) if countable else 0.0)
 
 
-def _coerce(value: Any, wanted: int | float | str) -> tuple[Any, Any]:
+def _coerce(value: Any, expected: int | float | str) -> tuple[Any, Any]:
     """Convert both operands to numbers or to strings. Return (None, None) if that is impossible."""
-    if isinstance(wanted, str):
-        if wanted in ("true", "false") and (yes := _as_bool(value)) is not None:
-            return int(yes), int(wanted == "true")
-        return (None, None) if isinstance(value, bool) else (str(value).lower(), wanted.lower())
-    return (value, wanted) if isinstance(value, int | float) else (None, None)
+    if isinstance(expected, str):
+        if expected in ("true", "false") and (yes := _as_bool(value)) is not None:
+            return int(yes), int(expected == "true")
+        return (None, None) if isinstance(value, bool) else (str(value).lower(), expected.lower())
+    return (value, expected) if isinstance(value, int | float) else (None, None)
 
 
 def _as_bool(value: Any) -> bool | None:

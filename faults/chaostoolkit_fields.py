@@ -39,8 +39,8 @@ def _seconds(value: Any) -> Any:
     number = isinstance(value, int | float) and not isinstance(value, bool)
     if (number and value > 0) or _is_variable(value):
         return value
-    found = re.fullmatch(r"(\d+(?:\.\d+)?) ?(?:s|secs?|seconds?)?", value) if isinstance(value, str) else None
-    hint = f" (did you mean {found[1]}?)" if found else ""
+    match = re.fullmatch(r"(\d+(?:\.\d+)?) ?(?:s|secs?|seconds?)?", value) if isinstance(value, str) else None
+    hint = f" (did you mean {match[1]}?)" if match else ""
     text = "{v} is not a Chaos Toolkit duration: write a number of seconds, without a unit{hint}"
     raise problem("seconds", text, v=format_value(value), hint=hint)
 
@@ -180,10 +180,10 @@ class ActivityFields(Values):
         if isinstance(value, Mapping) and "ref" in value:
             text = "'ref' is not supported in a scenario: write the activity out in full"
             raise problem("ref", text)
-        made = handler(value)
+        parsed = handler(value)
         if isinstance(value, Mapping):
-            made._raw = deepcopy(dict(value))
-        return made
+            parsed._raw = deepcopy(dict(value))
+        return parsed
 
     def to_toolkit_dict(self, name: str, kind: str) -> dict[str, Any]:
         """Return the original input for Chaos Toolkit, with a default name and type."""
@@ -205,8 +205,8 @@ def activity_timeout_s(activity: Mapping[str, Any]) -> float:
     """
     pauses = activity.get("pauses") or {}
     waits = sum(_number(pauses.get(key)) for key in ("before", "after"))
-    if own := _number(activity.get("timeout")):
-        return own + waits
+    if timeout_s := _number(activity.get("timeout")):
+        return timeout_s + waits
     provided = activity.get("provider", {}).get("timeout")
     inner = sum(map(_number, provided if isinstance(provided, list) else [provided]))
     usual = PROBE_S if activity.get("type") == "probe" else ACTION_S

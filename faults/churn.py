@@ -135,9 +135,9 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         present = [n for n in members if n not in pool.absent]
         size = len(members) - len(waiting) or len(members)
         leaves, joins = self._counts(size, pool)
-        gone = [n for n in members if n in left]
-        self._check_capacity(leaves, joins, len(present), len(gone) + len(waiting), pool)
-        drawing = _ScheduleBuilder(pool, present, gone, waiting)
+        departed = [n for n in members if n in left]
+        self._check_capacity(leaves, joins, len(present), len(departed) + len(waiting), pool)
+        drawing = _ScheduleBuilder(pool, present, departed, waiting)
         drawing.run(self._waves(leaves, joins, pool), self._rates(leaves, joins, pool))
         draws = {
             event: {client: at for name, at in times.items() for client in clients[name]}
@@ -195,7 +195,7 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
 
     def moments(self, chosen: Chosen) -> Sequence[tuple[Unit, float, float | None]]:
         """Return each node's downtime until its replacement, and a zero-length interval per join."""
-        found: list[tuple[Unit, float, float | None]] = []
+        schedule: list[tuple[Unit, float, float | None]] = []
         for node in chosen.targets:
             steps = sorted(
                 (at, name.split()[0])
@@ -203,10 +203,10 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
                 for n, at in of.items()
                 if n == node
             )
-            for i, (at, what) in enumerate(steps):
+            for i, (at, action) in enumerate(steps):
                 back = steps[i + 1][0] if i + 1 < len(steps) else None
-                found.append((node, at, at if what == "join" else back))
-        return found
+                schedule.append((node, at, at if action == "join" else back))
+        return schedule
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Mark the departed nodes as down."""
@@ -304,6 +304,6 @@ class _ScheduleBuilder:
         self._run += self._stake[node]
         self._record("join", node, at)
 
-    def _record(self, what: str, node: str, at: float) -> None:
-        times = 1 + sum(node in of for name, of in self.draws.items() if name.split()[0] == what)
-        self.draws.setdefault(what if times == 1 else f"{what} {times}", {})[node] = at
+    def _record(self, action: str, node: str, at: float) -> None:
+        times = 1 + sum(node in of for name, of in self.draws.items() if name.split()[0] == action)
+        self.draws.setdefault(action if times == 1 else f"{action} {times}", {})[node] = at

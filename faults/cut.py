@@ -21,8 +21,8 @@ def _port(value: object) -> Port:
         return value
     if isinstance(value, int) and not isinstance(value, bool) and 1 <= value <= 65535:
         return value
-    what = "{v} is not a valid port: write a number, or a name under 'ports' of the nodes, such as p2p"
-    raise problem("ports", what, v=format_value(value))
+    message = "{v} is not a valid port: write a number, or a name under 'ports' of the nodes, such as p2p"
+    raise problem("ports", message, v=format_value(value))
 
 
 _ITEM = {

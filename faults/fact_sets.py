@@ -29,10 +29,10 @@ def members(value: Any) -> list[Any] | None:
 
 def difference(value: Any, reference: Any) -> str:
     """Describe how a set differs from a reference set; return "" unless both are sets."""
-    own, expected = members(value), members(reference)
-    if own is None or expected is None:
+    actual, expected = members(value), members(reference)
+    if actual is None or expected is None:
         return ""
-    parts = {"without": _texts(expected) - _texts(own), "with": _texts(own) - _texts(expected)}
+    parts = {"without": _texts(expected) - _texts(actual), "with": _texts(actual) - _texts(expected)}
     return " and ".join(f"{word} {_listed(sorted(texts))}" for word, texts in parts.items() if texts)
 
 

@@ -100,8 +100,8 @@ def links_between(
 def bidirectional_links(one: Iterable[str], two: Iterable[str]) -> list[Links]:
     """Return the links between two sets in both directions, without duplicates if the sets overlap."""
     a, b = frozenset(one), frozenset(two)
-    found = [(a, b), (b - a, a), (a & b, a - b)]
-    return [(sources, targets) for sources, targets in found if sources and targets]
+    pairs = [(a, b), (b - a, a), (a & b, a - b)]
+    return [(sources, targets) for sources, targets in pairs if sources and targets]
 
 
 def check_sets(fault: LinkSetFault) -> None:

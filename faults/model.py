@@ -269,24 +269,24 @@ class NetworkModel:
         blocks, rows = self._cut_rows()
         kept = [i for i, block in enumerate(blocks) if block & chosen]
         alive = mask(kept)
-        out = {i: alive & ~rows[i] for i in kept}
-        into = {i: mask(j for j in kept if out[j] >> i & 1) for i in kept}
-        found: list[frozenset[str]] = []
+        blocked = {i: alive & ~rows[i] for i in kept}
+        into = {i: mask(j for j in kept if blocked[j] >> i & 1) for i in kept}
+        components: list[frozenset[str]] = []
         left = alive
         for i in kept:
             if not left >> i & 1:
                 continue
-            together = closure(i, out) & closure(i, into)
+            together = closure(i, blocked) & closure(i, into)
             left &= ~together
             members = frozenset().union(*(blocks[j] & chosen for j in bits(together)))
             if together == 1 << i and rows[i] >> i & 1:
-                found.extend(
+                components.extend(
                     frozenset({m}) for m in members
                 )  # cut from each other, with no other block to relay
             else:
-                found.append(members)
+                components.append(members)
         order = {n: i for i, n in enumerate(self.nodes)}
-        return sorted(found, key=lambda c: (-len(c), min(order[n] for n in c)))
+        return sorted(components, key=lambda c: (-len(c), min(order[n] for n in c)))
 
     # -- serialisation
 
@@ -314,8 +314,8 @@ class NetworkModel:
             blocks, rows = self._cut_rows()
             pairs = [[i, j] for i, row in enumerate(rows) for j in bits(row)]
         else:
-            blocks, found = self.on_links(kind)
-            pairs = [[i, j, c.describe()] for (i, j), c in found.items()]
+            blocks, conditions = self.on_links(kind)
+            pairs = [[i, j, c.describe()] for (i, j), c in conditions.items()]
         order = {n: i for i, n in enumerate(self.nodes)}
         named = [sorted(b, key=order.__getitem__) for b in blocks]
         return {"blocks": named, kind.pairs: pairs} if pairs else {}

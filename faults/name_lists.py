@@ -4,9 +4,9 @@ import re
 from collections.abc import Iterable, Sequence
 
 
-def abbreviate(names: Sequence[str], most: int, rest: str = " and {} more") -> str:
-    """Join the first ``most`` names. ``rest`` follows if there are others, with their number for ``{}``."""
-    return ", ".join(names[:most]) + (rest.format(len(names) - most) if len(names) > most else "")
+def abbreviate(names: Sequence[str], limit: int, rest: str = " and {} more") -> str:
+    """Join the first ``limit`` names. ``rest`` follows if there are others, with their number for ``{}``."""
+    return ", ".join(names[:limit]) + (rest.format(len(names) - limit) if len(names) > limit else "")
 
 
 def ranges(names: Iterable[str], dash: str) -> list[tuple[str, int]]:

@@ -7,10 +7,10 @@ from collections.abc import Hashable, Iterable, Mapping, Sequence
 
 def mask(indexes: Iterable[int]) -> int:
     """Encode indexes as a bitset, which allows union and comparison in one operation."""
-    found = 0
+    bits = 0
     for i in indexes:
-        found |= 1 << i
-    return found
+        bits |= 1 << i
+    return bits
 
 
 def bits(members: int) -> list[int]:

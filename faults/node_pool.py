@@ -93,5 +93,5 @@ class Undecided(Exception):
 
 def in_order(names: Iterable[str], pool: Pool) -> tuple[str, ...]:
     """Return the names in network order, without duplicates."""
-    wanted = set(names)
-    return tuple(n for n in pool.names if n in wanted)
+    selected = set(names)
+    return tuple(n for n in pool.names if n in selected)

@@ -43,14 +43,14 @@ def declared(kind: PluginKind) -> Mapping[str, Sequence[EntryPoint]]:
 def _entry_points(search_path: tuple[str, ...]) -> Mapping[str, Mapping[str, Sequence[EntryPoint]]]:
     from importlib.metadata import distributions
 
-    found: dict[str, dict[str, list[EntryPoint]]] = {}
+    by_group: dict[str, dict[str, list[EntryPoint]]] = {}
     for package in distributions(path=list(search_path)):
         with suppress(OSError, ValueError, TypeError):  # damaged metadata of an unrelated package
             for entry in (e for e in package.entry_points if e.group.startswith("seatrial.")):
-                same_name = found.setdefault(entry.group, {}).setdefault(entry.name, [])
+                same_name = by_group.setdefault(entry.group, {}).setdefault(entry.name, [])
                 if all(entry.value != other.value for other in same_name):
                     same_name.append(entry)
-    return found
+    return by_group
 
 
 def source_of(kind: PluginKind, name: str) -> str:

@@ -48,9 +48,9 @@ class Quantity:
 
 def read_quantity(text: str) -> Quantity:
     """Parse a text that is known to match one of the expressions above."""
-    found = re.fullmatch(rf"({NUMBER})(\D+)", text)
-    assert found
-    return Quantity(float(found[1]), found[2])
+    match = re.fullmatch(rf"({NUMBER})(\D+)", text)
+    assert match
+    return Quantity(float(match[1]), match[2])
 
 
 def parse_probability(value: Any) -> Quantity:
@@ -82,16 +82,16 @@ def parse_bit_rate(value: Any) -> Quantity:
     return read
 
 
-def _single(value: Any, expression: str, how: str) -> Quantity:
+def _single(value: Any, expression: str, usage: str) -> Quantity:
     """Parse a single quantity. A range gets its own error message."""
     if isinstance(value, Quantity):
         return value
     if isinstance(value, str) and re.fullmatch(expression, value):
         return read_quantity(value)
     if isinstance(value, str) and ".." in value:
-        how = "a single value: link settings do not accept ranges"
+        usage = "a single value: link settings do not accept ranges"
     raise problem(
-        "quantity", "{v} is not {how}{hint}", v=format_value(value), how=how, hint=_unit_hint(value)
+        "quantity", "{v} is not {how}{hint}", v=format_value(value), how=usage, hint=_unit_hint(value)
     )
 
 
@@ -110,19 +110,19 @@ def _unit_hint(value: Any) -> str:
     """Return a "did you mean" hint if only the unit is misspelled."""
     if not isinstance(value, str):
         return ""
-    found = re.fullmatch(rf"({NUMBER}) ?([A-Za-z%]+(?:/s)?)", value)
-    if found is None:
+    match = re.fullmatch(rf"({NUMBER}) ?([A-Za-z%]+(?:/s)?)", value)
+    if match is None:
         return ""
-    word = found[2].lower()
+    word = match[2].lower()
     for unit, spellings in _SPELLINGS.items():
         if word in spellings:
-            return f" (did you mean {found[1]}{unit}?)"
+            return f" (did you mean {match[1]}{unit}?)"
         if word.endswith("/s") and word.removesuffix("/s") in spellings:
-            return f" (did you mean {found[1]}{unit}/s?)"
+            return f" (did you mean {match[1]}{unit}/s?)"
     return ""
 
 
-def _range_parser(expression: str, how: str, check: Callable[[float], str]) -> Callable[[Any], Range]:
+def _range_parser(expression: str, usage: str, check: Callable[[float], str]) -> Callable[[Any], Range]:
     """Create a parser for a per-node quantity or range. It returns a Range in the base unit."""
 
     def parse(value: Any) -> Range:
@@ -140,7 +140,7 @@ def _range_parser(expression: str, how: str, check: Callable[[float], str]) -> C
                     raise problem("range", "{v} is too low: {why}", v=f"'{value}'", why=why)
                 return Range(low, high)
         raise problem(
-            "quantity", "{v} is not {how}{hint}", v=format_value(value), how=how, hint=_unit_hint(value)
+            "quantity", "{v} is not {how}{hint}", v=format_value(value), how=usage, hint=_unit_hint(value)
         )
 
     return parse

@@ -66,9 +66,9 @@ class Registry(MutableMapping[str, Class]):
 
     def plugin(self, name: str) -> Plugin | None:
         """Return the record of the plug-in that provides a name, or None for a built-in."""
-        found = self.get(name)
+        cls = self.get(name)
         # Importing one fault of a package also registers its other faults, bypassing their entry points.
-        is_foreign = isinstance(found, type) and not found.__module__.startswith(("faults.", "runner."))
+        is_foreign = isinstance(cls, type) and not cls.__module__.startswith(("faults.", "runner."))
         if is_foreign and name not in self._plugins and name in plugins.declared(self.kind):
             self._load(name)
         return self._plugins.get(name)
@@ -84,8 +84,8 @@ class Registry(MutableMapping[str, Class]):
 
 def modules_of(package: str) -> list[str]:
     """Return the names of a package's modules, without its subpackages."""
-    found = pkgutil.iter_modules(import_module(package).__path__)
-    return [f"{package}.{module.name}" for module in found if not module.ispkg]
+    modules = pkgutil.iter_modules(import_module(package).__path__)
+    return [f"{package}.{module.name}" for module in modules if not module.ispkg]
 
 
 def import_all(package: str) -> list[ModuleType]:
@@ -130,19 +130,19 @@ class LazyRegistry(Mapping[str, Class]):
     def _declaring(self) -> Mapping[str, list[str]]:
         """The modules whose source declares each name. Unreadable sources are skipped."""
         header = re.compile(rf"^class \w+\([^)]*\b{self._keyword} *= *[\"'](\w+)[\"']".encode(), re.MULTILINE)
-        found: dict[str, list[str]] = {}
+        modules_by_name: dict[str, list[str]] = {}
         for module in self._modules:
             try:
                 text = pkgutil.get_data(self._package, f"{module.rpartition('.')[2]}.py") or b""
             except OSError:
                 continue
             for name in header.findall(text):
-                found.setdefault(name.decode(), []).append(module)
-        for modules in found.values():
+                modules_by_name.setdefault(name.decode(), []).append(module)
+        for modules in modules_by_name.values():
             if len(modules) > 1:
                 for module in modules:
                     import_module(module)
-        return found
+        return modules_by_name
 
     def _import_all(self) -> None:
         for module in self._modules:

@@ -37,8 +37,8 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
             raise Undecided(str(wanted.where))
         nodes = _filter_by_bound(wanted.where, nodes, pool)
     if wanted.but:
-        out = _resolve_names(wanted.but, pool)[1]
-        nodes = [n for n in nodes if n.name not in out]
+        excluded = _resolve_names(wanted.but, pool)[1]
+        nodes = [n for n in nodes if n.name not in excluded]
     if not nodes:
         raise ChoiceError(f"{describe(wanted)}: no node matches")
     nodes = [n for n in nodes if n.name in named or n.name not in pool.absent]
@@ -58,13 +58,13 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
 
 
 def _pick(
-    wanted: Targets, nodes: Sequence[NodeInfo], named: frozenset[str], busy: frozenset[str], pool: Pool
+    selector: Targets, nodes: Sequence[NodeInfo], named: frozenset[str], busy: frozenset[str], pool: Pool
 ) -> tuple[str, ...]:
     """Pick participants at random: free ones first, then busy ones that were named explicitly.
 
     The amount is relative to all of ``nodes``.
     """
-    assert wanted.pick is not None
+    assert selector.pick is not None
     participants, noun = pool.participants, pool.participants.noun
     matching = {n.name: n for n in nodes}
     clients = {participants.representatives(names)[0]: names for names in participants.split(matching)}
@@ -75,40 +75,42 @@ def _pick(
     pool.rng.shuffle(free)
     pool.rng.shuffle(taken)
     candidates = free + taken
-    if wanted.by == "stake" and wanted.pick.kind != "count":
-        chosen = by_stake(wanted.pick, candidates, sum(n.stake for n in nodes), pool.quorum)
+    if selector.by == "stake" and selector.pick.kind != "count":
+        chosen = by_stake(selector.pick, candidates, sum(n.stake for n in nodes), pool.quorum)
     else:
-        count = amount_to_count(wanted.pick, len(nodes), pool.quorum)
+        count = amount_to_count(selector.pick, len(nodes), pool.quorum)
         if count > len(nodes):
-            raise ChoiceError(f"{describe(wanted)}: there are only {len(nodes)} {noun} to pick from")
+            raise ChoiceError(f"{describe(selector)}: there are only {len(nodes)} {noun} to pick from")
         if count > len(candidates):
             raise ChoiceError(
-                f"{describe(wanted)}: only {len(candidates)} of {len(nodes)} {noun} are not already "
+                f"{describe(selector)}: only {len(candidates)} of {len(nodes)} {noun} are not already "
                 "targeted by an overlapping step of the same kind"
             )
         # An invalid count is reported below, without waiting for a graph.
         invalid = count == 0 or count == len(nodes) > 1
-        chosen = [n.name for n in candidates[:count]] if invalid else _take(wanted, candidates, count, pool)
+        chosen = [n.name for n in candidates[:count]] if invalid else _take(selector, candidates, count, pool)
     if not chosen:
-        raise ChoiceError(f"{describe(wanted)}: {wanted.pick} of {len(nodes)} {noun} rounds to zero {noun}")
+        raise ChoiceError(
+            f"{describe(selector)}: {selector.pick} of {len(nodes)} {noun} rounds to zero {noun}"
+        )
     if len(chosen) == len(nodes) > 1:
         raise ChoiceError(
-            f"{describe(wanted)}: 'pick' selects all {len(nodes)} {noun}: omit 'pick' to target all nodes"
+            f"{describe(selector)}: 'pick' selects all {len(nodes)} {noun}: omit 'pick' to target all nodes"
         )
     kept = {client for name in chosen for client in clients[name]}
     return tuple(name for name in matching if name in kept)
 
 
-def _take(wanted: Targets, candidates: Sequence[NodeInfo], count: int | None, pool: Pool) -> list[str]:
+def _take(selector: Targets, candidates: Sequence[NodeInfo], count: int | None, pool: Pool) -> list[str]:
     """Return the first ``count`` candidates (None: all), after ranking them if ``by`` names a graph."""
     names = [n.name for n in candidates]
-    if criterion := graph_criterion(wanted.by):
+    if criterion := graph_criterion(selector.by):
         measure, graph = criterion
         names = rank(names, measure, graph, pool)
         if len(names) < (count or 1):
             kind = "cut vertices" if measure == "cut_vertex" else "running nodes"
             raise ChoiceError(
-                f"{describe(wanted)}: too few matching {kind} in the graph '{graph}': "
+                f"{describe(selector)}: too few matching {kind} in the graph '{graph}': "
                 f"{len(names)} found, {count or 1} needed"
             )
     return names[:count]
@@ -142,18 +144,18 @@ def by_stake(amount: Amount, order: Sequence[NodeInfo], total: float, quorum: fl
     that is closer. The result is deterministic but not always optimal.
     """
     stakes = [(n.name, _exact(n.stake)) for n in order]
-    whole, share = _exact(total), _quorum_fraction(quorum)
+    exact_total, share = _exact(total), _quorum_fraction(quorum)
     if amount.kind == "percent":
-        return _nearest(stakes, whole * Fraction(str(amount.value)) / 100)
+        return _nearest(stakes, exact_total * Fraction(str(amount.value)) / 100)
     if amount.kind in ("minority", "f"):
-        limit = whole / 2 if amount.kind == "minority" else whole * (1 - share)
+        limit = exact_total / 2 if amount.kind == "minority" else exact_total * (1 - share)
         taken, weight = [], Fraction(0)
         for name, stake in stakes:
             if weight + stake < limit:
                 taken.append(name)
                 weight += stake
         return taken
-    bound = whole / 2 if amount.kind == "majority" else whole * (1 - share)
+    bound = exact_total / 2 if amount.kind == "majority" else exact_total * (1 - share)
 
     def enough(weight: Fraction) -> bool:
         return weight > bound if amount.kind == "majority" else weight >= bound
@@ -168,9 +170,9 @@ def _nearest(stakes: Sequence[tuple[str, Fraction]], target: Fraction) -> list[s
             taken.append(name)
             weight += stake
     kept = set(taken)
-    over = [(stake, i) for i, (name, stake) in enumerate(stakes) if name not in kept]
-    if over and weight + min(over)[0] - target < target - weight:
-        taken.append(stakes[min(over)[1]][0])
+    candidates = [(stake, i) for i, (name, stake) in enumerate(stakes) if name not in kept]
+    if candidates and weight + min(candidates)[0] - target < target - weight:
+        taken.append(stakes[min(candidates)[1]][0])
     return taken
 
 
@@ -240,9 +242,9 @@ def _format_names(names: Iterable[str]) -> str:
     return names[0] if len(names) == 1 else f"[{', '.join(names)}]"
 
 
-def selected_layers(wanted: Targets, pool: Pool) -> frozenset[str]:
+def selected_layers(selector: Targets, pool: Pool) -> frozenset[str]:
     """Return the layers that the field ``of`` covers. Raises ChoiceError."""
-    return frozenset(map(pool.participants.layer, _resolve_names(wanted.of or ("nodes",), pool)[1])) - {""}
+    return frozenset(map(pool.participants.layer, _resolve_names(selector.of or ("nodes",), pool)[1])) - {""}
 
 
 def _resolve_names(selectors: Sequence[str], pool: Pool) -> tuple[frozenset[str], frozenset[str]]:
@@ -274,12 +276,12 @@ def _resolve_names(selectors: Sequence[str], pool: Pool) -> tuple[frozenset[str]
     return frozenset(named), frozenset(named | expanded)
 
 
-def _matches(node: NodeInfo, wanted: Targets) -> bool:
+def _matches(node: NodeInfo, selector: Targets) -> bool:
     return (
-        (wanted.zone is None or node.zone in wanted.zone)
-        and (wanted.host is None or node.host in wanted.host)
-        and (wanted.participant is None or node.participant in wanted.participant)
-        and (wanted.label is None or all(node.labels.get(k) == v for k, v in wanted.label.items()))
+        (selector.zone is None or node.zone in selector.zone)
+        and (selector.host is None or node.host in selector.host)
+        and (selector.participant is None or node.participant in selector.participant)
+        and (selector.label is None or all(node.labels.get(k) == v for k, v in selector.label.items()))
     )
 
 

@@ -55,13 +55,13 @@ class Voting:
     def reachable_stake(self) -> dict[str, float]:
         """Return the voting stake to which each running node's participant has two-way links."""
         stakes = {position: self.stake(names) for position, names in self._positions.items()}
-        found = dict.fromkeys(self._running, 0.0)
+        stake_by_node = dict.fromkeys(self._running, 0.0)
         for here, names in self._positions.items():
             linked = (
                 s for there, s in stakes.items() if self._sends(here, there) and self._sends(there, here)
             )
-            found.update(dict.fromkeys(names, sum(linked)))
-        return found
+            stake_by_node.update(dict.fromkeys(names, sum(linked)))
+        return stake_by_node
 
     def _is_complete(self, running: Sequence[str]) -> bool:
         """Return whether a participant runs one client of each layer, with no cut between any two of them."""
@@ -77,7 +77,7 @@ class Voting:
     @cached_property
     def _positions(self) -> Mapping[_Position, list[str]]:
         """The running nodes by position. A participant whose consensus layer is down has none."""
-        participants, found = self._participants, dict[_Position, list[str]]()
+        participants, by_position = self._participants, dict[_Position, list[str]]()
         layer, consensus = participants.layer, participants.consensus
         for running in participants.split(self._running):
             clients, up = participants.clients(running[0]), set(map(layer, running))
@@ -87,8 +87,8 @@ class Voting:
                 ends = [name for name in clients if name in running or layer(name) not in up]
             if ends:
                 position = frozenset((layer(name), self._block.get(name, -1)) for name in ends)
-                found.setdefault(position, []).extend(running)
-        return found
+                by_position.setdefault(position, []).extend(running)
+        return by_position
 
     def _sends(self, here: _Position, there: _Position) -> bool:
         """Return whether participants at one position can send to those at another."""

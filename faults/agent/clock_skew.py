@@ -225,13 +225,13 @@ class Clocks:
             noted[inode] = self._undo.record_undo(KIND, node=node.name, inode=inode, keeper=self._tracer.pid)
 
     def _restore(
-        self, keeper: ClockTracer, node: str, inode: int, pids: Sequence[int] | None
+        self, tracer: ClockTracer, node: str, inode: int, pids: Sequence[int] | None
     ) -> dict[str, Any]:
         """Restore a node's clock through the clock tracer, or directly if the tracer has died."""
         try:
-            return keeper.set(node, inode, None, pids)
+            return tracer.set(node, inode, None, pids)
         except Exception:
-            why = undo({"node": node, "inode": inode, "keeper": keeper.pid})
+            why = undo({"node": node, "inode": inode, "keeper": tracer.pid})
             return {"restored": why is None, "problems": [why] if why else []}
 
     def _report(self, node: str, condition: Mapping[str, Any] | None, result: Mapping[str, Any]) -> None:

@@ -30,8 +30,8 @@ def wipe(data: str | None) -> None:
     folder = os.open(data, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         with os.scandir(folder) as entries:
-            found = [(e.name, e.is_dir(follow_symlinks=False)) for e in entries]
-        for name, is_folder in found:
+            children = [(e.name, e.is_dir(follow_symlinks=False)) for e in entries]
+        for name, is_folder in children:
             # Use the descriptor, in case the directory is concurrently replaced by a symlink.
             if is_folder:
                 shutil.rmtree(f"/proc/self/fd/{folder}/{name}")
@@ -90,8 +90,8 @@ def clone(source: str, target: str, *, skip: Collection[str] = ()) -> None:
 
 def _copy_owner(path: str, to: str) -> None:
     with contextlib.suppress(OSError):  # the IDs may be unmapped in this user namespace
-        found = os.lstat(path)
-        if os.geteuid() == 0 and (found.st_uid, found.st_gid) != (0, 0):
-            os.chown(to, found.st_uid, found.st_gid, follow_symlinks=False)
-            if found.st_mode & (stat.S_ISUID | stat.S_ISGID):  # chown clears these bits
-                os.chmod(to, stat.S_IMODE(found.st_mode))
+        status = os.lstat(path)
+        if os.geteuid() == 0 and (status.st_uid, status.st_gid) != (0, 0):
+            os.chown(to, status.st_uid, status.st_gid, follow_symlinks=False)
+            if status.st_mode & (stat.S_ISUID | stat.S_ISGID):  # chown clears these bits
+                os.chmod(to, stat.S_IMODE(status.st_mode))

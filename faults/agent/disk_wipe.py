@@ -36,9 +36,9 @@ class DiskWiper:
     def record_outside_writes(self, nodes: Iterable[Node]) -> None:
         """Record where else these nodes write, before they are killed for a wipe."""
         alive = [n for n in nodes if n.pid is not None and not n.place.found]
-        for name, found in (self._members(alive) if alive else {}).items():
+        for name, members in (self._members(alive) if alive else {}).items():
             node = next(n for n in alive if n.name == name)
-            node.elsewhere = _written_outside([m.pid for m in found], node.spec.data, node.spec.log)
+            node.elsewhere = _written_outside([m.pid for m in members], node.spec.data, node.spec.log)
 
     def wipe(self, node: Node) -> None:
         """Empty a node's data directory.
@@ -58,7 +58,7 @@ class DiskWiper:
         if not data:
             return False, "its data folder is not specified"
         try:
-            own = sum(1 for file in _files(data) if file not in node.placed)
+            file_count = sum(1 for file in _files(data) if file not in node.placed)
             wipe(data)
             left = os.listdir(data)
             node.bare = node.spec.kept is not None
@@ -68,12 +68,13 @@ class DiskWiper:
         except OSError as problem:
             return False, f"its data folder could not be emptied: {problem}"
         node.placed |= frozenset(_files(data))
-        node.wrote |= own > 0
+        node.wrote |= file_count > 0
         if left:
             return False, f"{left[0]} is still in its data folder"
         return misplaced_data(node) or (
             True,
-            f"of the files that it wrote in {data}, {own or 'none'} {'was' if own == 1 else 'were'} left to "
+            f"of the files that it wrote in {data}, {file_count or 'none'} "
+            f"{'was' if file_count == 1 else 'were'} left to "
             "remove",
         )
 
@@ -94,19 +95,19 @@ def _written_outside(pids: Sequence[int], data: str | None, log: str | None) -> 
     Files opened with O_APPEND are assumed to be logs and are ignored.
     """
     inside = os.path.realpath(data) + os.sep if data else None
-    found = set()
+    paths = set()
     for pid in pids:
         try:
             for number in os.listdir(f"/proc/{pid}/fd"):
                 path = os.readlink(f"/proc/{pid}/fd/{number}")
-                if path in found or path == log or not path.startswith("/") or path.startswith(_NO_DATA):
+                if path in paths or path == log or not path.startswith("/") or path.startswith(_NO_DATA):
                     continue
                 outside = inside is None or not path.startswith(inside)
                 if outside and os.path.isfile(path) and _overwrites(pid, number):
-                    found.add(path)
+                    paths.add(path)
         except OSError:
             continue  # the process has exited, or access is denied
-    return tuple(sorted(found))
+    return tuple(sorted(paths))
 
 
 def _overwrites(pid: int, number: str) -> bool:
@@ -120,7 +121,7 @@ def _files(data: str | None) -> Iterator[File]:
         for name in names:
             path = os.path.join(folder, name)
             try:
-                found = os.lstat(path)
+                status = os.lstat(path)
             except FileNotFoundError:
                 continue
-            yield path, found.st_size, found.st_mtime_ns
+            yield path, status.st_size, status.st_mtime_ns

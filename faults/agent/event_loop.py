@@ -70,17 +70,17 @@ class Loop:
         self._set(fd)
 
     def _set(self, fd: int) -> None:
-        wanted = (select.EPOLLIN if fd in self._readers else 0) | (
+        mask = (select.EPOLLIN if fd in self._readers else 0) | (
             select.EPOLLOUT if fd in self._writers else 0
         )
         try:
-            if not wanted:
+            if not mask:
                 self._poll.unregister(fd)
             else:
-                self._poll.modify(fd, wanted)
+                self._poll.modify(fd, mask)
         except FileNotFoundError:
-            if wanted:
-                self._poll.register(fd, wanted)
+            if mask:
+                self._poll.register(fd, mask)
 
     def at(self, when: float, call: Call) -> Timer:
         """Schedule a callback for monotonic time ``when`` (seconds). A past time is due immediately."""
@@ -120,12 +120,12 @@ class Loop:
                 break  # timeline changes take priority over input
         self._due()
 
-    def _timeout_s(self, most: float) -> float:
+    def _timeout_s(self, max_s: float) -> float:
         """Return how long epoll may wait. Sleep instead if an exact timer is almost due."""
-        wait = min(most, self._timers[0][0] - now()) if self._timers else most
-        if 0 < wait < most and self._may_overrun():
+        wait = min(max_s, self._timers[0][0] - now()) if self._timers else max_s
+        if 0 < wait < max_s and self._may_overrun():
             return math.ceil(wait * 1000) / 1000
-        if 0 < wait <= _FINAL_S and wait < most:
+        if 0 < wait <= _FINAL_S and wait < max_s:
             time.sleep(wait)
             return 0.0
         # Round down. The next iteration sleeps for the remainder.
@@ -134,12 +134,12 @@ class Loop:
     def _may_overrun(self) -> bool:
         """Return whether the next timer is approximate, and no exact one follows it closely."""
         until = self._timers[0][0] + 2 * _FINAL_S
-        places = [0]
-        for place in places:  # the heap's entries up to ``until`` form a tree at its root
-            if place < len(self._timers) and self._timers[place][0] <= until:
-                if self._timers[place][2].is_exact:
+        positions = [0]
+        for position in positions:  # the heap's entries up to ``until`` form a tree at its root
+            if position < len(self._timers) and self._timers[position][0] <= until:
+                if self._timers[position][2].is_exact:
                     return False
-                places += [2 * place + 1, 2 * place + 2]
+                positions += [2 * position + 1, 2 * position + 2]
         return True
 
     def _due(self) -> None:

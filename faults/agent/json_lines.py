@@ -46,10 +46,10 @@ class LineReader:
         first, *more = block.split(b"\n")
         self._partial_line.append(first)
         for part in more:
-            whole = b"".join(self._partial_line)
+            data = b"".join(self._partial_line)
             self._partial_line = [part]
-            if whole.strip():
-                self._line(whole)
+            if data.strip():
+                self._line(data)
 
 
 class LineWriter:

@@ -101,24 +101,24 @@ class Lab:
         return added
 
     def _add(self, numbers: Sequence[int]) -> list[LabLocation]:
-        made: list[tuple[LabLocation, Netlink]] = []
+        created: list[tuple[LabLocation, Netlink]] = []
         try:
             try:
                 for number in numbers:
-                    made.append(self._namespace(number))
+                    created.append(self._namespace(number))
             finally:
                 setns(self.switch)
-            self._join([place for place, _ in made])
-            for place, inside in made:
-                inside.send(_namespace_requests(place))
-            for _, inside in made:
+            self._join([location for location, _ in created])
+            for location, inside in created:
+                inside.send(_namespace_requests(location))
+            for _, inside in created:
                 inside.acknowledged(6)
         finally:
-            for _, inside in made:
+            for _, inside in created:
                 inside.close()
-        places = [place for place, _ in made]
-        self.places += places
-        return places
+        locations = [location for location, _ in created]
+        self.places += locations
+        return locations
 
     def _namespace(self, number: int) -> tuple[LabLocation, Netlink]:
         setns(self.switch)  # a new namespace inherits defaults from its creator's namespace
@@ -144,19 +144,19 @@ class Lab:
         """Delete all links and close the namespaces, which persist while they contain a process."""
         if self.places:
             self._netlink.transact([netlink.delete_group(_GROUP)])
-        for place in self.places:
-            os.close(place.namespace)
+        for location in self.places:
+            os.close(location.namespace)
         self.places = []
         self._netlink.close()
         os.close(self.switch)
 
 
-def _namespace_requests(place: LabLocation) -> list[bytes]:
+def _namespace_requests(location: LabLocation) -> list[bytes]:
     """Return the six netlink requests that configure a node's namespace."""
     return [
         netlink.link_up(1),
         netlink.link_up(_INSIDE),
-        netlink.address(_INSIDE, socket.inet_aton(place.address), 32),
+        netlink.address(_INSIDE, socket.inet_aton(location.address), 32),
         netlink.neighbour(_INSIDE, _GATEWAY, _GATEWAY_HARDWARE),
         netlink.route(_GATEWAY, _INSIDE),
         netlink.route(None, _INSIDE, via=_GATEWAY),

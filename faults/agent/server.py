@@ -136,42 +136,42 @@ class Server:
             return
         try:
             request, odd = read_line(line)
-            reply, do = Reply(self._channel, request["id"]), str(request["do"])
+            reply, action = Reply(self._channel, request["id"]), str(request["do"])
         except (ValueError, KeyError, TypeError, RecursionError):
             self.emit("problem", text="the agent ignored a line that is not a valid request")
             return
         if odd:
-            reply.error(f"{do}: {odd} is not a finite number", "refused")
+            reply.error(f"{action}: {odd} is not a finite number", "refused")
         elif request.get("eye") is not True:
-            self._dispatch(do, request, reply)
+            self._dispatch(action, request, reply)
         elif self._monitor:
             self._monitor.write(line)
         else:
             reply.error(f"the monitor process is unavailable: {self._no_monitor_reason}", "missing")
 
-    def _dispatch(self, do: str, request: Mapping[str, Any], reply: Reply) -> None:
-        handler: Callable[..., Any] | None = getattr(self, f"_do_{do}", None)
+    def _dispatch(self, action: str, request: Mapping[str, Any], reply: Reply) -> None:
+        handler: Callable[..., Any] | None = getattr(self, f"_do_{action}", None)
         try:
             if handler is None:
-                raise Refused(f"unknown request {do!r}", "missing")
+                raise Refused(f"unknown request {action!r}", "missing")
             result = handler(request, reply)
             if result is not None:
                 reply.ok(result)
         except Refused as problem:
             reply.error(str(problem), problem.kind)
         except KeyError as problem:
-            reply.error(f"{do}: {problem} is missing", "refused")
+            reply.error(f"{action}: {problem} is missing", "refused")
         except LookupError as problem:
             reply.error(str(problem), "missing")
         except StaleGeneration as problem:
             reply.error(str(problem), "refused")
         except (TypeError, ValueError, AttributeError, ArithmeticError) as problem:
-            reply.error(f"{do}: {problem}", "refused")
+            reply.error(f"{action}: {problem}", "refused")
         except OSError as problem:
             where = f" ({problem.filename})" if isinstance(problem.filename, str) else ""
-            reply.error(f"{do}: {problem.strerror or problem}{where}", "failed")
+            reply.error(f"{action}: {problem.strerror or problem}{where}", "failed")
         except Exception as problem:  # always reply, or the client would wait forever
-            reply.error(f"{do}: {type(problem).__name__}: {problem}", "failed")
+            reply.error(f"{action}: {type(problem).__name__}: {problem}", "failed")
 
     # --- requests: a handler returns the result, or None where the reply comes later
 
@@ -199,9 +199,9 @@ class Server:
             if spec.name in known:
                 raise Refused(f"there are two nodes named {spec.name!r}")
             known.add(spec.name)
-        for spec, place in zip(specs, self._lab.add(len(specs))):
-            place.ports = spec.ports
-            self._nodes.all[spec.name] = Node(spec, place)
+        for spec, location in zip(specs, self._lab.add(len(specs))):
+            location.ports = spec.ports
+            self._nodes.all[spec.name] = Node(spec, location)
         self._send_nodes_to_monitor()
         return {"addresses": {s.name: self._nodes[s.name].place.address for s in specs}}
 

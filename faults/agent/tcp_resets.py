@@ -119,20 +119,20 @@ def _describe_error(problem: OSError) -> str:
     return f"a connection could not be reset: {problem.strerror or problem}"
 
 
-def _addresses(place: Location) -> list[bytes]:
+def _addresses(location: Location) -> list[bytes]:
     """Return a node's packed addresses, with IPv4 addresses in their four-byte form."""
-    return [pack_address(address) for address in place.addresses]
+    return [pack_address(address) for address in location.addresses]
 
 
-def _open_diag_socket(place: Location) -> Netlink:
+def _open_diag_socket(location: Location) -> Netlink:
     """Open a sock_diag socket in the node's namespace."""
-    with in_namespace(place.namespace):
+    with in_namespace(location.namespace):
         return Netlink(_SOCK_DIAG, _BUFFER)
 
 
 def _endpoints(link: Netlink, node: str, owners: Mapping[bytes, str]) -> list[ConnectionEnd]:
     """List a node's endpoints of connections to known nodes."""
-    found = []
+    endpoints = []
     for family in (socket.AF_INET, socket.AF_INET6):
         ask = _REQUEST.pack(family, socket.IPPROTO_TCP, 0, _OPEN) + bytes(48)
         for answer in link.ask(_BY_FAMILY, DUMP, ask):
@@ -142,8 +142,8 @@ def _endpoints(link: Netlink, node: str, owners: Mapping[bytes, str]) -> list[Co
             target = _address(answer[0], identity[20:36])
             if owners.get(source) == node and target in owners:
                 key = tuple(sorted([(source, here), (target, there)]))
-                found.append(ConnectionEnd(node, answer[0], identity, (key[0], key[1])))
-    return found
+                endpoints.append(ConnectionEnd(node, answer[0], identity, (key[0], key[1])))
+    return endpoints
 
 
 def _address(family: int, raw: bytes) -> bytes:

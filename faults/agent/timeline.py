@@ -65,7 +65,7 @@ class Timeline:
         self._change_timer: Timer | None = None
         self._state: Mapping[str, Any] = {}
         self._lapsed = {
-            what: Lapses(what, emit) for what in (_CUTS, PAUSED, DOWN, *(h.part for h in holders))
+            part: Lapses(part, emit) for part in (_CUTS, PAUSED, DOWN, *(h.part for h in holders))
         }
         self._next_scan = 0.0
         nodes.started = self.follow
@@ -279,14 +279,14 @@ class Timeline:
         for event in change.events:
             if event["do"] == "reset":
                 problems += self._reset(event)
-        wanted = self._desired_states(change.state)
-        self._nodes.reconcile(wanted, since)
+        desired = self._desired_states(change.state)
+        self._nodes.reconcile(desired, since)
         for event in change.events:
             if event["do"] == "restart":
                 how = event.get("signal", "kill")
                 self._nodes.restart(event["nodes"], how, bool(event.get("wipe")), since)
         self._state = change.state
-        self._end_lapses(wanted)
+        self._end_lapses(desired)
         self._clocks.reconcile(change.state.get("clocks") or {}, self._nodes.all, finished)
         for event in change.events:
             if event["do"] == "start":
@@ -311,8 +311,8 @@ class Timeline:
 
     def _reset(self, event: Mapping[str, Any]) -> list[str]:
         """Reset connections and return error messages."""
-        places = self._nodes.places
-        done = reset(places, read_pairs(event["pairs"], places), own=self._nodes.all)
+        locations = self._nodes.places
+        done = reset(locations, read_pairs(event["pairs"], locations), own=self._nodes.all)
         self._emit("reset", pairs=done.pairs, destroyed=done.destroyed, left=done.left)
         return [f"reset: {text}" for text in done.problems]
 
@@ -332,9 +332,9 @@ class Timeline:
                 done(problems)
 
         for holder in changed:
-            wanted = change.state.get(holder.part)
-            prepared = (change.prepared or {}).get(holder.part) or holder.prepare(wanted)
-            holder.hold(wanted, prepared, since, partial(one, holder))
+            desired = change.state.get(holder.part)
+            prepared = (change.prepared or {}).get(holder.part) or holder.prepare(desired)
+            holder.hold(desired, prepared, since, partial(one, holder))
         if not changed:
             done(problems)
 
@@ -346,15 +346,15 @@ class Timeline:
         done(problems)
 
     def _begin_cuts(self, change: Change) -> list[str]:
-        wanted, held = desired_partitions.read(change.state), desired_partitions.read(self._state)
-        if wanted == held:
+        desired, held = desired_partitions.read(change.state), desired_partitions.read(self._state)
+        if desired == held:
             return []
         if self._cuts is None:
             return [f"partitions: {self._no_cuts}"]
         instant = now()
         self._check_partitions(instant)
         try:
-            prepared: Any = (change.prepared or {}).get(_CUTS) or self._prepare(wanted)
+            prepared: Any = (change.prepared or {}).get(_CUTS) or self._prepare(desired)
             self._cuts.commit(prepared, instant)
         except OSError as problem:
             return [f"partitions: {problem}"]
@@ -422,12 +422,12 @@ class Timeline:
             return not new
         return not (member.stopped or member.exiting or new)
 
-    def _end_lapses(self, wanted: Mapping[str, DesiredState]) -> None:
+    def _end_lapses(self, desired: Mapping[str, DesiredState]) -> None:
         """Close the open reports of ineffective faults for conditions that are no longer active."""
         instant = now()
-        for what in (DOWN, PAUSED):
-            still = [name for name, want in wanted.items() if want.status == what]
-            self._lapsed[what].end_all(instant, but=still)
+        for kind in (DOWN, PAUSED):
+            still = [name for name, want in desired.items() if want.status == kind]
+            self._lapsed[kind].end_all(instant, but=still)
         if not any(self._state.get(part) for part in desired_partitions.PARTS):
             self._lapsed[_CUTS].end_all(instant)
 

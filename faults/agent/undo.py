@@ -63,9 +63,9 @@ class UndoLog:
         self._unreported: list[int] = []
         self._fd = -1
         if self._path is not None:
-            self._records, self._last, whole = _read(self._path)
+            self._records, self._last, valid_length = _read(self._path)
             self._fd = os.open(self._path, _FLAGS, 0o600)
-            os.ftruncate(self._fd, whole)
+            os.ftruncate(self._fd, valid_length)
 
     def takes(self, what: str) -> bool:
         """Return whether records of this kind are written."""
@@ -151,8 +151,8 @@ def _read(path: str) -> tuple[dict[int, Record], int, int]:
             data = file.read()
     except FileNotFoundError:
         return records, last, 0
-    whole = data.rfind(b"\n") + 1
-    for line in data[:whole].splitlines():
+    valid_length = data.rfind(b"\n") + 1
+    for line in data[:valid_length].splitlines():
         try:
             value = json.loads(line)
             if "done" in value:
@@ -164,4 +164,4 @@ def _read(path: str) -> tuple[dict[int, Record], int, int]:
             continue
         records[number] = {**value, "n": number}
         last = max(last, number)
-    return records, last, whole
+    return records, last, valid_length

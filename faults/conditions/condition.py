@@ -95,7 +95,7 @@ class OnLinks(Condition):
 def kinds() -> Mapping[str, type[Condition]]:
     """Import this package's modules and return all condition kinds by key."""
     import_all("faults.conditions")
-    order = {key: place for place, key in enumerate(KEY_ORDER)}
+    order = {key: position for position, key in enumerate(KEY_ORDER)}
     return MappingProxyType(
         dict(sorted(_kinds.items(), key=lambda kind: (order.get(kind[0], len(KEY_ORDER)), kind[0])))
     )

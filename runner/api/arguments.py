@@ -34,12 +34,14 @@ def path(file: File) -> Path:
     return Path(os.path.expanduser(file))
 
 
-def integer(name: str, value: object, most: int | None = None) -> int | None:
-    """Return an optional integer. With ``most``, it must be between 1 and that limit."""
+def integer(name: str, value: object, maximum: int | None = None) -> int | None:
+    """Return an optional integer. With ``maximum``, it must be between 1 and that limit."""
     number = to_json(value)
-    if number is None or (type(number) is int and (most is None or 1 <= number <= most)):
+    if number is None or (type(number) is int and (maximum is None or 1 <= number <= maximum)):
         return number
-    raise InputError(f"{name}: expected an integer{f' from 1 to {most}' if most else ''}, got {value!r}")
+    raise InputError(
+        f"{name}: expected an integer{f' from 1 to {maximum}' if maximum else ''}, got {value!r}"
+    )
 
 
 def text(value: object) -> str:

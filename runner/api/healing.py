@@ -64,9 +64,9 @@ def heal(
     path = None if folder is None else arguments.path(folder)
     if path and (network or params):
         raise InputError("the networks of the runs in FOLDER are known: omit --network and --param")
-    found = [a for a in orphans.local_agents() if path is None or orphans.is_within(a, path.resolve())]
-    left = [a for a in found if a.runner is None and not orphans.stop_agent(a)]
-    ended = [a for a in found if a.runner is None and a not in left]
+    agents = [a for a in orphans.local_agents() if path is None or orphans.is_within(a, path.resolve())]
+    left = [a for a in agents if a.runner is None and not orphans.stop_agent(a)]
+    ended = [a for a in agents if a.runner is None and a not in left]
     if path is None:
         groups, file = orphans.remove_leftover_groups(), arguments.path(network) if network else None
         folders = {str(state): healed for state, healed in state_directories.heal_all()}
@@ -78,9 +78,9 @@ def heal(
         groups, folders = {}, heal_runs(path.resolve(), runs)
         parents = dict.fromkeys(run.parent for run in runs)
         dead = [run for parent in parents for run in unfinished_runs(parent) if run in runs]
-        if not (path.is_dir() or found or folders):
+        if not (path.is_dir() or agents or folders):
             raise InputError(f"{path}: there is no such folder; name a trial's, gate's or output folder")
-    return HealReport(ended, left, [a for a in found if a.runner is not None], groups, folders, dead)
+    return HealReport(ended, left, [a for a in agents if a.runner is not None], groups, folders, dead)
 
 
 def _heal_remote(runs: Path, file: Path | None, params: list[str]) -> dict[str, HealResult]:
@@ -108,9 +108,9 @@ def runs_within(folder: Path) -> list[Path]:
 def heal_runs(within: Path, runs: Sequence[Path]) -> dict[str, HealResult]:
     """Heal what the ``runs`` in an absolute folder left: on this machine, on SSH hosts and in clusters."""
     healed: dict[str, HealResult] = {}
-    for place, result in _heal_each(within, [run.resolve() for run in runs]):
-        if place not in healed or result != HealResult():  # several runs may have used one host
-            healed[place] = result
+    for location, result in _heal_each(within, [run.resolve() for run in runs]):
+        if location not in healed or result != HealResult():  # several runs may have used one host
+            healed[location] = result
     return healed
 
 

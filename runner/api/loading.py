@@ -54,13 +54,13 @@ def load(
 
     survey = survey or drivers.survey
     with campaign_errors():
-        found, problems = read(
+        scenarios, problems = read(
             files, network=network, params=params, sets=sets, survey=survey, allow_exec=bool(allow_exec)
         )
     if allow_exec is False:
-        problems += [p for scenario in found.values() for p in exec_problems(scenario)]
+        problems += [p for scenario in scenarios.values() for p in exec_problems(scenario)]
     refuse(problems)
-    return [found[file] for file in files]
+    return [scenarios[file] for file in files]
 
 
 def read(
@@ -80,7 +80,7 @@ def read(
 
     values = parse_pairs("--param", params)
     parse_pairs("--set", sets)
-    found: dict[Path, Scenario] = {}
+    scenarios: dict[Path, Scenario] = {}
     problems: list[Problem] = []
     notes: tuple[str, ...] = ()
     for file in dict.fromkeys(files):
@@ -90,8 +90,8 @@ def read(
             print_notes(notes)
         problems += [with_example_hint(problem) for problem in loaded.problems]
         if loaded.scenario is not None:
-            found[file] = loaded.scenario
-    return found, problems
+            scenarios[file] = loaded.scenario
+    return scenarios, problems
 
 
 def load_network(file: Path, params: Sequence[str] = (), *, survey: Discovery | None = None) -> Network:
@@ -165,25 +165,27 @@ def sweep_problems(
     from runner.scenario import load
     from runner.scenario.sweep import cells_to_check
 
-    found: dict[Problem, str] = {}
+    problems: dict[Problem, str] = {}
     for cell in cells_to_check(values):
         loaded = load(file, params={**params, **cell}, sets=sets, network=network, survey=survey)
         for problem in plan_problems(file, loaded.scenario)[0] if loaded.scenario else loaded.problems:
-            found.setdefault(problem, ", ".join(f"{name}={value}" for name, value in cell.items()))
-    return [replace(one, message=f"{one.message} (in the sweep, at {cell})") for one, cell in found.items()]
+            problems.setdefault(problem, ", ".join(f"{name}={value}" for name, value in cell.items()))
+    return [
+        replace(one, message=f"{one.message} (in the sweep, at {cell})") for one, cell in problems.items()
+    ]
 
 
 def parse_pairs(option: str, texts: Sequence[str]) -> dict[str, str]:
     """Parse ``NAME=VALUE`` arguments. For a repeated name the last value wins, with a warning."""
-    out: dict[str, str] = {}
+    pairs: dict[str, str] = {}
     for text in texts:
         name, equals, value = text.partition("=")
         if not equals or not (name := name.strip()):
             raise InputError(f"{option} {text}: expected {'PATH' if option == '--set' else 'NAME'}=VALUE")
-        if out.pop(name, value) != value:
+        if pairs.pop(name, value) != value:
             note(f"{option} {name} is given more than once: using '{value}'")
-        out[name] = value
-    return out
+        pairs[name] = value
+    return pairs
 
 
 def with_example_hint(problem: Problem) -> Problem:

@@ -50,15 +50,15 @@ def sweep(
     done: tuple[Result, ...] = ()
     with loading.campaign_errors():
         if not path.is_dir():
-            asked = _new_sweep(path, values, times or 5, budget, seed, params, overrides, session)
-            asked = replace(asked, brief=brief)
-            path = session.create_folder(asked.gate().name)
+            definition = _new_sweep(path, values, times or 5, budget, seed, params, overrides, session)
+            definition = replace(definition, brief=brief)
+            path = session.create_folder(definition.gate().name)
         elif any((values, budget, seed is not None, session.network, params, overrides, brief)):
             raise InputError(f"{path}: a resumed sweep keeps its original settings: only --times can change")
         else:
-            asked, done = sweep_setup.load_resumed(path, times)
-    gate, folder, jobs = asked.gate(), SweepFolder(path, asked), session.jobs or 1
-    session.note(f"{_describe_size(asked, len(gate.series))}; {path}")
+            definition, done = sweep_setup.load_resumed(path, times)
+    gate, folder, jobs = definition.gate(), SweepFolder(path, definition), session.jobs or 1
+    session.note(f"{_describe_size(definition, len(gate.series))}; {path}")
     with session.running():
         gate = ChartPins(path).apply(gate, path)
         scheduler = CampaignScheduler(
@@ -66,13 +66,13 @@ def sweep(
             folder,
             parallel=jobs,
             results=done,
-            options=session.trial_options(keep_failed=keep_failed, seed=asked.seed),
+            options=session.trial_options(keep_failed=keep_failed, seed=definition.seed),
             whole=True,
             told=output.trial_reporter(len(done), quiet=session.quiet),
             trials=lambda: session.processes(jobs),
             note=session.note,
             prepare=lambda: sweep_setup.require_same_inputs(gate, path, done),
-            first_seed=asked.first_seed,
+            first_seed=definition.first_seed,
         )
         scheduler.run()
     return session.finish(_complete(folder, scheduler, gate))
@@ -101,7 +101,7 @@ def _new_sweep(
         n: [*map(arguments.text, v)] if isinstance(v, list) else arguments.text(v) for n, v in lists.items()
     }
     has_no_seed = seed is None and scenario.seed is None
-    asked = Sweep(
+    definition = Sweep(
         scenario.name,
         str(file.absolute()),
         scenario.sha256,
@@ -115,16 +115,19 @@ def _new_sweep(
         shared_network(scenario.network),
         first_seed=random.SystemRandom().randrange(1, 2**30) if has_no_seed else None,
     )
-    sweep_setup.check_size(asked, has_budget=bool(budget))
-    loading.refuse(loading.sweep_problems(file, asked.values, network, asked.params, sets, drivers.survey))
-    return asked
+    sweep_setup.check_size(definition, has_budget=bool(budget))
+    loading.refuse(
+        loading.sweep_problems(file, definition.values, network, definition.params, sets, drivers.survey)
+    )
+    return definition
 
 
-def _describe_size(asked: Sweep, chosen: int) -> str:
-    part = f"{chosen} of " if chosen < asked.combinations else ""
-    each = f"{asked.times} trials each" if asked.times > 1 else "one trial each"
+def _describe_size(definition: Sweep, chosen: int) -> str:
+    part = f"{chosen} of " if chosen < definition.combinations else ""
+    each = f"{definition.times} trials each" if definition.times > 1 else "one trial each"
     return (
-        f"{asked.name}: {part}{count(asked.combinations, 'combination')} of {', '.join(asked.values)}, {each}"
+        f"{definition.name}: {part}{count(definition.combinations, 'combination')} of "
+        f"{', '.join(definition.values)}, {each}"
     )
 
 
@@ -154,6 +157,6 @@ def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> 
         output.warn(f"{ended}; {'start a new sweep' if invalid else f'to resume: seatrial sweep {path}'}")
     elif code == exit_codes.INCONCLUSIVE:
         conclusive = {trial.trial.series for trial in scheduler.results if trial.counts}
-        lacking = [series.name for series in gate.series if series.name not in conclusive]
-        output.warn(f"no conclusive trial for {short_list(lacking)}; the report gives the reasons")
+        incomplete = [series.name for series in gate.series if series.name not in conclusive]
+        output.warn(f"no conclusive trial for {short_list(incomplete)}; the report gives the reasons")
     return result

@@ -56,10 +56,10 @@ def _run(task: Mapping[str, Any], stop: Stop) -> dict[str, Any]:
     request = TrialRequest.from_json({key: value for key, value in task.items() if key != "events"})
     try:
         with open_exports((), task.get("events")) as exports:
-            over = _run_trial(request, stop, [exports.feed] if exports else [])
-            if exports and "run" in over.get("document", ()):
-                exports.emit_verdict(over["document"])
-            return over
+            outcome = _run_trial(request, stop, [exports.feed] if exports else [])
+            if exports and "run" in outcome.get("document", ()):
+                exports.emit_verdict(outcome["document"])
+            return outcome
     except SeatrialError as error:
         return {"exit_code": error.exit_code, "problems": error.reasons}
     except (NetworkError, DirectoryError, JournalError) as error:
@@ -83,7 +83,7 @@ def _run_trial(request: TrialRequest, stop: Stop, listeners: list[Listener]) -> 
             listeners.append(stack.enter_context(diagnostic_log(scenario, out)))
         outcome = run_scenario(scenario, out=out, options=request.options, listener=listen, stop=stop)
     verdict = outcome.verdict
-    over = {
+    final_outcome = {
         "exit_code": outcome.exit_code,
         "message": outcome.message,
         "problems": outcome.problems,
@@ -92,11 +92,11 @@ def _run_trial(request: TrialRequest, stop: Stop, listeners: list[Listener]) -> 
         **({"faults": fault_summary(verdict.faults)} if verdict and not verdict.expectations else {}),
     }
     if not request.reports:
-        return over
+        return final_outcome
     if request.options.led and outcome.directory:  # the caller has added steps and expectations
         scenario = load(RunDirectory(outcome.directory).scenario).scenario or scenario
     result = complete_trial(scenario.name, scenario, outcome, warn=lambda text: emit(note=text))
-    return {**over, "document": result.verdict or placeholder_verdict(result)}
+    return {**final_outcome, "document": result.verdict or placeholder_verdict(result)}
 
 
 def _load(request: TrialRequest) -> Scenario:

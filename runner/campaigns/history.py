@@ -55,19 +55,21 @@ class History:
         A trial that finds an existing network unhealthy blames its predecessor there, unless that one was
         broken off. Without a predecessor it is an ordinary inconclusive trial.
         """
-        found: dict[int, Result] = {}
+        by_sequence: dict[int, Result] = {}
         last: dict[str, int] = {}
         for sequence, entry in sorted(self.entries.items()):
-            found[sequence], network = entry.result, entry.attempt.network
+            by_sequence[sequence], network = entry.result, entry.attempt.network
             if network and entry.result.unwell and not entry.is_interrupted:
                 previous = self.entries[last[network]].result if network in last else None
                 if previous is None:
-                    found[sequence] = replace(entry.result, unwell=False)
+                    by_sequence[sequence] = replace(entry.result, unwell=False)
                 elif not previous.unwell and previous.exit_code != ABORTED:
-                    found[last[network]] = replace(previous, left_unwell=True)
+                    by_sequence[last[network]] = replace(previous, left_unwell=True)
             if not entry.is_interrupted or entry.result.began:
                 last[network] = sequence
-        return [result for sequence, result in found.items() if not self.entries[sequence].is_interrupted]
+        return [
+            result for sequence, result in by_sequence.items() if not self.entries[sequence].is_interrupted
+        ]
 
 
 def read_history(campaign: Path, *, never: Sequence[str] = (), listed: Sequence[Result] = ()) -> History:

@@ -39,9 +39,9 @@ def assign(variants: list[Variant], cell: Hashable, identity: Identity) -> int:
     """Add a run to the first group with matching inputs, or to a new one; return the group's index."""
     changes: list[str] = []
     for index, variant in enumerate(variants):
-        if not (found := variant.admit(cell, identity)):
+        if not (admitted := variant.admit(cell, identity)):
             return index
-        changes = changes or found
+        changes = changes or admitted
     variants.append(Variant(changes))
     variants[-1].admit(cell, identity)
     return len(variants) - 1

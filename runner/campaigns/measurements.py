@@ -35,25 +35,27 @@ class Measurement:
 def measure(verdict: Verdict) -> dict[Metric, Measurement]:
     """Return everything that a trial measured. Raises VerdictError if a figure is damaged."""
     try:
-        found = _recoveries(verdict)
+        measurements = _recoveries(verdict)
         for pattern, spread in verdict.propagation.items():
-            found.update(_propagation(pattern, spread))
+            measurements.update(_propagation(pattern, spread))
         for name, load in verdict.workload.items():
-            found.update(_workload(name, load))
+            measurements.update(_workload(name, load))
     except (TypeError, KeyError, AttributeError, ValueError, ArithmeticError) as error:
         raise VerdictError(f"the verdict is damaged: invalid figures ({error!r})") from None
-    return found
+    return measurements
 
 
 def _recoveries(verdict: Verdict) -> dict[Metric, Measurement]:
-    found: dict[Metric, Measurement] = {}
+    measurements: dict[Metric, Measurement] = {}
     for one in verdict.expectations:
         if one.phase == "after" and one.verdict != "unknown":
             seconds = one.recovery_s if one.verdict == "held" and one.recovery_s is not None else CENSORED
             metric = Metric("recovery", one.name)
-            if metric not in found or seconds > found[metric].value:  # expectations can share a name
-                found[metric] = Measurement(seconds, one.within_s, verdict.sampled_s or 0.0)
-    return found
+            if (
+                metric not in measurements or seconds > measurements[metric].value
+            ):  # expectations can share a name
+                measurements[metric] = Measurement(seconds, one.within_s, verdict.sampled_s or 0.0)
+    return measurements
 
 
 def _propagation(pattern: str, spread: Propagation) -> Iterator[tuple[Metric, Measurement]]:
@@ -105,8 +107,8 @@ def estimate(trials: Sequence[Mapping[Metric, Measurement]]) -> list[dict[str, A
     return [_estimate(m, [trial[m] for trial in trials if m in trial]) for m in metrics]
 
 
-def _estimate(metric: Metric, found: Sequence[Measurement]) -> dict[str, Any]:
-    values = [one.value for one in found]
+def _estimate(metric: Metric, measurements: Sequence[Measurement]) -> dict[str, Any]:
+    values = [one.value for one in measurements]
     low, high, confidence = median_interval(values)
     return {
         **_identity(metric),
@@ -117,8 +119,8 @@ def _estimate(metric: Metric, found: Sequence[Measurement]) -> dict[str, Any]:
         "high": _finite(high),
         "confidence": round(confidence, 4),
         "worst": _finite(min(values) if metric.name == "delivery" else max(values)),
-        "limit": _finite(min((one.limit for one in found if one.limit is not None), default=None)),
-        "resolution": max(one.resolution for one in found),
+        "limit": _finite(min((one.limit for one in measurements if one.limit is not None), default=None)),
+        "resolution": max(one.resolution for one in measurements),
         "each": [_finite(value) for value in values],
     }
 

@@ -57,13 +57,13 @@ def changes(gate: Gate, campaign: Path, listed: Sequence[Result] = ()) -> list[s
     ``listed`` replaces the trial records that folders of earlier versions lack.
     """
     history = read_history(campaign, listed=listed)
-    found = Sources(gate).changed(first_sources(entry.attempt for entry in history.entries.values()))
+    changed = Sources(gate).changed(first_sources(entry.attempt for entry in history.entries.values()))
     results = history.results
     for series in () if gate.image else gate.series:  # trials in pods read the image's files
         recorded = identity_of([r for r in results if r.trial.series == series.name])
         if recorded.settings and (scenario := scenario_of(series)):
-            found += trial_identity.changes_since(recorded, scenario)
-    return list(dict.fromkeys(found))
+            changed += trial_identity.changes_since(recorded, scenario)
+    return list(dict.fromkeys(changed))
 
 
 def prepare_gate(gate: Gate, path: Path, baseline: Baseline | None, listed: Sequence[Result]) -> None:
@@ -96,8 +96,8 @@ def locked(campaign: Path, note: Callable[[str], None]) -> Iterator[int]:
             except OSError as error:
                 raise DirectoryError(f"{path}: cannot be opened: {error.strerror}") from None
             stack.callback(os.close, descriptors[-1])
-        own, inherited = descriptors
-        if not _lock(own):
+        own_fd, inherited = descriptors
+        if not _lock(own_fd):
             raise DirectoryError(f"{campaign}: another process is running this campaign; wait for it to end")
         deadline = time.monotonic() + ORPHAN_TIMEOUT_S
         if not _lock(inherited):

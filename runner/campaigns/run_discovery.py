@@ -86,46 +86,50 @@ class FoundRuns:
 
 def find(paths: Sequence[Path]) -> FoundRuns:
     """Find all runs in and below these folders."""
-    found, seen = FoundRuns(), set[Path]()
+    discovered, seen = FoundRuns(), set[Path]()
     for path in paths:
         if not os.path.exists(path):
-            found.unread[str(path)] = "there is no such folder"
+            discovered.unread[str(path)] = "there is no such folder"
             continue
-        before = len(seen) + len(found.unread)
-        _search_folder(path if path.is_dir() else path.parent, found, seen, None, MAX_DEPTH)
-        if len(seen) + len(found.unread) == before:
-            found.unread[str(path)] = "the folder contains no runs, or only runs already listed"
-    _drop_copies(found)
-    return found
+        before = len(seen) + len(discovered.unread)
+        _search_folder(path if path.is_dir() else path.parent, discovered, seen, None, MAX_DEPTH)
+        if len(seen) + len(discovered.unread) == before:
+            discovered.unread[str(path)] = "the folder contains no runs, or only runs already listed"
+    _drop_copies(discovered)
+    return discovered
 
 
-def _drop_copies(found: FoundRuns) -> None:
+def _drop_copies(discovered: FoundRuns) -> None:
     """Keep one folder of each run: if copies disagree, the one with the worst outcome."""
     kept: dict[str, RunRecord] = {}
-    for record in sorted(found.records, key=lambda r: (r.outcome != "violated", r.outcome == "held")):
+    for record in sorted(discovered.records, key=lambda r: (r.outcome != "violated", r.outcome == "held")):
         started = record.header.get("wall") or record.folder
         first = kept.setdefault(f"{record.verdict.run} {record.verdict.seed} {started}", record)
         if first is not record:
-            found.unread[str(record.folder)] = f"the run is a copy of {first.folder}"
+            discovered.unread[str(record.folder)] = f"the run is a copy of {first.folder}"
     folders = {record.folder for record in kept.values()}
-    found.records = [record for record in found.records if record.folder in folders]
+    discovered.records = [record for record in discovered.records if record.folder in folders]
 
 
 def _search_folder(
-    folder: Path, found: FoundRuns, seen: set[Path], known_results: Mapping[str, Result] | None, depth: int
+    folder: Path,
+    discovered: FoundRuns,
+    seen: set[Path],
+    known_results: Mapping[str, Result] | None,
+    depth: int,
 ) -> None:
     """Search a folder recursively. ``known_results`` holds the enclosing campaign's runs; no others count."""
     try:
-        subfolders, known_results = _read_run_or_list(folder, found, seen, known_results)
+        subfolders, known_results = _read_run_or_list(folder, discovered, seen, known_results)
     except OSError as error:
-        found.unread[str(folder)] = f"the folder cannot be read: {error.strerror}"
+        discovered.unread[str(folder)] = f"the folder cannot be read: {error.strerror}"
         return
     for path in subfolders if depth else ():
-        _search_folder(path, found, seen, known_results, depth - 1)
+        _search_folder(path, discovered, seen, known_results, depth - 1)
 
 
 def _read_run_or_list(
-    folder: Path, found: FoundRuns, seen: set[Path], known_results: Mapping[str, Result] | None
+    folder: Path, discovered: FoundRuns, seen: set[Path], known_results: Mapping[str, Result] | None
 ) -> tuple[Sequence[Path], Mapping[str, Result] | None]:
     """Read a run folder, or return a folder's subfolders and campaign results. Raises OSError."""
     run = RunDirectory(folder)
@@ -133,40 +137,40 @@ def _read_run_or_list(
         if (resolved := folder.resolve()) not in seen:
             seen.add(resolved)
             if known_results is None or folder.name in known_results:
-                _add_run(run, found, known_results[folder.name] if known_results else None)
+                _add_run(run, discovered, known_results[folder.name] if known_results else None)
             else:
-                found.unread[str(folder)] = "the trial was interrupted or is still running"
+                discovered.unread[str(folder)] = "the trial was interrupted or is still running"
         return (), known_results
     if any((folder / name).exists() for name in (*CAMPAIGN_FILES, trial_records.FOLDER)):
-        known_results = _campaign_results(folder, found)
+        known_results = _campaign_results(folder, discovered)
     return sorted(p for p in folder.iterdir() if p.is_dir()), known_results
 
 
-def _campaign_results(folder: Path, found: FoundRuns) -> dict[str, Result] | None:
-    """Derive the results of a gate or sweep by run; add its decision and its lost trials to ``found``."""
+def _campaign_results(folder: Path, discovered: FoundRuns) -> dict[str, Result] | None:
+    """Derive the results of a gate or sweep by run; add its decision and lost trials to ``discovered``."""
     try:
         if state.is_gate(folder):
             gate = state.load(folder)
-            history, found.gates[str(folder)] = gate.history, gate.decision
+            history, discovered.gates[str(folder)] = gate.history, gate.decision
         else:
             has_records = (folder / trial_records.FOLDER).is_dir()
             history = read_history(folder, listed=() if has_records else sweep.read(folder)[1])
     except GateFolderError as error:
-        found.unread[str(folder)] = f"{error}; its runs are counted individually"
+        discovered.unread[str(folder)] = f"{error}; its runs are counted individually"
         return None
     if history.problems:
-        found.unread[str(folder)] = "; ".join(history.problems)
+        discovered.unread[str(folder)] = "; ".join(history.problems)
     known = history.results
     for result in (r for r in known if not r.run):
-        found.unread[f"{folder}: {result.trial}"] = result.reasons[0]
+        discovered.unread[f"{folder}: {result.trial}"] = result.reasons[0]
     return {r.run: r for r in known if r.run}
 
 
-def _add_run(run: RunDirectory, found: FoundRuns, known_result: Result | None) -> None:
+def _add_run(run: RunDirectory, discovered: FoundRuns, known_result: Result | None) -> None:
     try:
-        found.records.append(_record(run, known_result))
+        discovered.records.append(_record(run, known_result))
     except (OSError, ValueError, VerdictError, JournalError) as error:
-        found.unread[str(run.path)] = _unreadable_reason(run, error)
+        discovered.unread[str(run.path)] = _unreadable_reason(run, error)
 
 
 def _unreadable_reason(run: RunDirectory, error: Exception) -> str:

@@ -188,7 +188,7 @@ class CampaignScheduler:
             self.ended_by = f"{result.trial} cannot be run: {result.reasons[0]}"
         elif result.unwell:
             entries = self._pool.history.entries.values()
-            own = [e.result for e in entries if e.attempt.network == entry.attempt.network]
-            if all(r.unwell for r in own[-2:]):  # unhealthy from the start, or twice in a row
+            same_network = [e.result for e in entries if e.attempt.network == entry.attempt.network]
+            if all(r.unwell for r in same_network[-2:]):  # unhealthy from the start, or twice in a row
                 remedy = "" if self._gate.reset else ", or add a reset command: {reset: {run: […]}}"
                 self.ended_by = f"the network remains unhealthy: {result.reasons[0]}; repair it{remedy}"

@@ -92,10 +92,10 @@ def median_interval(values: Sequence[float], *, confidence: float = 0.95) -> tup
     if not n:
         return math.nan, math.nan, 0.0
     # ``below / 2**n`` is the probability that the true median is less than ``ordered[place]``.
-    place, below = 0, 1
-    while 2 * (more := below + math.comb(n, place + 1)) / 2**n <= 1 - confidence:
-        place, below = place + 1, more
-    return ordered[place], ordered[n - 1 - place], max(1 - 2 * below / 2**n, 0.0)
+    rank, below = 0, 1
+    while 2 * (more := below + math.comb(n, rank + 1)) / 2**n <= 1 - confidence:
+        rank, below = rank + 1, more
+    return ordered[rank], ordered[n - 1 - rank], max(1 - 2 * below / 2**n, 0.0)
 
 
 def mann_whitney(now: Sequence[float], before: Sequence[float]) -> float:

@@ -65,15 +65,17 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
 def _label_inputs(runs: Sequence[tuple[RunRecord, dict[str, str]]]) -> list[str]:
     """Add ``inputs`` to the values of one scenario's runs if their inputs differ, and return warnings."""
     variants: list[Variant] = []
-    indexes = [assign(variants, (tuple(own.items()), run.undisturbed), run.identity) for run, own in runs]
-    name = "input hashes" if any("inputs" in own for _, own in runs) else "inputs"
+    indexes = [
+        assign(variants, (tuple(values.items()), run.undisturbed), run.identity) for run, values in runs
+    ]
+    name = "input hashes" if any("inputs" in values for _, values in runs) else "inputs"
     warnings = [
         f"{name}=#{number} is counted apart from #1; changed: {', '.join(variant.changes)}"
         for number, variant in enumerate(variants[1:], 2)
     ]
     if warnings:
-        for (_, own), index in zip(runs, indexes, strict=True):
-            own[name] = f"#{index + 1}"
+        for (_, values), index in zip(runs, indexes, strict=True):
+            values[name] = f"#{index + 1}"
     counted = [run for run, _ in runs if run.outcome != "inconclusive"]
     if 0 < (unknown := sum(not run.identity.programs for run in counted)) < len(counted):
         warnings.append(
@@ -91,28 +93,28 @@ def _values(records: Sequence[RunRecord]) -> list[dict[str, str]]:
     for record in records:
         same.setdefault((record.scenario, record.undisturbed), []).append(record)
     further = {which: _varying_paths(runs) for which, runs in same.items()}
-    out = []
+    values = []
     for record in records:
         paths = further[record.scenario, record.undisturbed]
         more = {path: record.conditions.get(path, "") for path in paths}
-        out.append(
+        values.append(
             {
                 **record.parameters,
                 **(more if len(more) <= MAX_LABEL_SETTINGS else {"conditions": f"#{fingerprint(more)}"}),
             }
         )
-    return out
+    return values
 
 
 def _varying_paths(runs: Sequence[RunRecord]) -> list[str]:
     """Return the scenario paths that differ between runs with equal parameters."""
     known: dict[Hashable, Mapping[str, str]] = {}
-    out: set[str] = set()
+    paths: set[str] = set()
     for run in runs:
         first = known.setdefault(tuple(run.parameters.items()), run.conditions)
         if run.conditions != first:
-            out |= {p for p in {*first, *run.conditions} if first.get(p) != run.conditions.get(p)}
-    return sorted(out)
+            paths |= {p for p in {*first, *run.conditions} if first.get(p) != run.conditions.get(p)}
+    return sorted(paths)
 
 
 def _group(records: Sequence[RunRecord], values: Mapping[str, str]) -> dict[str, Any]:
@@ -140,15 +142,15 @@ def _has_figures(record: RunRecord) -> bool:
     return record.outcome != "inconclusive"
 
 
-def _recovery(found: Mapping[str, Any]) -> dict[str, Any]:
+def _recovery(recovery: Mapping[str, Any]) -> dict[str, Any]:
     """Return an estimate of recovery under its released keys; None means longer than ``within_s``."""
     return {
-        "trials": found["trials"],
-        **{f"{key}_s": found[key] and round(found[key], 3) for key in ("median", "low", "high")},
-        "confidence": found["confidence"],
-        "never": found["censored"],
-        "within_s": found["limit"],
-        "each_s": [seconds and round(seconds, 3) for seconds in found["each"]],
+        "trials": recovery["trials"],
+        **{f"{key}_s": recovery[key] and round(recovery[key], 3) for key in ("median", "low", "high")},
+        "confidence": recovery["confidence"],
+        "never": recovery["censored"],
+        "within_s": recovery["limit"],
+        "each_s": [seconds and round(seconds, 3) for seconds in recovery["each"]],
     }
 
 

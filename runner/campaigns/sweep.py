@@ -62,8 +62,8 @@ class Sweep:
 
         With a time budget the order is random, so that the completed ones are also a fair sample.
         """
-        most = MAX_TRIALS if self.trials is None else min(self.trials, MAX_TRIALS)
-        count = min(self.combinations, max(most // self.times, 1))
+        limit = MAX_TRIALS if self.trials is None else min(self.trials, MAX_TRIALS)
+        count = min(self.combinations, max(limit // self.times, 1))
         if count == self.combinations and self.time_s is None:
             return [s.values for s in expand_sweep(Series("", ""), self.values)]
         return _sample(self.values, count, random.Random(self.seed or 0))
@@ -101,10 +101,10 @@ def _sample(values: Mapping[str, Sequence[str]], count: int, rng: random.Random)
         column = column[:count]
         rng.shuffle(column)
         columns.append(column)
-    found = dict.fromkeys(zip(*columns, strict=True))
-    while len(found) < count:
-        found[tuple(rng.choice(several) for several in values.values())] = None
-    return [dict(zip(values, cell, strict=True)) for cell in found]
+    sampled = dict.fromkeys(zip(*columns, strict=True))
+    while len(sampled) < count:
+        sampled[tuple(rng.choice(several) for several in values.values())] = None
+    return [dict(zip(values, cell, strict=True)) for cell in sampled]
 
 
 class SweepFolder(GateFolder):

@@ -28,16 +28,16 @@ def swept_values(
         if name not in known:
             hint = nearest_or_all(name, known) if known else ": the scenario has none"
             raise SetupError(f"--sweep {name}: there is no parameter '{name}'{hint}")
-    found = {
+    values_by_name = {
         name: [v.strip() for v in values.split(",") if v.strip()] if isinstance(values, str) else values
         for name, values in given.items()
     }
-    found = found or {n: list(v) for n, v in scenario.sweep.items()}
-    if not found or not all(found.values()):
+    values_by_name = values_by_name or {n: list(v) for n, v in scenario.sweep.items()}
+    if not values_by_name or not all(values_by_name.values()):
         raise SetupError(
             f"{file}: no values to sweep: pass --sweep NAME=VALUE,VALUE or add 'sweep' to the file"
         )
-    return {name: list(dict.fromkeys(several)) for name, several in found.items()}
+    return {name: list(dict.fromkeys(several)) for name, several in values_by_name.items()}
 
 
 def check_size(sweep: Sweep, *, has_budget: bool) -> None:

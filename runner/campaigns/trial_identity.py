@@ -130,11 +130,11 @@ def with_outputs(identity: Identity, trials: Sequence[Identity]) -> Identity:
 def _with_outputs(
     files: Mapping[str, InputFile], others: Sequence[Mapping[str, InputFile]]
 ) -> dict[str, InputFile]:
-    outputs = [{name: file for name, file in own.items() if file.is_output} for own in (files, *others)]
+    outputs = [{name: file for name, file in side.items() if file.is_output} for side in (files, *others)]
     # Nodes keep state in a folder that every trial changes. Elsewhere, a changed file may be a user's edit.
-    state = tuple(f"{name}/" for name in outputs[0] if all(name in own for own in outputs))
+    state = tuple(f"{name}/" for name in outputs[0] if all(name in side for side in outputs))
     marked = dict(files)
-    for name, file in (pair for own in outputs for pair in own.items()):
+    for name, file in (pair for side in outputs for pair in side.items()):
         if file.kind == "member" and name.startswith(state):
             marked.pop(name, None)
         elif file.kind == "folder" or (name in files and files[name].rewritten):
@@ -144,7 +144,7 @@ def _with_outputs(
 
 def differences(before: Identity, after: Identity, *, ignore_release: bool = False) -> list[str]:
     """Describe each input that differs between trials. ``ignore_release`` skips the software under test."""
-    found = [
+    changes = [
         *_diff_programs(before.programs, after.programs),
         *_diff_settings(before.settings, after.settings),
         *_diff_variables(before.variables, after.variables),
@@ -156,10 +156,10 @@ def differences(before: Identity, after: Identity, *, ignore_release: bool = Fal
         compared = [
             {n for n, f in s.items() if (f.path, f.digest) in r} for s, r in zip(sides, ran, strict=True)
         ]
-        found += _diff_files(
+        changes += _diff_files(
             *({n: f for n, f in s.items() if n not in compared[0] & compared[1]} for s in sides)
         )
-    return [text for text, release in found if not (release and ignore_release)]
+    return [text for text, release in changes if not (release and ignore_release)]
 
 
 def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
@@ -180,19 +180,19 @@ def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
 def conflicts(one: Identity, other: Identity) -> list[str]:
     """Describe the shared inputs that differ between trials of two scenarios on the same kind of network."""
     networks = [{k: v for k, v in i.settings.items() if k.startswith("network.")} for i in (one, other)]
-    setups = [{k: v for k, v in own.items() if k.startswith("network.setup")} for own in networks]
+    setups = [{k: v for k, v in side.items() if k.startswith("network.setup")} for side in networks]
     if all(setups) and setups[0] != setups[1]:
         return []  # different set-up steps may build different programs at one path
     programs = [one.programs, other.programs]
     if networks[0] != networks[1]:
         names = {p.name for p in one.programs} & {p.name for p in other.programs}
-        programs = [tuple(replace(p, group="") for p in own if p.name in names) for own in programs]
+        programs = [tuple(replace(p, group="") for p in side if p.name in names) for side in programs]
     first, second = ({file.path: file for file in (i.files or {}).values()} for i in (one, other))
-    files = [{path: own[path] for path in first.keys() & second.keys()} for own in (first, second)]
+    files = [{path: side[path] for path in first.keys() & second.keys()} for side in (first, second)]
     shells = [i.variables or {} for i in (one, other)]
-    variables = [{name: own[name] for name in shells[0].keys() & shells[1].keys()} for own in shells]
-    found = (*_diff_programs(*programs), *_diff_files(*files), *_diff_variables(*variables))
-    return [text for text, _ in found]
+    variables = [{name: side[name] for name in shells[0].keys() & shells[1].keys()} for side in shells]
+    changes = (*_diff_programs(*programs), *_diff_files(*files), *_diff_variables(*variables))
+    return [text for text, _ in changes]
 
 
 def _diff_variables(
@@ -201,7 +201,7 @@ def _diff_variables(
     if before is None or after is None:
         return
     for name in sorted({*before, *after}):
-        old, new = (own.get(name, "unset") for own in (before, after))
+        old, new = (side.get(name, "unset") for side in (before, after))
         if old != new:
             yield f"shell variable {name} ({old[:7]} → {new[:7]})", True
 
@@ -239,11 +239,11 @@ def _is_input(versions: Sequence[InputFile]) -> bool:
 def _diff_programs(before: Sequence[Program], after: Sequence[Program]) -> Iterator[tuple[str, bool]]:
     if not before or not after or before == after:
         return
-    gone, new = _only_in(before, after), _only_in(after, before)
+    removed, new = _only_in(before, after), _only_in(after, before)
     shared = {p.name for p in before} & {p.name for p in after}
     # A child that only one trial saw is a short-lived helper, such as a health check.
-    if (gone and new) or any(not p.child or p.name in shared for p in (*gone, *new)):
-        old, now = (", ".join(sorted(set(map(str, side)))) or "absent" for side in (gone, new))
+    if (removed and new) or any(not p.child or p.name in shared for p in (*removed, *new)):
+        old, now = (", ".join(sorted(set(map(str, side)))) or "absent" for side in (removed, new))
         yield f"node program ({old} → {now})", True
 
 
@@ -300,10 +300,10 @@ def _programs(run: RunDirectory) -> tuple[Program, ...]:
     ):
         for line in journal:
             if b'"programs"' in line[:120] and (event := json.loads(line))["event"] == "programs":
-                found = list(map(_program, event["programs"]))
+                programs = list(map(_program, event["programs"]))
                 # A process that has just exited, or a container that is restarting, has no hash.
-                hashed = {p.group for p in found if p.sha256}
-                return tuple(p for p in found if p.sha256 or p.group not in hashed)
+                hashed = {p.group for p in programs if p.sha256}
+                return tuple(p for p in programs if p.sha256 or p.group not in hashed)
     return ()
 
 

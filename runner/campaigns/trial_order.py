@@ -26,15 +26,15 @@ def remaining_trials(
     """Return the trials that could still change the decision, in order, excluding ``running``."""
     silent = sum(not r.counts and not r.unwell for r in results)
     made_up_for = silent <= gate.rules.allowed_inconclusive(gate.trials())
-    out: list[tuple[float, int, GateTrial]] = []
-    for place, tally in enumerate(tallies):
+    ordered: list[tuple[float, int, GateTrial]] = []
+    for position, tally in enumerate(tallies):
         name = tally.series.name
-        own = [r for r in results if r.trial.series == name and not r.unwell]
-        if len(own) >= MAX_INCONCLUSIVE_ATTEMPTS and not any(r.counts for r in own):
+        series_results = [r for r in results if r.trial.series == name and not r.unwell]
+        if len(series_results) >= MAX_INCONCLUSIVE_ATTEMPTS and not any(r.counts for r in series_results):
             continue
         enough = tally.passes and gate.rules.depends_only_on_counts and not whole
-        for undisturbed, wanted in ((True, gate.undisturbed), (False, 0 if enough else tally.wanted)):
-            tried = [r for r in own if r.trial.undisturbed == undisturbed]
+        for undisturbed, required in ((True, gate.undisturbed), (False, 0 if enough else tally.wanted)):
+            tried = [r for r in series_results if r.trial.undisturbed == undisturbed]
             done = sum(r.counts for r in tried) if made_up_for else len(tried)
             busy = {t.number for t in running if (t.series, t.undisturbed) == (name, undisturbed)}
             known = {
@@ -43,7 +43,9 @@ def remaining_trials(
                 if (r.trial.series, r.trial.undisturbed) == (name, undisturbed)
             }
             first = max(busy | known, default=0) + 1
-            for turn in range(done + len(busy), wanted):
+            for turn in range(done + len(busy), required):
                 number = first + turn - done - len(busy)
-                out.append((turn / wanted - undisturbed, place, GateTrial(name, number, undisturbed)))
-    return [trial for _, _, trial in sorted(out)]
+                ordered.append(
+                    (turn / required - undisturbed, position, GateTrial(name, number, undisturbed))
+                )
+    return [trial for _, _, trial in sorted(ordered)]

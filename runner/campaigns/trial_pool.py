@@ -167,16 +167,16 @@ class TrialPool:
         attempt, network = self.running.pop(ended.key)
         code = ended.code
         if self.folder:
-            found = read_result(attempt.trial, self.folder / TRIALS / attempt.run, never=self.never)
-            code = code if code >= 0 else found.exit_code
+            result = read_result(attempt.trial, self.folder / TRIALS / attempt.run, never=self.never)
+            code = code if code >= 0 else result.exit_code
             edited = tuple(self.sources.changed(attempt.sources)) if self.sources else ()
             earlier = (r for r in self.history.results if r.run and r.trial.series == attempt.trial.series)
             ending = TrialExit(
                 code,
-                "violated" if ended.is_violated else found.outcome,
-                "" if found.counts else ended.error_message,
+                "violated" if ended.is_violated else result.outcome,
+                "" if result.counts else ended.error_message,
                 cancelled,
-                found.broken,
+                result.broken,
                 edited,
                 nodes_missing=code == BAD_INPUT and attempt.after_reset and not edited and any(earlier),
             )

@@ -294,18 +294,18 @@ class Processes(Generic[Key]):
 def _spawn(
     argv: Sequence[str], stdin: int, folder: str | None, events: EventPipeReader | None, keep: Sequence[int]
 ) -> _Child:
-    out, err = tempfile.TemporaryFile(), tempfile.TemporaryFile()  # noqa: SIM115 - read when it is over
+    stdout, err = tempfile.TemporaryFile(), tempfile.TemporaryFile()  # noqa: SIM115 - read when it is over
     process = subprocess.Popen(
         argv,
         cwd=folder,
         stdin=stdin,
-        stdout=out,
+        stdout=stdout,
         stderr=err,
         env={**os.environ, LEADER: str(os.getpid())},
         start_new_session=True,
         pass_fds=(events.write_fd, *keep) if events else keep,
     )
-    return _Child(process, out, err, syscalls.pidfd_open(process.pid), events)
+    return _Child(process, stdout, err, syscalls.pidfd_open(process.pid), events)
 
 
 def _discard(spare: _Child) -> None:
@@ -320,15 +320,15 @@ def _ended(child: _Child) -> ProcessExit[Any]:
     code = child.process.wait()
     os.close(child.ended)
     with child.out, child.err:
-        out, err = (_content(file) for file in (child.out, child.err))
+        stdout, err = (_content(file) for file in (child.out, child.err))
     if child.process.stdin is None:
-        return ProcessExit(child.key, code, out, err)
+        return ProcessExit(child.key, code, stdout, err)
     try:
-        over = json.loads(out[out.rindex('{"over":') :].partition("\n")[0])["over"]
+        outcome = json.loads(stdout[stdout.rindex('{"over":') :].partition("\n")[0])["over"]
     except ValueError:  # Python also exits with 1 after an exception
         return ProcessExit(child.key, ABORTED if code in (HELD, VIOLATED) else code, "", err)
-    reasons = "\n".join([err.strip(), *over.get("problems", ()), over.get("message", "")])
-    return ProcessExit(child.key, code, json.dumps(over.get("document")), reasons)
+    reasons = "\n".join([err.strip(), *outcome.get("problems", ()), outcome.get("message", "")])
+    return ProcessExit(child.key, code, json.dumps(outcome.get("document")), reasons)
 
 
 def _content(file: IO[bytes]) -> str:

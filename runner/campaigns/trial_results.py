@@ -41,14 +41,14 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         lost = Result(trial, folder.name, "inconclusive", ABORTED, reasons, containers=_containers(directory))
         if not _has_events(directory):
             return replace(lost, unchecked=tuple(never), began=began)
-        found = _Inspection(directory)
-        crashed = "no_crash" in never and (cause == "node_exited" or found.may_have_crashed)
+        inspection = _Inspection(directory)
+        crashed = "no_crash" in never and (cause == "node_exited" or inspection.may_have_crashed)
         return replace(
             lost,
             unchecked=tuple(never),
             began=began,
             may_have_crashed=crashed,
-            is_unreadable=found.is_damaged,
+            is_unreadable=inspection.is_damaged,
         )
     broken, unchecked = examine(directory, verdict, never, complete=ended in ("plan", "end"))
     if ended:
@@ -82,13 +82,13 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     )
     if verdict.verdict != "inconclusive":
         return result
-    found, exited = _Inspection(directory), cause == "node_exited"
+    inspection, exited = _Inspection(directory), cause == "node_exited"
     return replace(
         result,
-        is_unreadable=is_truncated or found.is_damaged,
-        crashed_at_start=exited or found.exited_in_deployment,
+        is_unreadable=is_truncated or inspection.is_damaged,
+        crashed_at_start=exited or inspection.exited_in_deployment,
         failed_start=is_down and not began,
-        may_have_crashed="no_crash" in unchecked and (is_truncated or exited or found.may_have_crashed),
+        may_have_crashed="no_crash" in unchecked and (is_truncated or exited or inspection.may_have_crashed),
     )
 
 
@@ -170,8 +170,8 @@ def _read_milestones(directory: RunDirectory) -> tuple[bool, str, str]:
     began = False
     with suppress(OSError, ValueError, KeyError, TypeError), open_content(directory.journal) as journal:
         for line in journal:
-            if found := _MILESTONE.search(line, 0, 120):
-                if found[1] == b"end":
+            if match := _MILESTONE.search(line, 0, 120):
+                if match[1] == b"end":
                     end = json.loads(line)
                     return began, str(end["why"]), end_cause(end)
                 began = True

@@ -17,7 +17,7 @@ def discover(discover_system: bool = True, *, version: str = "unknown") -> dict[
 
     from runner.chaostoolkit.seatrial_activities import MODULES
 
-    found: dict[str, Any] = initialize_discovery_result("seatrial", version, "seatrial")
-    found["activities"] += discover_actions(f"{MODULES}.actions")
-    found["activities"] += discover_probes(f"{MODULES}.probes")
-    return found
+    discovery: dict[str, Any] = initialize_discovery_result("seatrial", version, "seatrial")
+    discovery["activities"] += discover_actions(f"{MODULES}.actions")
+    discovery["activities"] += discover_probes(f"{MODULES}.probes")
+    return discovery

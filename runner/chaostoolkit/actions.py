@@ -57,7 +57,7 @@ def _record_failures(action: Callable[..., dict[str, Any]]) -> Callable[..., dic
 def _build_action(kind: str, fault: type[Fault]) -> Callable[..., dict[str, Any]]:
     """Build a fault's action, accepting only the step fields that are valid for that fault."""
     without = (DURATION_FIELDS if fault.momentary else ()) + (ROLLOUT_FIELDS if fault.timed else ())
-    made = function(
+    action = function(
         kind,
         __name__,
         f"{inspect.getdoc(fault)}\n\n{inspect.cleandoc(STEP)}",
@@ -69,7 +69,7 @@ def _build_action(kind: str, fault: type[Fault]) -> Callable[..., dict[str, Any]
         needed=() if fault.momentary or fault.stays else ("for",),
         without=without,
     )
-    return _record_failures(made)
+    return _record_failures(action)
 
 
 heal = _record_failures(

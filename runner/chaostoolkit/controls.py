@@ -74,10 +74,10 @@ def before_experiment_control(
         method = list(_method(context, configuration, secrets, here))
         probes = _probes(context, configuration, secrets)
         if scenario is None:
-            found = LiveNetwork(network_client.running(configuration))
+            network = LiveNetwork(network_client.running(configuration))
             here.missing = "the experiment cannot run"
-            _refuse(scenario_builder.scenario_of(found.scenario(), method, probes)[1])
-            here.found = found.found
+            _refuse(scenario_builder.scenario_of(network.scenario(), method, probes)[1])
+            here.found = network.found
         else:
             _start(here, out, *_scenario(inline_scenario(context) or scenario, method, probes))
     except ActivityFailed as error:
@@ -159,10 +159,10 @@ def after_experiment_control(context: Experiment, state: dict[str, Any] | None =
     from chaoslib.extension import merge_extension
 
     here = network_client.current_or_none()
-    over = _end(_early_end_reason())
-    if here is not None and over and state is not None:
-        merge_extension(state["experiment"], {"name": "seatrial", **over})
-        experiment_results.downgrade_journal(state, over, is_asked=bool(here.answered or here.broken))
+    outcome = _end(_early_end_reason())
+    if here is not None and outcome and state is not None:
+        merge_extension(state["experiment"], {"name": "seatrial", **outcome})
+        experiment_results.downgrade_journal(state, outcome, is_asked=bool(here.answered or here.broken))
 
 
 def cleanup_control() -> None:
@@ -182,7 +182,7 @@ def _end(why: str) -> dict[str, Any]:
     if here is None or (here.child is None and here.missing):
         network_client.use(None)
         return {}
-    over: Mapping[str, Any] = experiment_results.INITIAL_OUTCOME
+    outcome: Mapping[str, Any] = experiment_results.INITIAL_OUTCOME
     if here.child is None:
         here.detach()
     else:
@@ -190,14 +190,14 @@ def _end(why: str) -> dict[str, Any]:
         if not why:
             here.evaluate_remaining()
         here.finish(why)
-        over = here.child.close(why)
-    over = experiment_results.merge_outcome(over, here.said, here.broken)
+        outcome = here.child.close(why)
+    outcome = experiment_results.merge_outcome(outcome, here.said, here.broken)
     network_client.use(None)
-    for reason in over.get("reasons", ()):
-        logger.info(f"Seatrial: {over.get('verdict')}: {reason}")
-    if over.get("exit_code") == NOT_HEALED:
-        logger.error(f"Seatrial: something could not be healed: {over.get('message')}")
-    return {"run": str(here.run), **{key: value for key, value in over.items() if value}}
+    for reason in outcome.get("reasons", ()):
+        logger.info(f"Seatrial: {outcome.get('verdict')}: {reason}")
+    if outcome.get("exit_code") == NOT_HEALED:
+        logger.error(f"Seatrial: something could not be healed: {outcome.get('message')}")
+    return {"run": str(here.run), **{key: value for key, value in outcome.items() if value}}
 
 
 def _scenario(

@@ -37,8 +37,8 @@ def without_shutdown(events: Sequence[Event]) -> Sequence[Event]:
 def restrict_to_steps(verdict: Verdict, events: Iterable[Event], steps: Collection[str]) -> Verdict:
     """Restrict a verdict to the experiment's faults; ``steps`` names steps or occurrences."""
     of = {e["trial"]: e["step"] for e in events if e["event"] == "step"}
-    wanted = {of.get(name, name) for name in steps}
-    return replace(verdict, faults=tuple(f for f in verdict.faults if of.get(f.name) in wanted))
+    step_names = {of.get(name, name) for name in steps}
+    return replace(verdict, faults=tuple(f for f in verdict.faults if of.get(f.name) in step_names))
 
 
 def combine_results(found: Collection[ExpectationVerdict]) -> Answer:
@@ -120,7 +120,9 @@ def merge_outcome(
         over = {**over, "verdict": "inconclusive", "exit_code": INCONCLUSIVE, "reasons": list(broken)}
     if over.get("verdict") != "held" or not said:
         return dict(over)
-    answers = {v: [f"{what}: {a['reason']}" for what, a in said.items() if a["verdict"] == v] for v in CODES}
+    answers = {
+        v: [f"{label}: {a['reason']}" for label, a in said.items() if a["verdict"] == v] for v in CODES
+    }
     for verdict, code in CODES.items():
         if code and answers[verdict]:
             outcome = "violated" if verdict == "violated" else "inconclusive"

@@ -53,20 +53,20 @@ def function(
         )
         for key in order
     ]
-    own = inspect.Parameter("configuration", KIND, default=None, annotation=dict)
-    ordered = sorted([*parameters, own], key=lambda parameter: parameter.name in last)
+    configuration_parameter = inspect.Parameter("configuration", KIND, default=None, annotation=dict)
+    ordered = sorted([*parameters, configuration_parameter], key=lambda parameter: parameter.name in last)
     signature = inspect.Signature(ordered, return_annotation=dict)
 
-    def made(*args: Any, **given: Any) -> Answer:
+    def call(*args: Any, **given: Any) -> Answer:
         arguments = {k: v for k, v in signature.bind(*args, **given).arguments.items() if v is not None}
         configuration = arguments.pop("configuration", None)
         return do(arguments, configuration)
 
-    made.__name__ = made.__qualname__ = name
-    made.__module__ = module
-    made.__doc__ = "\n\n".join(filter(None, [inspect.cleandoc(about), "\n".join(_help(schemas))]))
-    made.__signature__ = signature  # type: ignore[attr-defined]
-    return made
+    call.__name__ = call.__qualname__ = name
+    call.__module__ = module
+    call.__doc__ = "\n\n".join(filter(None, [inspect.cleandoc(about), "\n".join(_help(schemas))]))
+    call.__signature__ = signature  # type: ignore[attr-defined]
+    return call
 
 
 def _schema(model: type[BaseModel]) -> dict[str, Any]:

@@ -134,29 +134,29 @@ def _verification_entry(
     faults: Iterable[Mapping[str, Any]], activity: Mapping[str, Any], span: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Build the final probe's entry, which checks that all faults took effect and healed."""
-    lacking = [f"{f['name']}: {_missing_evidence(f)}" for f in faults if _missing_evidence(f)]
-    reason = "; ".join(lacking)
-    output = {"verdict": "unknown" if lacking else "held", "reason": reason}
-    return {**_entry(activity, span, output, reason), "tolerance_met": not lacking}
+    unverified = [f"{f['name']}: {_missing_evidence(f)}" for f in faults if _missing_evidence(f)]
+    reason = "; ".join(unverified)
+    output = {"verdict": "unknown" if unverified else "held", "reason": reason}
+    return {**_entry(activity, span, output, reason), "tolerance_met": not unverified}
 
 
 def _missing_evidence(fault: Mapping[str, Any]) -> str:
     """Describe the missing evidence for a fault, or return an empty string."""
     if fault.get("effective") is not True:
-        what = (
+        problem = (
             "the fault did not take effect"
             if fault.get("effective") is False
             else "no evidence that the fault took effect"
         )
     elif fault.get("healed") is not True and not fault.get("permanent"):
-        what = (
+        problem = (
             "the fault was not removed"
             if fault.get("healed") is False
             else "no evidence that the fault was removed"
         )
     else:
         return ""
-    return f"{what} ({fault['reason']})" if fault.get("reason") else what
+    return f"{problem} ({fault['reason']})" if fault.get("reason") else problem
 
 
 def _state(probes: list[dict[str, Any]]) -> dict[str, Any]:
@@ -184,9 +184,9 @@ def _occurrence_entry(
     if not starts or zero is None:
         return None
     ends = [i.get("healed_s") or i.get("ended_s") for i in fault["intervals"]]
-    over = max((e for e in ends if e is not None), default=events[-1]["t"] - zero)
+    ended_at = max((e for e in ends if e is not None), default=events[-1]["t"] - zero)
     output = {key: fault.get(key) for key in ("targets", "effective", "healed", "evidence")}
-    return _entry(activity, clock.span(zero + min(starts), zero + over), output, _missing_evidence(fault))
+    return _entry(activity, clock.span(zero + min(starts), zero + ended_at), output, _missing_evidence(fault))
 
 
 def _step_of(activity: Mapping[str, Any]) -> str:
@@ -214,19 +214,19 @@ def _rollbacks(
     """Build entries for healing and then the rollbacks, as far as the run reached them."""
     begun = next((e["t"] for e in events if e["event"] == "heal"), None)
     healed = next((e for e in events if e["event"] == "healed"), None)
-    out = []
+    entries = []
     if begun is not None:
         left = (
             [str(x) for x in healed.get("left") or ()]
             if healed
             else ["the run ended before healing finished"]
         )
-        over = healed["t"] if healed else events[-1]["t"]
-        out.append(_entry(activities[0], clock.span(begun, over), {"left": left}, "; ".join(left)))
+        ended_at = healed["t"] if healed else events[-1]["t"]
+        entries.append(_entry(activities[0], clock.span(begun, ended_at), {"left": left}, "; ".join(left)))
     named = {a["name"]: a for a in activities}
     for event in events:
         if event["event"] == "activity" and event.get("of") == "rollback":
-            out.append(
+            entries.append(
                 _activity_entry(event, named.get(event.get("name"), {"name": event.get("name")}), clock)
             )
-    return out
+    return entries

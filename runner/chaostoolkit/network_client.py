@@ -188,8 +188,8 @@ class LiveNetwork:
 
     def scenario(self) -> Mapping[str, Any]:
         """Return the network's current resolved scenario."""
-        found: Mapping[str, Any] = self.ask("expect")["scenario"]
-        return found
+        scenario: Mapping[str, Any] = self.ask("expect")["scenario"]
+        return scenario
 
     def wait(self, moment: Mapping[str, Any]) -> Answer:
         """Wait for a time or condition given in step syntax."""
@@ -275,10 +275,10 @@ class LiveNetwork:
 
     def _found(self, expectation: Mapping[str, Any]) -> Answer:
         known = lambda v: all(e.verdict != "unknown" for e in v.expectations)  # noqa: E731
-        found = experiment_results.combine_results(self._await_verdict(expectation, known).expectations)
+        result = experiment_results.combine_results(self._await_verdict(expectation, known).expectations)
         if expectation not in [*self.expected, *self._extra_expectations]:
             self._extra_expectations.append(expectation)
-        return found
+        return result
 
     def _await_verdict(
         self, expectation: Mapping[str, Any] | None, is_final: Callable[[Verdict], bool]
@@ -368,11 +368,11 @@ def running(configuration: Mapping[str, Any] | None) -> Path:
     from chaoslib.exceptions import ActivityFailed
 
     named = (configuration or {}).get(KEY)
-    found = named or newest_live_run("runs")
-    if found is None:
+    directory = named or newest_live_run("runs")
+    if directory is None:
         raise ActivityFailed(
             f"no live network in {Path('runs').absolute()}: start one with 'seatrial up FILE' in "
             f"{Path.cwd()}, set a live network's run directory as '{KEY}' in the experiment's configuration, "
             "or give the control runner.chaostoolkit.controls a scenario to start"
         )
-    return Path(found)
+    return Path(directory)

@@ -77,9 +77,9 @@ class Arguments:
             return [self._substitute(v) for v in value]
         if not isinstance(value, str):
             return value
-        whole = _REFERENCE.fullmatch(value)
-        if whole and not whole[1]:
-            return self._value(whole, value)
+        full_match = _REFERENCE.fullmatch(value)
+        if full_match and not full_match[1]:
+            return self._value(full_match, value)
         return _REFERENCE.sub(lambda m: "$" if m[1] else str(self._value(m, m[0])), value)
 
     def _value(self, reference: re.Match[str], text: str) -> Any:

@@ -72,8 +72,8 @@ class _Commands(TyperGroup):
                     )
 
 
-def _version(wanted: bool) -> None:
-    if wanted:
+def _version(requested: bool) -> None:
+    if requested:
         from runner import __version__
 
         console.out(f"seatrial {__version__}")

@@ -111,12 +111,12 @@ def _print(findings: Iterable[Capability], able: bool, driver: str, *, color: bo
     from runner.networks import drivers
 
     paint = console.paint(sys.stdout, wanted=color)
-    found = list(findings)
+    all_findings = list(findings)
     where = drivers.driver_keys(driver).where
     for needed, title in ((True, f"Required for trials {where}:"), (False, "Optional:")):
-        if any(f.needed is needed for f in found):
+        if any(f.needed is needed for f in all_findings):
             console.out(title)
-        for f in (f for f in found if f.needed is needed):
+        for f in (f for f in all_findings if f.needed is needed):
             mark = paint("ok     ", "green") if f.ok else paint("missing", "red" if needed else "yellow")
             console.out(f"  {mark}  {f.name}: {clean(f.detail)}")
             if not f.ok and f.remedy:

@@ -41,12 +41,12 @@ def explain(
     from runner.scenario import explain as explaining
 
     try:
-        found = explaining.explain(" ".join(topic)) if topic else explaining.topics()
+        explanation = explaining.explain(" ".join(topic)) if topic else explaining.topics()
     except explaining.UnknownTopic as error:
         console.fail(f"{error}; 'seatrial explain' lists all topics")
     if json:
-        console.out(jsonlib.dumps(found, indent=2, ensure_ascii=False))
-    elif found.get("kind") == "preset":
-        console.out(explaining.text(found), end="")  # not wrapped, so it can be copied
+        console.out(jsonlib.dumps(explanation, indent=2, ensure_ascii=False))
+    elif explanation.get("kind") == "preset":
+        console.out(explaining.text(explanation), end="")  # not wrapped, so it can be copied
     else:
-        console.out(wrap(explaining.text(found), console.size()[0]), end="")
+        console.out(wrap(explaining.text(explanation), console.size()[0]), end="")

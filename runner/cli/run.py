@@ -263,9 +263,11 @@ def _write_junit(file: Path, done: list[TrialResult], out: Path) -> None:
 
     verdicts = [d.verdict or placeholder_verdict(d) for d in done]
     folders = [d.directory or out / str(v.get("run", "")) for d, v in zip(done, verdicts, strict=True)]
-    took = [duration_s(inputs.read_events(f)) if (f / "journal.jsonl").is_file() else 0.0 for f in folders]
+    durations = [
+        duration_s(inputs.read_events(f)) if (f / "journal.jsonl").is_file() else 0.0 for f in folders
+    ]
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(junit(verdicts, took_s=took), encoding="utf-8")
+        file.write_text(junit(verdicts, took_s=durations), encoding="utf-8")
     except OSError as error:
         console.note(f"seatrial: {file} could not be written: {error.strerror}")

@@ -155,11 +155,11 @@ def watch(
 
 
 def _parse_option(
-    option: str, how: Callable[[str], Value] | Callable[[Sequence[str]], Value], given: object
+    option: str, parse: Callable[[str], Value] | Callable[[Sequence[str]], Value], given: object
 ) -> Value:
     """Parse an option's value; exit if it is invalid."""
     try:
-        return how(given)  # type: ignore[arg-type]
+        return parse(given)  # type: ignore[arg-type]
     except ValueError as error:
         console.fail(f"{option}: {error}")
 
@@ -189,9 +189,9 @@ def _load_series(
         return read.gate.series, dict(read.scenarios), "decided" if read.gate.brief else "violated"
     found = inputs.load(files, network=network, allow_exec=allow_exec)
     inputs.require_plannable(zip(files, found, strict=True), None)
-    place = str(network.absolute()) if network else ""
+    network_path = str(network.absolute()) if network else ""
     series = [
-        Series(s.name, str(file.absolute()), network=place, shares=shared_network(s.network))
+        Series(s.name, str(file.absolute()), network=network_path, shares=shared_network(s.network))
         for file, s in zip(files, found, strict=True)
     ]
     scenarios = {s.name: s for s in found}

@@ -59,7 +59,7 @@ class Config:
         """Return the combined stake of the nodes in a bitmap."""
         if self._equal is not None:
             return bits.bit_count() * self._equal
-        return sum(self.stakes[name] for place, name in enumerate(self.names) if bits >> place & 1)
+        return sum(self.stakes[name] for position, name in enumerate(self.names) if bits >> position & 1)
 
     @cached_property
     def _equal(self) -> float | None:
@@ -102,8 +102,8 @@ def read(given: Mapping[str, Any]) -> Config:
         )
     except KeyError as missing:
         raise BadConfig(f"the node's configuration lacks the key {missing}") from None
-    except (TypeError, ValueError, AttributeError) as wrong:
-        raise BadConfig(f"the node's configuration cannot be read: {wrong}") from None
+    except (TypeError, ValueError, AttributeError) as error:
+        raise BadConfig(f"the node's configuration cannot be read: {error}") from None
     if name not in stakes:
         raise BadConfig(f"{name} is not among the nodes of the network")
     if not 0.05 <= config.layer_s < math.inf or not math.isfinite(config.genesis):

@@ -96,13 +96,13 @@ class Consensus(Transactions):
 
     def candidates(self) -> list[Block]:
         """Return the blocks of the current and previous layer that have a quorum of acks."""
-        found = []
+        candidates = []
         for layer in (self.layer - 1, self.layer):
             for name, (bits, _) in self.tally(layer).acks.items():
                 block = self.ledger.live.get(name)
                 if block is not None and block.layer == layer and self.has_quorum(bits):
-                    found.append(block)
-        return found
+                    candidates.append(block)
+        return candidates
 
     def tally(self, layer: int) -> Tally:
         """Return a layer's tally, creating it if necessary."""
@@ -153,8 +153,8 @@ class Consensus(Transactions):
 
     def layers_until_turn(self, layer: int) -> int:
         """Count the layers until this node is the first proposer: 0 for now, at most ``TURNS``."""
-        nodes, own = len(self.config.names), self.config.number
-        return next((n for n in range(TURNS) if proposers(layer + n, nodes)[0] == own), TURNS)
+        nodes, own_number = len(self.config.names), self.config.number
+        return next((n for n in range(TURNS) if proposers(layer + n, nodes)[0] == own_number), TURNS)
 
     def propose(self, now: Now, phase: float) -> None:
         """Propose a block if this node's turn has come and the head is from an earlier layer."""
@@ -312,9 +312,12 @@ class Consensus(Transactions):
     def turn(self, layer: int) -> None:
         """Switch to another layer (time slot) and prune old state. The clock may have jumped backward."""
         if layer < self.layer - 1:
-            gone = self.ledger.forget_after(layer + 1)
+            forgotten = self.ledger.forget_after(layer + 1)
             self.out.append(
-                Log(f"the clock went back {self.layer - layer} layers; forgot {gone} blocks from the future")
+                Log(
+                    f"the clock went back {self.layer - layer} layers; forgot {forgotten} "
+                    "blocks from the future"
+                )
             )
         self.layer = layer
         for old in [at for at in self.tallies if not layer - KEEP_LAYERS <= at <= layer + KEEP_LAYERS]:

@@ -98,8 +98,8 @@ class Core(Consensus):
             for link in list(self.links.values()):
                 self.flush(link, now, pinging=pinging)
         self.follow()
-        out, self.out = self.out, []
-        return out
+        outgoing, self.out = self.out, []
+        return outgoing
 
     def _on_link(self, link: PeerLink, event: Dialled | Closed | Received, now: Now) -> None:
         if isinstance(event, Dialled):

@@ -25,11 +25,11 @@ class Disk:
         """Return all complete records in order, truncating a partial last line."""
         size = os.fstat(self._fd).st_size
         data = os.pread(self._fd, size, 0)
-        whole = data.rfind(b"\n") + 1
-        if whole < size:
-            os.ftruncate(self._fd, whole)
+        valid_length = data.rfind(b"\n") + 1
+        if valid_length < size:
+            os.ftruncate(self._fd, valid_length)
         records: list[list[Any]] = []
-        for line in data[:whole].splitlines():
+        for line in data[:valid_length].splitlines():
             try:
                 record = json.loads(line)
             except ValueError:

@@ -114,33 +114,33 @@ class Frame:
 
 
 def _plain(frame: Frame) -> dict[str, Any]:
-    out: dict[str, Any] = {}
+    data: dict[str, Any] = {}
     if frame.hello:
         hello = frame.hello
-        out["hello"] = [hello.name, hello.network, hello.address, hello.version]
+        data["hello"] = [hello.name, hello.network, hello.address, hello.version]
     if frame.ping is not None:
-        out["ping"] = frame.ping
+        data["ping"] = frame.ping
     if frame.pong is not None:
-        out["pong"] = frame.pong
+        data["pong"] = frame.pong
     if frame.peers:
-        out["peers"] = frame.peers
+        data["peers"] = frame.peers
     if frame.blocks:
-        out["blocks"] = [b.row() for b in frame.blocks]
+        data["blocks"] = [b.row() for b in frame.blocks]
     if frame.acks:
-        out["acks"] = [[a.layer, a.target, f"{a.bits:x}", f"{a.blank:x}"] for a in frame.acks]
+        data["acks"] = [[a.layer, a.target, f"{a.bits:x}", f"{a.blank:x}"] for a in frame.acks]
     if frame.votes:
-        out["votes"] = [[v.layer, v.target, v.source_layer, v.source, f"{v.bits:x}"] for v in frame.votes]
+        data["votes"] = [[v.layer, v.target, v.source_layer, v.source, f"{v.bits:x}"] for v in frame.votes]
     if frame.head is not None:
-        out["head"] = frame.head
+        data["head"] = frame.head
     if frame.want is not None:
-        out["want"] = frame.want
+        data["want"] = frame.want
     if frame.range is not None:
-        out["range"] = [b.row() for b in frame.range]
+        data["range"] = [b.row() for b in frame.range]
     if frame.transactions:
-        out["transactions"] = frame.transactions
+        data["transactions"] = frame.transactions
     if frame.full:
-        out["full"] = True
-    return out
+        data["full"] = True
+    return data
 
 
 def encode(frame: Frame) -> bytes:
@@ -191,17 +191,17 @@ def read_block(row: Any) -> Block:
     layer, height, parent, proposer, *more = _list(row)
     if len(more) > 1:
         raise Malformed("not a block")
-    held = tuple(read_transaction(one) for one in _list(more[0])) if more else ()
-    return Block(_int(layer), _int(height), _text(parent), _int(proposer), held)
+    transactions = tuple(read_transaction(one) for one in _list(more[0])) if more else ()
+    return Block(_int(layer), _int(height), _text(parent), _int(proposer), transactions)
 
 
 def portion(blocks: list[Block]) -> list[Block]:
     """Return the longest prefix of ``blocks`` that fits in a frame, but at least one block."""
-    room = MAX_BLOCKS_BYTES
-    for place, one in enumerate(blocks):
-        room -= 64 + sum(len(key) + 3 for key in one.transactions)
-        if room < 0:
-            return blocks[: max(1, place)]
+    bytes_left = MAX_BLOCKS_BYTES
+    for position, one in enumerate(blocks):
+        bytes_left -= 64 + sum(len(key) + 3 for key in one.transactions)
+        if bytes_left < 0:
+            return blocks[: max(1, position)]
     return blocks
 
 
@@ -258,8 +258,8 @@ def decode(body: bytes) -> Frame:
         return _read(given)
     except Malformed:
         raise
-    except ValueError as wrong:
-        raise Malformed(str(wrong)) from None
+    except ValueError as error:
+        raise Malformed(str(error)) from None
 
 
 class Splitter:
@@ -273,17 +273,17 @@ class Splitter:
 
     def feed(self, data: bytes) -> list[Frame]:
         """Buffer ``data`` and return the frames that are now complete."""
-        held = self._buffer
-        held += data
+        buffer = self._buffer
+        buffer += data
         frames: list[Frame] = []
         at = 0
-        while len(held) - at >= 4:
-            (length,) = _LENGTH.unpack_from(held, at)
+        while len(buffer) - at >= 4:
+            (length,) = _LENGTH.unpack_from(buffer, at)
             if length > MAX_FRAME:
                 raise Malformed("the frame exceeds the size limit")
-            if len(held) - at - 4 < length:
+            if len(buffer) - at - 4 < length:
                 break
-            frames.append(decode(bytes(held[at + 4 : at + 4 + length])))
+            frames.append(decode(bytes(buffer[at + 4 : at + 4 + length])))
             at += 4 + length
-        del held[:at]
+        del buffer[:at]
         return frames

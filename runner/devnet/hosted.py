@@ -26,15 +26,15 @@ _RANGE = re.compile(r"\{(\d+)\.\.(\d+)\}")
 
 def expand_ranges(words: Iterable[str]) -> list[str]:
     """Expand a numeric range such as ``{1..3}`` in each host name."""
-    out: list[str] = []
+    expanded: list[str] = []
     for word in words:
-        found = _RANGE.search(word)
-        if found is None:
-            out.append(word)
+        match = _RANGE.search(word)
+        if match is None:
+            expanded.append(word)
         else:
-            numbers = range(int(found[1]), int(found[2]) + 1)
-            out += [f"{word[: found.start()]}{n}{word[found.end() :]}" for n in numbers]
-    return out
+            numbers = range(int(match[1]), int(match[2]) + 1)
+            expanded += [f"{word[: match.start()]}{n}{word[match.end() :]}" for n in numbers]
+    return expanded
 
 
 def address_of(host: str) -> str | None:
@@ -60,11 +60,11 @@ def resolve_hosts(hosts: Sequence[str]) -> tuple[str, dict[str, str]]:
     began = time.monotonic()
     while True:
         # Resolve all names on every attempt: DNS may still point to a previous container.
-        found = {h: a for h in hosts if (a := address_of(h)) is not None}
-        own = next((h for h, a in found.items() if is_local_address(a)), None)
+        addresses = {h: a for h in hosts if (a := address_of(h)) is not None}
+        own_host = next((h for h, a in addresses.items() if is_local_address(a)), None)
         waited = time.monotonic() - began
-        if own is not None and (len(found) == len(hosts) or waited > PEER_DNS_WAIT_S):
-            return own, found
+        if own_host is not None and (len(addresses) == len(hosts) or waited > PEER_DNS_WAIT_S):
+            return own_host, addresses
         if waited > OWN_DNS_TIMEOUT_S:
             raise BadConfig(
                 f"none of {', '.join(hosts[:5])}{' …' if len(hosts) > 5 else ''} resolves to this host"
@@ -74,12 +74,12 @@ def resolve_hosts(hosts: Sequence[str]) -> tuple[str, dict[str, str]]:
 
 def configure(hosts: Sequence[str], options: argparse.Namespace) -> Config:
     """Build this node's configuration. Raises BadConfig."""
-    own, found = resolve_hosts(hosts)
+    own_host, addresses = resolve_hosts(hosts)
     return read(
         {
-            "name": _name(own),
-            "address": found[own],
-            "peers": {_name(h): a for h, a in found.items() if h != own},
+            "name": _name(own_host),
+            "address": addresses[own_host],
+            "peers": {_name(h): a for h, a in addresses.items() if h != own_host},
             "nodes": {_name(h): {} for h in hosts},
             "genesis": 0,  # count layers from the Unix epoch, so that no start time must be shared
             "layer": options.layer,

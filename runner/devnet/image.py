@@ -42,8 +42,8 @@ def library() -> Iterator[Path]:
     for top in dict.fromkeys(Path(sysconfig.get_path(part)) for part in ("stdlib", "platstdlib")):
         for path in sorted(top.rglob("*")):
             inside = path.relative_to(top).parts
-            wanted = LEFT_OUT.isdisjoint(inside) and not inside[0].startswith("config-")
-            if wanted and path.is_file() and (path.suffix != ".pyc" or path.name.endswith(tag)):
+            is_needed = LEFT_OUT.isdisjoint(inside) and not inside[0].startswith("config-")
+            if is_needed and path.is_file() and (path.suffix != ".pyc" or path.name.endswith(tag)):
                 yield path
 
 
@@ -60,10 +60,10 @@ def contents() -> dict[str, Path]:
     shared = linked([f for f in files if f == interpreter or ".so" in f.suffixes])
     cache = Path("/etc/ld.so.cache")  # locates libraries outside the default directories
     code = Path(__file__).resolve().parents[2]
-    own = [code / "runner" / "__init__.py", *sorted((code / "runner" / "devnet").rglob("*.py"))]
+    source_files = [code / "runner" / "__init__.py", *sorted((code / "runner" / "devnet").rglob("*.py"))]
     return {
         **{str(f): f for f in [*files, *sorted(shared), *([cache] if cache.exists() else [])]},
-        **{f"{CODE}/{f.relative_to(code)}": f for f in own},
+        **{f"{CODE}/{f.relative_to(code)}": f for f in source_files},
     }
 
 
@@ -75,16 +75,16 @@ def write_layer(file: IO[bytes]) -> None:
         interpreter = str(Path(getattr(sys, "_base_executable", sys.executable)).resolve())
         if interpreter != PYTHON:
             _add(tar, PYTHON, type=tarfile.SYMTYPE, linkname=interpreter, mode=0o777)
-        for place, text in FILES.items():
-            _add(tar, place, text.encode())
-        for place, source in contents().items():
+        for archive_path, text in FILES.items():
+            _add(tar, archive_path, text.encode())
+        for archive_path, source in contents().items():
             mode = 0o755 if source.stat().st_mode & 0o100 else 0o644
             # Keep the mtime: a .pyc file is valid only if its source's mtime matches.
-            _add(tar, place, source.read_bytes(), mode=mode, mtime=int(source.stat().st_mtime))
+            _add(tar, archive_path, source.read_bytes(), mode=mode, mtime=int(source.stat().st_mtime))
 
 
-def _add(tar: tarfile.TarFile, place: str, data: bytes = b"", **fields: Any) -> None:
-    member = tarfile.TarInfo(place.lstrip("/"))
+def _add(tar: tarfile.TarFile, archive_path: str, data: bytes = b"", **fields: Any) -> None:
+    member = tarfile.TarInfo(archive_path.lstrip("/"))
     member.size, member.mode = len(data), 0o644
     for name, value in fields.items():
         setattr(member, name, value)
@@ -106,10 +106,10 @@ def write_image(
         digest = hashlib.file_digest(layer, "sha256").hexdigest()
         layer.seek(0)
         settings = json.dumps(_settings(digest, command)).encode()
-        about = f"{hashlib.sha256(settings).hexdigest()}.json"
-        listed = [{"Config": about, "RepoTags": [name], "Layers": [f"{digest}/layer.tar"]}]
+        config_name = f"{hashlib.sha256(settings).hexdigest()}.json"
+        listed = [{"Config": config_name, "RepoTags": [name], "Layers": [f"{digest}/layer.tar"]}]
         with tarfile.open(fileobj=out, mode="w|", format=tarfile.GNU_FORMAT) as tar:
-            _add(tar, about, settings)
+            _add(tar, config_name, settings)
             _add(tar, "manifest.json", json.dumps(listed).encode())
             member = tarfile.TarInfo(f"{digest}/layer.tar")
             member.size = size

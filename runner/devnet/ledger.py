@@ -31,9 +31,9 @@ def proposers(layer: int, nodes: int) -> tuple[int, ...]:
     while len(chosen) < min(PROPOSERS, nodes):
         digest = hashlib.sha256(f"{layer}/{turn}".encode()).digest()
         for at in range(0, 32, 4):
-            place = int.from_bytes(digest[at : at + 4], "big") % nodes
-            if place not in chosen and len(chosen) < PROPOSERS:
-                chosen.append(place)
+            position = int.from_bytes(digest[at : at + 4], "big") % nodes
+            if position not in chosen and len(chosen) < PROPOSERS:
+                chosen.append(position)
         turn += 1
     return tuple(chosen)
 
@@ -74,8 +74,8 @@ class Ledger:
         """Return the block with this hash, or None."""
         if name in self.live:
             return self.live[name]
-        place = self.places.get(name)
-        return None if place is None else self.final[place]
+        position = self.places.get(name)
+        return None if position is None else self.final[position]
 
     def rank(self, block: Block) -> int:
         """Return the rank of the block's proposer in its layer, or ``PROPOSERS`` if not eligible."""
@@ -185,11 +185,11 @@ class Ledger:
         while at is not None and at.hash in self.live:
             spared.add(at.hash)
             at = self.live.get(at.parent)
-        gone = {name for name, block in self.live.items() if block.layer > layer and name not in spared}
-        if gone:
-            self.live = {name: block for name, block in self.live.items() if name not in gone}
+        forgotten = {name for name, block in self.live.items() if block.layer > layer and name not in spared}
+        if forgotten:
+            self.live = {name: block for name, block in self.live.items() if name not in forgotten}
             self.choose()
-        return len(gone)
+        return len(forgotten)
 
     def line(self, start: int, count: int) -> list[Block]:
         """Return up to ``count`` blocks of the canonical chain, from height ``start``."""

@@ -197,8 +197,8 @@ class Node:
         before = bool(connection.unsent)
         del connection.unsent[:sent]
         if connection.unsent or before:
-            out = select.EPOLLOUT if connection.unsent else 0
-            self._epoll.modify(connection.sock, select.EPOLLIN | out)
+            write_mask = select.EPOLLOUT if connection.unsent else 0
+            self._epoll.modify(connection.sock, select.EPOLLIN | write_mask)
 
     def _forget(self, connection: _Connection) -> None:
         self._connections.pop(connection.link, None)
@@ -289,8 +289,8 @@ class Node:
             block = self.core.block_facts(int(height)) if re.fullmatch("[0-9]{1,15}", height) else None
             return (200, block) if block else (404, {"error": "no finalized block at that height"})
         if match := re.fullmatch("/chain/([0-9]{1,15})", path):
-            found = [{"height": b.height, "hash": b.hash} for b in self.core.ledger.line(int(match[1]), 1)]
-            return (200, found[0]) if found else (404, {"error": "no block at that height"})
+            blocks = [{"height": b.height, "hash": b.hash} for b in self.core.ledger.line(int(match[1]), 1)]
+            return (200, blocks[0]) if blocks else (404, {"error": "no block at that height"})
         paths = "/status, /peers, /health, /blocks/HEIGHT and /chain/HEIGHT"
         return 404, {"error": f"unknown path: GET {paths}, or POST /transactions"}
 

@@ -82,7 +82,7 @@ class Peering:
         rest = list(range(1, half + 1))
         random.Random(count).shuffle(rest)
         order = [at for at in dict.fromkeys([*first, *rest]) if at <= half]
-        return {distance: place for place, distance in enumerate(order)}
+        return {distance: position for position, distance in enumerate(order)}
 
     def preference(self, name: str) -> tuple[int, int]:
         """Return a peer's sort key; lower is better. Both nodes compute the same first element."""
@@ -203,10 +203,10 @@ class Peering:
 
     def room_for(self, name: str, now: Now) -> bool:
         """Return whether a peer can be admitted, evicting a less preferred peer if necessary."""
-        held = [link for link in self.links.values() if link.greeted and link.name is not None]
-        if len(held) < self.config.max_peers:
+        established = [link for link in self.links.values() if link.greeted and link.name is not None]
+        if len(established) < self.config.max_peers:
             return True
-        worst = max(held, key=lambda link: self.preferences[link.name or ""])
+        worst = max(established, key=lambda link: self.preferences[link.name or ""])
         if self.preferences[worst.name or ""] <= self.preferences[name]:
             return False
         self.drop(worst, now, why="replaced by a preferred peer")
@@ -259,9 +259,9 @@ class Peering:
             return
         link.offset = wall + trip / 2 - now.wall
         if self.clock_is_off(link.offset, trip):
-            which = "ahead of" if link.offset > 0 else "behind"
+            direction = "ahead of" if link.offset > 0 else "behind"
             self.refuse(
-                link, link.name, f"its clock is {abs(link.offset):.2f} s {which} the local clock", now
+                link, link.name, f"its clock is {abs(link.offset):.2f} s {direction} the local clock", now
             )
             return
         if not link.up and link.greeted:

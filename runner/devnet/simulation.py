@@ -91,7 +91,7 @@ class Simulation:
         self.rng = random.Random(seed)
         self.t = 0.0
         self.delay_s = (0.001, 0.02)
-        self.names = [f"v{place + 1}" for place in range(count)]
+        self.names = [f"v{position + 1}" for position in range(count)]
         self.cuts: set[tuple[str, str]] = set()
         self.wires: list[Wire] = []
         self.final: dict[int, dict[str, set[str]]] = {}
@@ -101,12 +101,12 @@ class Simulation:
         self._seen: dict[str, int] = {}
         self._heap: list[tuple[float, int, Callable[[], None]]] = []
         self._order = itertools.count()
-        addresses = {name: f"10.0.0.{place + 1}" for place, name in enumerate(self.names)}
+        addresses = {name: f"10.0.0.{position + 1}" for position, name in enumerate(self.names)}
         shares = dict(zip(self.names, stakes or [1.0] * count, strict=True))
         self.machines: dict[str, Machine] = {}
         for name in self.names:
             known = set(self.names if peers is None else peers(name)) - {name}
-            own = bugs.get(name, ()) if isinstance(bugs, Mapping) else bugs
+            node_bugs = bugs.get(name, ()) if isinstance(bugs, Mapping) else bugs
             config = Config(
                 name=name,
                 address=addresses[name],
@@ -115,7 +115,7 @@ class Simulation:
                 genesis=GENESIS + 1.0,
                 layer_s=layer_s,
                 data="",
-                bugs=tuple(own),
+                bugs=tuple(node_bugs),
             )
             self.machines[name] = Machine(config)
         self._at = {address: name for name, address in addresses.items()}
@@ -176,8 +176,8 @@ class Simulation:
         self.cuts = set(pairs)
         for wire in list(self.wires):
             if wire.held and not self._severed(wire):
-                held, wire.held = wire.held, []
-                for side, data in held:
+                in_flight, wire.held = wire.held, []
+                for side, data in in_flight:
                     self._transmit(wire, side, data)
 
     def partition(self, *sides: Sequence[str]) -> None:
@@ -235,8 +235,8 @@ class Simulation:
 
     def duplicated(self) -> list[str]:
         """Return transactions that a running node has applied more than once."""
-        found = {key: None for name in self.names for key, times in self.applied(name).items() if times > 1}
-        return list(found)
+        keys = {key: None for name in self.names for key, times in self.applied(name).items() if times > 1}
+        return list(keys)
 
     def now(self, name: str) -> Now:
         """Return the current time on a node's clocks."""
@@ -249,11 +249,11 @@ class Simulation:
 
     def edges(self) -> set[frozenset[str]]:
         """Return the pairs of nodes whose link is up at both ends."""
-        held = {
+        peers = {
             name: {link.name for link in machine.core.ups()} if machine.core else set()
             for name, machine in self.machines.items()
         }
-        return {frozenset((a, b)) for a in held for b in held[a] if b is not None and a in held[b]}
+        return {frozenset((a, b)) for a in peers for b in peers[a] if b is not None and a in peers[b]}
 
     # -- time --
 

@@ -43,8 +43,8 @@ def run_child(request: dict[str, Any], namespace: int, gate: int) -> NoReturn:
         os.setsid()
         log = os.open(request["log"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
         null = os.open(os.devnull, os.O_RDONLY)
-        for fd, place in ((null, 0), (log, 1), (log, 2)):
-            os.dup2(fd, place)
+        for fd, target_fd in ((null, 0), (log, 1), (log, 2)):
+            os.dup2(fd, target_fd)
         enter(namespace)
         keep = {0, 1, 2, gate}
         for fd in sorted({null, log, namespace} - keep):
@@ -101,9 +101,9 @@ class Spawner:
 
     def _read_requests(self) -> bool:
         """Read and handle available requests. Return False on EOF or an overlong line."""
-        room = socket.CMSG_SPACE(64 * 4)
+        ancillary_size = socket.CMSG_SPACE(64 * 4)
         try:
-            data, extra, _, _ = self._sock.recvmsg(1 << 16, room, socket.MSG_CMSG_CLOEXEC)
+            data, extra, _, _ = self._sock.recvmsg(1 << 16, ancillary_size, socket.MSG_CMSG_CLOEXEC)
         except InterruptedError:
             return True
         except ConnectionError:

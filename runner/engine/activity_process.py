@@ -67,7 +67,7 @@ class ActivityProcess:
         self._pending: dict[int, _PendingRequest] = {}
         self._number = 0
         self._starts = 0
-        self._why = ""
+        self._unavailable_reason = ""
         """Why the worker is permanently unavailable."""
 
     @property
@@ -101,26 +101,28 @@ class ActivityProcess:
 
     def ask(self, do: str, then: Callable[[Reply], None], limit_s: float, **fields: Any) -> None:
         """Send a request without blocking; ``then`` gets the reply, or ``status: failed`` and a reason."""
-        if self._process is None and not self._why:
+        if self._process is None and not self._unavailable_reason:
             if self._starts < MAX_STARTS:
                 self.open(self._reopened)
             else:
-                self._why = f"the activity worker process exited {self._starts} times"
+                self._unavailable_reason = f"the activity worker process exited {self._starts} times"
         self._send(do, then, limit_s, fields)
 
     def _reopened(self, answer: Reply) -> None:
         if answer["problem"] and "status" not in answer:  # replies synthesized after a crash have a status
-            self._why = str(answer["problem"])
+            self._unavailable_reason = str(answer["problem"])
 
     def _send(
-        self, do: str, then: Callable[[Reply], None], limit_s: float, fields: Mapping[str, Any]
+        self, action: str, callback: Callable[[Reply], None], limit_s: float, fields: Mapping[str, Any]
     ) -> None:
         self._number += 1
-        self._pending[self._number] = _PendingRequest(then, self._clock.now() + limit_s + GRACE_S)
-        if self._why:
-            self._put({"event": "beside", "answer": {"id": self._number, **self._failure(self._why)}})
+        self._pending[self._number] = _PendingRequest(callback, self._clock.now() + limit_s + GRACE_S)
+        if self._unavailable_reason:
+            self._put(
+                {"event": "beside", "answer": {"id": self._number, **self._failure(self._unavailable_reason)}}
+            )
         else:
-            self._requests.put(json.dumps({"do": do, "id": self._number, **fields}).encode() + b"\n")
+            self._requests.put(json.dumps({"do": action, "id": self._number, **fields}).encode() + b"\n")
 
     def cancel_all(self) -> None:
         """Cancel all running activities; each replies with ``status: unfinished``."""
@@ -167,8 +169,8 @@ class ActivityProcess:
             with suppress(ValueError):  # the worker was killed in the middle of a line
                 self._put({"event": "beside", "answer": json.loads(line)})
         code = process.wait()
-        how = f"was killed by {signal.Signals(-code).name}" if code < 0 else f"exited with code {code}"
-        why = f"the activity worker process {how}; see {os.path.join(*self._log.parts[-2:])}"
+        cause = f"was killed by {signal.Signals(-code).name}" if code < 0 else f"exited with code {code}"
+        why = f"the activity worker process {cause}; see {os.path.join(*self._log.parts[-2:])}"
         self._put({"event": "beside", "process": process, "why": why})
 
 

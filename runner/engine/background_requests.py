@@ -37,11 +37,11 @@ class BackgroundRequests:
         """Run the callbacks of completed requests."""
         done = [w for w in self._waiting if w[0].done()]
         self._waiting = [w for w in self._waiting if w not in done]
-        for answer, then, otherwise in done:
+        for answer, callback, otherwise in done:
             try:
                 result = answer.result()
             except LinkError as error:
                 otherwise()
                 self._failed(error)
             else:
-                then(result)
+                callback(result)

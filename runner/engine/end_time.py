@@ -43,17 +43,21 @@ def judged_at(plan: Plan, expectations: Iterable[Expectation], others: Iterable[
     also wait for the windows of ``others``.
     """
     last = 0.0
-    whole = closes_at(plan, others)
-    wanted = tuple(expectations)
-    if not wanted:
+    all_close_s = closes_at(plan, others)
+    selected = tuple(expectations)
+    if not selected:
         stays = any(t.permanent or any(s.end_s is None for s in t.spans) for t in plan.trials)
-        return whole if stays else closes_at(plan, ())
-    for expectation in wanted:
+        return all_close_s if stays else closes_at(plan, ())
+    for expectation in selected:
         windows = trial_windows(plan, expectation)
         if not windows and expectation.phase != "before":
-            return whole
+            return all_close_s
         for window in windows:
-            closes = whole if window.closes_s is None else max(window.opens_s, window.closes_s) + AFTER_LAST_S
+            closes = (
+                all_close_s
+                if window.closes_s is None
+                else max(window.opens_s, window.closes_s) + AFTER_LAST_S
+            )
             if closes is None:
                 return None
             last = max(last, closes)

@@ -40,8 +40,8 @@ class Genesis:
         if self._source is None:
             return MISSING
         values = self._values(self._source)
-        found = f"is {format_value(values[0])}, not a timestamp" if values else "has no value at any node"
-        return f"network.genesis '{self._source}' {found}"
+        problem = f"is {format_value(values[0])}, not a timestamp" if values else "has no value at any node"
+        return f"network.genesis '{self._source}' {problem}"
 
     def _values(self, source: str) -> list[Any]:
         if unix_time(source) is not None:

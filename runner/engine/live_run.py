@@ -392,17 +392,17 @@ class LiveRun:
         """Evaluate triggers and abort conditions against the latest observations."""
         if self.clock.zero is None:
             return
-        found = self.triggers.evaluate(self.scheduler.plan)
-        if found.step and self.followed is not None:  # a kept network has no run to abort
+        result = self.triggers.evaluate(self.scheduler.plan)
+        if result.step and self.followed is not None:  # a kept network has no run to abort
             soon = self.clock.timeline() + INTERACTIVE_LEAD_S
-            self.switch_plan(edits.cancel_steps(self.scheduler.plan, {found.step}, soon))
-        elif found.abort or found.unmet:
+            self.switch_plan(edits.cancel_steps(self.scheduler.plan, {result.step}, soon))
+        elif result.abort or result.unmet:
             ends = [trial.last_s for trial in self.scheduler.plan.trials]
-            if found.step and ends and not self._ended:
+            if result.step and ends and not self._ended:
                 self.stalled = max(ends) < self.clock.timeline()
-            self.end("abort", found.abort or found.unmet)
-        elif found.plan is not None:
-            self.switch_plan(found.plan)
+            self.end("abort", result.abort or result.unmet)
+        elif result.plan is not None:
+            self.switch_plan(result.plan)
 
     def switch_plan(self, plan: Plan) -> None:
         """Switch to a new plan, and journal its new or changed fault occurrences."""

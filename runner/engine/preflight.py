@@ -29,15 +29,15 @@ class PreflightError(Exception):
 
 def check_hosts(plan: Plan, scheduler: Scheduler, fleet: Fleet) -> None:
     """Check the plan against the hosts' capabilities and firewalls. Raises PreflightError, LinkError."""
-    wanted, hosts = required_capabilities(plan), fleet.capabilities
+    required, hosts = required_capabilities(plan), fleet.capabilities
     named = hosts if len(hosts) > 1 else {"this machine": next(iter(hosts.values()))}
-    lacking = [p for name, can in named.items() for p in missing_capabilities(wanted, can, name)]
-    if lacking := lacking or shaping_mismatch(wanted, named):
-        raise PreflightError([str(p) for p in lacking], {p.step: p.text for p in reversed(lacking)})
+    missing = [p for name, can in named.items() for p in missing_capabilities(required, can, name)]
+    if missing := missing or shaping_mismatch(required, named):
+        raise PreflightError([str(p) for p in missing], {p.step: p.text for p in reversed(missing)})
     refused = scheduler.dry_run()
     problems = [refused] if refused else []
     if not problems and fleet.several:
-        found = (unverifiable(plan, trial, fleet.probe_routes, fleet.host_of) for trial in plan.trials)
-        problems = list(dict.fromkeys(one.text for one in found if one and one.fixable))
+        reasons = (unverifiable(plan, trial, fleet.probe_routes, fleet.host_of) for trial in plan.trials)
+        problems = list(dict.fromkeys(one.text for one in reasons if one and one.fixable))
     if problems:
         raise PreflightError(problems)

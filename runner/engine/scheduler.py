@@ -226,13 +226,13 @@ class Scheduler:
             if self._latest[0] is not change:  # listeners must end on the state that is active
                 listener(*self._latest)
 
-    def _send(self, coming: list[PlannedChange], again: Sequence[PlannedChange] = ()) -> None:
-        """Replace the pending changes; ``again`` only repeats the current state. Raises LinkError."""
+    def _send(self, coming: list[PlannedChange], repeated: Sequence[PlannedChange] = ()) -> None:
+        """Replace the pending changes; ``repeated`` only repeats the current state. Raises LinkError."""
         zero = self._clock.zero or 0.0
         for change in coming:
             self._sent[change.key] = change
         self._newest = frozenset(c.key for c in coming)
-        self._reconcile([self._message(c, zero) for c in (*again, *coming)])
+        self._reconcile([self._message(c, zero) for c in (*repeated, *coming)])
         self._arrived = self._newest
 
     def _message(self, change: PlannedChange, zero: float) -> dict[str, Any]:

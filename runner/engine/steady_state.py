@@ -93,23 +93,23 @@ def _requirements(scenario: Scenario) -> str:
     )
 
 
-def _condition(that: That) -> str:
-    if isinstance(that, Is):
-        return str(that.bound)
-    if isinstance(that, Named):
-        return that.text or that.predicate.name
-    if isinstance(that, All):
-        return that.name or f"[{', '.join(map(_condition, that.parts))}]"
-    return f"not {_condition(that.inner)}"
+def _condition(expression: That) -> str:
+    if isinstance(expression, Is):
+        return str(expression.bound)
+    if isinstance(expression, Named):
+        return expression.text or expression.predicate.name
+    if isinstance(expression, All):
+        return expression.name or f"[{', '.join(map(_condition, expression.parts))}]"
+    return f"not {_condition(expression.inner)}"
 
 
 def fail_on_exited_nodes(live: SteadyStateContext) -> None:
     """End the run if a node exited before the steady state, since results would be meaningless."""
-    gone = [n for n, runs in live.agent_events.runs.items() if not runs]
-    gone = [n for n in gone if group_of(live.driver.network, n).restarts != "always"]
-    if gone:
-        members = live.driver.link.request("members", nodes=gone)
-        for node in (n for n in gone if not members.get(n, True)):
+    exited = [n for n, runs in live.agent_events.runs.items() if not runs]
+    exited = [n for n in exited if group_of(live.driver.network, n).restarts != "always"]
+    if exited:
+        members = live.driver.link.request("members", nodes=exited)
+        for node in (n for n in exited if not members.get(n, True)):
             log = live.driver.log_of(node)
             see = "" if log is None else f"; see {log}"
             live.end("error", f"{node} ended by itself before the steady state{see}", "node_exited")

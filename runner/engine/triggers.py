@@ -200,16 +200,16 @@ class Triggers:
 
     def _activate(self, plan: Plan, step: Step, at_s: float) -> tuple[Plan, str]:
         try:
-            made = planning.activate(
+            activated = planning.activate(
                 plan, step.name, at_s, facts=self._watch.facts(), graphs=self._watch.graph
             )
             if step.fault.graphs_needed() and (earliest := self._clock.timeline() + LEAD_S) > at_s:
                 # Analyzing a large graph uses up the lead time. Start later, so the fault keeps its duration.
-                chosen = {t.name: t.chosen for t in made.trials if t.step == step.name}
-                made = planning.activate(
+                chosen = {t.name: t.chosen for t in activated.trials if t.step == step.name}
+                activated = planning.activate(
                     replace(plan, choices={**plan.choices, **chosen}), step.name, earliest
                 )
-            return made, ""
+            return activated, ""
         except PlanError as error:
             return plan, f"a step could not be scheduled: {error}"
 

@@ -155,71 +155,71 @@ class WorkloadRequests:
 
     def send_request(self, load: Workload, node: str) -> dict[str, Any]:
         """Return the request of a node's stream, with those of its register. Raises NetworkError."""
-        out, register = self.build(load.send, node), load.register
+        fields, register = self.build(load.send, node), load.register
         if register is not None:
             paths = {"value_path": list(register.value), "revision_path": list(register.revision)}
-            out["register"] = {
+            fields["register"] = {
                 "keys": register.keys,
                 "read": {**self.build(register.read, node), **paths, "coded": register.read.coded},
                 "cas": register.cas and self.build(register.cas, node),
             }
-        return out
+        return fields
 
     def read_back_request(self, load: Workload, node: str) -> dict[str, Any]:
         """Return a node's read-back request. Raises NetworkError."""
         assert load.find is not None
-        out = {"node": node, **self.build(load.find, node)}
+        fields = {"node": node, **self.build(load.find, node)}
         if load.find.by_height:
-            out |= {"behind": load.find.behind, "coded": load.find.coded}
+            fields |= {"behind": load.find.behind, "coded": load.find.coded}
         if load.find.hash is not None:
-            out["hash"] = {"jsonrpc": "2.0", "id": 1, "method": load.find.hash, "params": ["$height"]}
+            fields["hash"] = {"jsonrpc": "2.0", "id": 1, "method": load.find.hash, "params": ["$height"]}
             # The agent uses one placeholder for both heights and hashes.
-            out["post"] = json.loads(json.dumps(out["post"]).replace("$hash", "$height"))
-        return out
+            fields["post"] = json.loads(json.dumps(fields["post"]).replace("$hash", "$height"))
+        return fields
 
     def build(self, request: RequestTemplate, name: str) -> dict[str, Any]:
         """Return a request to one node, with its placeholders left in. Raises NetworkError."""
         try:
-            out = self._transport_fields(request, self._nodes[name], self._puts[name])
+            fields = self._transport_fields(request, self._nodes[name], self._puts[name])
         except (CredentialUnavailable, ValueError) as error:
             raise NetworkError(f"'workload': {error}") from None
         if request.value is not None:
-            out["value"] = {
+            fields["value"] = {
                 "place": list(request.value.place),
                 "text": request.value.text.replace("$$", DOLLAR),
             }
         if request.errors:
-            out["errors"] = [list(path) for path in request.errors]
-        return out
+            fields["errors"] = [list(path) for path in request.errors]
+        return fields
 
     def _transport_fields(self, request: RequestTemplate, node: NodeInfo, put: Substitute) -> dict[str, Any]:
         ask = request.ask
 
-        def asked(text: str) -> str:
+        def substitute(text: str) -> str:
             """Substitute the node's variables, keeping ``$$`` from starting a placeholder."""
             return put(text if request.by_height else text.replace("$$", DOLLAR))
 
         if words := request.program or ask.command:
             env = {name: resolve_credential(value, self._folder, put) for name, value in ask.env.items()}
             key = "program" if request.program else "command"
-            made = [put(word) if request.program else asked(word) for word in words]
-            return {key: made, "env": env, "cwd": str(self._folder)}
+            argv = [put(word) if request.program else substitute(word) for word in words]
+            return {key: argv, "env": env, "cwd": str(self._folder)}
         group = with_node_ports(group_of(self._driver.network, node.name), node.name)
         observer = queries.observer_of(ask, group)
-        out = {"port": observer.port, "path": put(observer.path.replace("$$", "%24"))}
-        out |= queries.map_strings(observer.request, asked)
+        fields = {"port": observer.port, "path": put(observer.path.replace("$$", "%24"))}
+        fields |= queries.map_strings(observer.request, substitute)
         if ask.rpc is not None:
-            out["rpc"] = True
+            fields["rpc"] = True
         if request.body is not None:
-            out["body"] = asked(request.body)
+            fields["body"] = substitute(request.body)
         if request.method is not None:
-            out["method"] = request.method
+            fields["method"] = request.method
         if ask.at_address and node.address:
-            out["host"] = node.address
+            fields["host"] = node.address
         if request.ok is not None:
-            out["ok"] = {
+            fields["ok"] = {
                 "place": list(request.ok.place),
                 "op": request.ok.op,
                 "value": request.ok.value,
             }
-        return out | credential_fields(ask, self._folder, put)
+        return fields | credential_fields(ask, self._folder, put)

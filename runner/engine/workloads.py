@@ -132,13 +132,13 @@ class WorkloadController:
         hold_s = max((within_and_hold(e, units, hold_s)[1] for e in self._before), default=0.0)
         for name, warm_up in self._warm_ups.items():
             if warm_up.ready is None:
-                if what := warm_up.awaited_client(now):
-                    reasons.append(f"workload '{name}' needs {what}")
+                if client := warm_up.awaited_client(now):
+                    reasons.append(f"workload '{name}' needs {client}")
                     continue
                 warm_up.ready = now
                 emit(self._live.write, LoadControlEvent, t=now, load=name, request="send")
-            if what := warm_up.awaited_control(now):
-                reasons.append(f"workload '{name}' needs {what}")
+            if client := warm_up.awaited_control(now):
+                reasons.append(f"workload '{name}' needs {client}")
             elif now < warm_up.ready + hold_s:
                 reasons.append(f"the 'before' expectations must hold for {hold_s:.1f} s under the workload")
         return reasons[0] if reasons else ""
@@ -301,18 +301,18 @@ class WorkloadController:
             return
         within = load.within.seconds(self._live.driver.network.units)
         of = {str(sending.senders.index(node)): ",".join(r) for node, r in sending.acked.items()}
-        how: dict[str, Any] = {"of": of, "within": within}
+        fields: dict[str, Any] = {"of": of, "within": within}
         emit(self._live.write, ProgressEvent, text=f"reading back the acknowledged writes of '{load.name}'")
         if load.find.by_height:
             nodes: dict[str, Any] = {}
             until = self._live.clock.now() + within
             for called in sending.ids:  # all read concurrently; the latest hand-over's result wins
-                how["within"] = max(MIN_AUDIT_S, until - self._live.clock.now())
-                nodes |= self._request("seek", 2 * how["within"] + DRAIN_S, load=called, **how)["nodes"]
+                fields["within"] = max(MIN_AUDIT_S, until - self._live.clock.now())
+                nodes |= self._request("seek", 2 * fields["within"] + DRAIN_S, load=called, **fields)["nodes"]
         else:
             orders = WorkloadRequests(self._live.driver, self._folder)
             streams = [orders.read_back_request(load, name) for name in sending.readers]
-            nodes = self._request("seek", 2 * within, load=load.name, streams=streams, **how)["nodes"]
+            nodes = self._request("seek", 2 * within, load=load.name, streams=streams, **fields)["nodes"]
         emit(self._live.write, SoughtEvent, load=load.name, nodes=nodes, within=within)
 
     def _request(self, do: str, within_s: float, **fields: Any) -> Any:

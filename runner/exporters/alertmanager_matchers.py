@@ -36,7 +36,7 @@ class Matcher:
 
 def matchers(text: str) -> tuple[Matcher, ...]:
     """Parse matchers separated by commas or spaces. Raises BadTarget."""
-    found, at = [], 0
+    parsed, at = [], 0
     while rest := text[at:].lstrip(" \t\n,"):
         at = len(text) - len(rest)
         match = MATCHER.match(text, at)
@@ -44,14 +44,14 @@ def matchers(text: str) -> tuple[Matcher, ...]:
             raise BadTarget(
                 f"invalid label matcher '{rest}': expected LABEL=VALUE, or LABEL=~\"REGULAR EXPRESSION\""
             )
-        found.append(_validate(Matcher(match["name"], match["how"], _value(match))))
+        parsed.append(_validate(Matcher(match["name"], match["how"], _value(match))))
         at = match.end()
-    if not any(_requires_label(matcher) for matcher in found):
+    if not any(_requires_label(matcher) for matcher in parsed):
         raise BadTarget(
             "add a label matcher that selects the tested network's alerts, such as testnet=alpha: "
             "a broader silence would hide unrelated alerts"
         )
-    return tuple(found)
+    return tuple(parsed)
 
 
 def _value(match: re.Match[str]) -> str:

@@ -40,7 +40,7 @@ class Exports:
 
     def __init__(self, targets: Iterable[str]) -> None:
         opened = [(text, exporter_of(text)) for text in targets]
-        self._deliveries = [Delivery(text, how) for text, how in opened]
+        self._deliveries = [Delivery(text, opener) for text, opener in opened]
 
     @classmethod
     def to_parent(cls, descriptor: int) -> Exports:

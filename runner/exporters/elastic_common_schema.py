@@ -48,8 +48,8 @@ class Documents:
 class _Run:
     """Builds the documents for one run, or for command-level events that have no run."""
 
-    def __init__(self, own: str) -> None:
-        self._id_prefix = own
+    def __init__(self, id_prefix: str) -> None:
+        self._id_prefix = id_prefix
         self._run: Event = {}
         self._faults = ActiveFaults()
         self._number = 0
@@ -70,11 +70,13 @@ class _Run:
         for name in sorted(now.keys() ^ before.keys()):
             word, hit = ("began", now[name]) if name in now else ("ended", before[name])
             trial, nodes = trials[name], sorted(hit)
-            about = {"fault": trial.step, "trial": name, "kind": trial.kind, "nodes": nodes}
+            attributes = {"fault": trial.step, "trial": name, "kind": trial.kind, "nodes": nodes}
             text = f"{name} ({trial.kind}) {word}: {names(nodes)}"
-            yield self._document(event, f"fault-{word}", text, about)
+            yield self._document(event, f"fault-{word}", text, attributes)
 
-    def _document(self, event: Event, action: str, message: str, about: Mapping[str, Any]) -> dict[str, Any]:
+    def _document(
+        self, event: Event, action: str, message: str, attributes: Mapping[str, Any]
+    ) -> dict[str, Any]:
         self._number += 1
         ecs_event: dict[str, Any] = {
             "id": f"{self.name}-{self._id_prefix}-{self._number}",
@@ -90,7 +92,7 @@ class _Run:
             ecs_event["outcome"] = OUTCOMES[event["answer"]]
         scenario = (self._run.get("scenario") or {}).get("name")
         data = {k: v for k, v in event.items() if k not in ("event", "wall", RUN_KEY)}
-        custom = {"run": self.name, "scenario": scenario, "seed": self._run.get("seed"), **about}
+        custom = {"run": self.name, "scenario": scenario, "seed": self._run.get("seed"), **attributes}
         if not action.startswith("fault-"):
             custom["data"] = data
         return {
@@ -104,14 +106,14 @@ class _Run:
 
 def _searchable_fields(event: Event) -> dict[str, Any]:
     """Return an event's searchable fields."""
-    about: dict[str, Any] = {}
+    attributes: dict[str, Any] = {}
     if event["event"] == "step":
-        about |= {"fault": event["step"], "trial": event["trial"], "kind": event["kind"]}
+        attributes |= {"fault": event["step"], "trial": event["trial"], "kind": event["kind"]}
     elif event["event"] == "verdict":
-        about["verdict"] = event["verdict"]
+        attributes["verdict"] = event["verdict"]
     if isinstance(event.get("node"), str):
-        about["nodes"] = [event["node"]]
-    return about
+        attributes["nodes"] = [event["node"]]
+    return attributes
 
 
 def _message(event: Event) -> str:

@@ -64,16 +64,16 @@ class Elasticsearch:
         OSError.
         """
         if events is not self._last_batch:
-            made = (d for event in events for d in self._documents.of(event))
-            self._left = [(d["event"]["id"], line(d)) for d in made]
+            documents = (d for event in events for d in self._documents.of(event))
+            self._left = [(d["event"]["id"], line(d)) for d in documents]
             self._last_batch, self._refused = events, []
         if not self._has_template:
             self._put_template()
         while self._left:
             part = list(_next_batch(self._left))
-            again, why = self._bulk(part)
-            self._left = again + self._left[len(part) :]
-            if again:
+            retries, why = self._bulk(part)
+            self._left = retries + self._left[len(part) :]
+            if retries:
                 raise RetryableError(why)
         if self._refused:
             raise PermanentError(

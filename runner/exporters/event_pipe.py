@@ -63,9 +63,9 @@ class EventPipeReader:
             if not data:
                 self.close()
             self._line += data
-            *whole, rest = self._line.split(b"\n")
+            *lines, rest = self._line.split(b"\n")
             self._line = rest
-            for line in whole:
+            for line in lines:
                 with suppress(ValueError):
                     yield json.loads(line)
 

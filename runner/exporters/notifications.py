@@ -130,15 +130,20 @@ class _Run:
                 self._reported.add(name)
                 yield self._fault(event, "fault-done", trial, trial.touched)
 
-    def _fault(self, event: Event, what: str, trial: Occurrence, hit: frozenset[str]) -> Notice:
+    def _fault(self, event: Event, kind: str, trial: Occurrence, hit: frozenset[str]) -> Notice:
         nodes = sorted(hit & set(trial.targets) if trial.kind in ("isolate", "eclipse") else hit)
         host_of = {node["name"]: node.get("host") for node in self.event.get("nodes") or ()}
-        about: dict[str, Any] = {"fault": trial.step, "trial": trial.name, "kind": trial.kind, "nodes": nodes}
+        attributes: dict[str, Any] = {
+            "fault": trial.step,
+            "trial": trial.name,
+            "kind": trial.kind,
+            "nodes": nodes,
+        }
         if len(set(host_of.values())) > 1:
-            about["hosts"] = sorted({host for node in nodes if (host := host_of.get(node))})
+            attributes["hosts"] = sorted({host for node in nodes if (host := host_of.get(node))})
         words = {"fault-began": "is active on", "fault-ended": "ended on", "fault-done": "was applied to"}
-        text = f"{trial.name} ({trial.kind}) {words[what]} {describe_targets(about)}"
-        return self.notice(event, what, text, **about)
+        text = f"{trial.name} ({trial.kind}) {words[kind]} {describe_targets(attributes)}"
+        return self.notice(event, kind, text, **attributes)
 
     def _healed(self, event: Event) -> Iterator[Notice]:
         before, self._left = self._left, [str(text) for text in event.get("left") or ()]

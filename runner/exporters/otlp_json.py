@@ -48,8 +48,8 @@ def metrics(
     resource: Message, families: Iterable[Family], now: datetime, start: datetime | None = None
 ) -> Message:
     """Build a metrics request. ``start`` is the time at which the counters were zero."""
-    found = [_metric(family, nanoseconds(now), nanoseconds(start or now)) for family in families]
-    return {"resourceMetrics": [{"resource": resource, "scopeMetrics": [_scope("metrics", found)]}]}
+    encoded = [_metric(family, nanoseconds(now), nanoseconds(start or now)) for family in families]
+    return {"resourceMetrics": [{"resource": resource, "scopeMetrics": [_scope("metrics", encoded)]}]}
 
 
 def logs(resource: Message, records: Sequence[Message]) -> Message:

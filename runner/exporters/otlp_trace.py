@@ -38,20 +38,20 @@ class RunTrace:
         """Process one event. Spans are emitted when they end; the root span on the verdict."""
         for document in self._documents.of(event):
             self._last = nanoseconds(document["@timestamp"])
-            own, action = document["seatrial"], document["event"]["action"]
-            about = {
-                f"seatrial.{name}": value for name, value in own.items() if name != "data" and value != ""
+            fields, action = document["seatrial"], document["event"]["action"]
+            details = {
+                f"seatrial.{name}": value for name, value in fields.items() if name != "data" and value != ""
             }
-            if action == "run" and own["run"] != self._name:
+            if action == "run" and fields["run"] != self._name:
                 self.finish()
-                self._name, self._run, self._ended = own["run"], None, False
-                self._run = self._span(f"seatrial {own['scenario']}", about)
+                self._name, self._run, self._ended = fields["run"], None, False
+                self._run = self._span(f"seatrial {fields['scenario']}", details)
             elif action == "fault-began":
-                self._faults[own["trial"]] = self._span(f"fault {own['trial']}", about)
-            span = self._faults.get(own.get("trial", "")) or self._run
-            self._record(document, about, span if own["run"] else None)
-            if action == "fault-ended" and own["trial"] in self._faults:  # ``finish`` may have closed it
-                self._end(self._faults.pop(own["trial"]))
+                self._faults[fields["trial"]] = self._span(f"fault {fields['trial']}", details)
+            span = self._faults.get(fields.get("trial", "")) or self._run
+            self._record(document, details, span if fields["run"] else None)
+            if action == "fault-ended" and fields["trial"] in self._faults:  # ``finish`` may have closed it
+                self._end(self._faults.pop(fields["trial"]))
             elif action == "end" and self._run:
                 self._run["endTimeUnixNano"] = self._last
             elif action == "verdict":
@@ -72,7 +72,7 @@ class RunTrace:
             self._end(self._run, status)
             self._ended = True
 
-    def _span(self, name: str, about: Mapping[str, Any]) -> Message:
+    def _span(self, name: str, details: Mapping[str, Any]) -> Message:
         ids: Message = {"traceId": uuid.uuid4().hex, "spanId": uuid.uuid4().hex[:16]}
         if self._run:
             ids |= {"traceId": self._run["traceId"], "parentSpanId": self._run["spanId"]}
@@ -81,13 +81,13 @@ class RunTrace:
             "name": name,
             "kind": INTERNAL,
             "startTimeUnixNano": self._last,
-            "attributes": attributes(about),
+            "attributes": attributes(details),
         }
 
     def _end(self, span: Message, status: Message | None = None) -> None:
         self.spans.append({"endTimeUnixNano": self._last, **span, "status": status or {}})
 
-    def _record(self, document: Mapping[str, Any], about: Mapping[str, Any], span: Message | None) -> None:
+    def _record(self, document: Mapping[str, Any], details: Mapping[str, Any], span: Message | None) -> None:
         event = document["event"]
         self.records.append(
             {
@@ -95,7 +95,7 @@ class RunTrace:
                 "severityNumber": SEVERITIES.get(event.get("outcome", ""), INFO),
                 "eventName": f"seatrial.{event['action']}",
                 "body": {"stringValue": document["message"]},
-                "attributes": attributes({"event.name": f"seatrial.{event['action']}", **about}),
+                "attributes": attributes({"event.name": f"seatrial.{event['action']}", **details}),
                 **({"traceId": span["traceId"], "spanId": span["spanId"]} if span else {}),
             }
         )

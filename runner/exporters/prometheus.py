@@ -27,8 +27,8 @@ def exposition(families: Iterable[Family]) -> str:
     """Render metrics in the text exposition format."""
     lines = []
     for family in families:
-        about = family.about.replace("\\", r"\\").replace("\n", r"\n")
-        lines += [f"# HELP {family.name} {about}", f"# TYPE {family.name} {family.kind}"]
+        description = family.about.replace("\\", r"\\").replace("\n", r"\n")
+        lines += [f"# HELP {family.name} {description}", f"# TYPE {family.name} {family.kind}"]
         lines += [f"{family.name}{_labels(labels)} {float(value)!r}" for labels, value in family.samples]
     return "".join(line + "\n" for line in lines)
 
@@ -55,10 +55,10 @@ class MetricsEndpoint:
             timeout = 10
 
             def do_GET(self) -> None:
-                found = self.path.partition("?")[0] == "/metrics"
-                body = page._text if found else b"The metrics are at /metrics.\n"
-                self.send_response(200 if found else 404)
-                self.send_header("Content-Type", CONTENT_TYPE if found else "text/plain")
+                is_metrics_path = self.path.partition("?")[0] == "/metrics"
+                body = page._text if is_metrics_path else b"The metrics are at /metrics.\n"
+                self.send_response(200 if is_metrics_path else 404)
+                self.send_header("Content-Type", CONTENT_TYPE if is_metrics_path else "text/plain")
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
                 self.wfile.write(body)

@@ -32,12 +32,12 @@ def subject(leaf: Is | Named) -> Cause:
 
 
 def _causes(track: Track, result: Resolution) -> list[Cause]:
-    if (found := _failure(track, result.failed_at)) is None:
+    if (failure := _failure(track, result.failed_at)) is None:
         return []
-    details = found.causes or (Cause(kind="" if found.silent_since is None else "unresponsive"),)
+    details = failure.causes or (Cause(kind="" if failure.silent_since is None else "unresponsive"),)
     subjects = [subject(leaf) for leaf in leaves(track.that)]
     return [
-        replace(one, condition=of.condition, fact=of.fact, pattern=of.pattern, reason=found.reason)
+        replace(one, condition=of.condition, fact=of.fact, pattern=of.pattern, reason=failure.reason)
         for of in subjects
         for one in details
     ]

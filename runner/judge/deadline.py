@@ -40,9 +40,9 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     if bad and (possible.start is None or (not frame.cut_short and _fails_at_the_end(frame, counted))):
         return _relapsed(window, marks, hold.relapse) if hold.relapse else _missed(window, marks)
     if frame.cut_short:
-        found = window.incomplete()
-        return found._replace(
-            reason=found.reason + (f"; last seen: {marks[-1].finding.reason}" if marks else "")
+        incomplete = window.incomplete()
+        return incomplete._replace(
+            reason=incomplete.reason + (f"; last seen: {marks[-1].finding.reason}" if marks else "")
         )
     if hold.is_open:
         return unknown("the run ended before the recovery was seen to last", "lengthen 'within' or 'hold'")
@@ -118,23 +118,25 @@ def _dated(marks: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
     """
     dated: list[SampleResult] = []
     failure: Finding | None = None
-    for t, found in reversed(marks):
-        if found.early and failure is not None:
-            found = failure
-        elif found.answer is not Answer.VIOLATED:
+    for t, finding in reversed(marks):
+        if finding.early and failure is not None:
+            finding = failure
+        elif finding.answer is not Answer.VIOLATED:
             failure = None
-        elif failure is None and _is_outdated(t, found, frame):
-            reason = f"{found.reason} (last polled at {(found.polled or t) - frame.zero:.1f} s)"
-            found = Finding(Answer.UNKNOWN, reason, remedy=POLL_MORE)
+        elif failure is None and _is_outdated(t, finding, frame):
+            reason = f"{finding.reason} (last polled at {(finding.polled or t) - frame.zero:.1f} s)"
+            finding = Finding(Answer.UNKNOWN, reason, remedy=POLL_MORE)
         else:
-            failure = found
-        dated.append(SampleResult(t, found))
+            failure = finding
+        dated.append(SampleResult(t, finding))
     return dated[::-1]
 
 
-def _is_outdated(t: float, found: Finding, frame: Frame) -> bool:
+def _is_outdated(t: float, finding: Finding, frame: Frame) -> bool:
     """Return whether the network had time to recover between a poll and both ``t`` and the deadline."""
-    return found.polled is not None and exceeds_resolution(min(t, frame.limit) - found.polled, frame.sample_s)
+    return finding.polled is not None and exceeds_resolution(
+        min(t, frame.limit) - finding.polled, frame.sample_s
+    )
 
 
 def _optimistic(marks: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
@@ -170,9 +172,9 @@ def _last_sampled_failure(marks: Sequence[SampleResult]) -> float:
 
 
 def _recovered(window: Window, track: Track, marks: Sequence[SampleResult], hold: Hold) -> Resolution:
-    found = next(mark.finding for mark in reversed(marks) if mark.answer is Answer.HELD)
+    finding = next(mark.finding for mark in reversed(marks) if mark.answer is Answer.HELD)
     # The times of a list's recovery are those of its conjunction.
-    caveats = found.caveats + (_timing_caveats(window, marks, hold) if track is window.joint else ())
+    caveats = finding.caveats + (_timing_caveats(window, marks, hold) if track is window.joint else ())
     start = hold.start or 0.0
     observed = follow(window.frame.new_hold(), (mark for mark in marks if not mark.is_gap))
     if track is window.joint and observed.start is not None and observed.start < start:
@@ -180,7 +182,7 @@ def _recovered(window: Window, track: Track, marks: Sequence[SampleResult], hold
             f"it may have recovered {_at(window.frame, observed.start)}, before a gap in the samples",
         )
     text = f"holds from {_at(window.frame, start)}"
-    return Resolution(Answer.HELD, text, start, 0.0, coverage=found.coverage, caveats=caveats)
+    return Resolution(Answer.HELD, text, start, 0.0, coverage=finding.coverage, caveats=caveats)
 
 
 def _timing_caveats(window: Window, marks: Sequence[SampleResult], hold: Hold) -> tuple[str, ...]:
@@ -188,11 +190,11 @@ def _timing_caveats(window: Window, marks: Sequence[SampleResult], hold: Hold) -
     caveats: tuple[str, ...] = ()
     if hold.relapse:
         caveats += (f"the condition was first met {_at(frame, hold.relapse.met_at)}, but did not last",)
-    again = [m.t for m in marks if m.answer is Answer.VIOLATED and m.t > start]
-    if brief := [t for t in again if t < frame.disturbed]:
+    relapses = [m.t for m in marks if m.answer is Answer.VIOLATED and m.t > start]
+    if brief := [t for t in relapses if t < frame.disturbed]:
         caveats += (f"the condition failed again in {len(brief)} samples, first {_at(frame, brief[0])}",)
     if frame.disturbed + EDGE_S < frame.closes - frame.sample_s:
-        excused = len(again) - len(brief)
+        excused = len(relapses) - len(brief)
         caveats += (
             f"a relapse does not count once '{frame.others.excusing}' is active"
             + (f"; the condition then failed in {excused} samples" if excused else ""),
@@ -208,10 +210,10 @@ def _missed(window: Window, marks: Sequence[SampleResult]) -> Resolution:
     frame, failure = window.frame, _at_deadline(window.frame, marks)
     met = rules.runs(marks, lambda mark: mark.answer is Answer.HELD)
     longest = max((run[-1].t - run[0].t for run in met if run[0].t <= frame.limit + EPSILON), default=0.0)
-    held = f" (it held for {longest:.1f} s at most, {frame.hold_s:g} s wanted)" if longest > 0 else ""
+    held_text = f" (it held for {longest:.1f} s at most, {frame.hold_s:g} s wanted)" if longest > 0 else ""
     if longest >= frame.hold_s > 0:
-        held = " (progress did not last)"
-    text = f"not met within {frame.limit - frame.opens:g} s of {_origin(frame)}{held}"
+        held_text = " (progress did not last)"
+    text = f"not met within {frame.limit - frame.opens:g} s of {_origin(frame)}{held_text}"
     return _violated(f"{text}: {failure.finding.reason}{_later(window)}", failure)
 
 
@@ -255,10 +257,10 @@ def _later(window: Window) -> str:
 
 
 def _violated(text: str, failure: SampleResult) -> Resolution:
-    found = failure.finding
-    if found.overall:
-        return Resolution(Answer.VIOLATED, found.reason, None, found.distance, found.unit)
-    return Resolution(Answer.VIOLATED, text, None, found.distance, found.unit, failed_at=failure.t)
+    finding = failure.finding
+    if finding.overall:
+        return Resolution(Answer.VIOLATED, finding.reason, None, finding.distance, finding.unit)
+    return Resolution(Answer.VIOLATED, text, None, finding.distance, finding.unit, failed_at=failure.t)
 
 
 def _at(frame: Frame, t: float) -> str:

@@ -23,10 +23,10 @@ def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
     [expectation] = scenario.expect
     if expectation.phase != "after" or expectation.missing:
         return None
-    found = judge(scenario, events)
-    of = {e.of for e in found.expectations}
-    settled = all(is_proved(f) for f in found.faults if f.name in of or "faults" in of)
-    return found if settled and all(e.verdict == "held" for e in found.expectations) else None
+    verdict = judge(scenario, events)
+    of = {e.of for e in verdict.expectations}
+    settled = all(is_proved(f) for f in verdict.faults if f.name in of or "faults" in of)
+    return verdict if settled and all(e.verdict == "held" for e in verdict.expectations) else None
 
 
 def is_proved(fault: FaultVerdict) -> bool:

@@ -27,42 +27,46 @@ def evaluate(that: That, view: View) -> Finding:
     """Evaluate an expression at the view's instant. A predicate that raises gives unknown."""
     if isinstance(that, All):
         return conjunction(applicable([evaluate(part, view) for part in that.parts]))
-    found = _evaluate(that, view)
-    silent = found.silent_since if found.answer is Answer.UNKNOWN and view.phase == "after" else None
+    finding = _evaluate(that, view)
+    silent = finding.silent_since if finding.answer is Answer.UNKNOWN and view.phase == "after" else None
     if silent is not None and soundness.is_overdue(view, silent):
         # A silent node misses a recovery deadline whose condition needs it.
-        failed = (n for n in found.nodes if view.node(n).answers is False)
-        nodes = {**found.nodes, **{n: (Answer.VIOLATED, found.nodes[n][1]) for n in failed}}
-        return found._replace(answer=Answer.VIOLATED, nodes=nodes, polled=None)
-    return found
+        failed = (n for n in finding.nodes if view.node(n).answers is False)
+        nodes = {**finding.nodes, **{n: (Answer.VIOLATED, finding.nodes[n][1]) for n in failed}}
+        return finding._replace(answer=Answer.VIOLATED, nodes=nodes, polled=None)
+    return finding
 
 
-def _evaluate(that: That, view: View) -> Finding:
-    if isinstance(that, All):
-        return conjunction([_evaluate(part, view) for part in that.parts])
-    if isinstance(that, Not):
+def _evaluate(expression: That, view: View) -> Finding:
+    if isinstance(expression, All):
+        return conjunction([_evaluate(part, view) for part in expression.parts])
+    if isinstance(expression, Not):
         # 'within' allows a forbidden event until the window opens, but a required one may come before that.
-        return negation(_evaluate(that.inner, replace(view, counted=None, negated=not view.negated)))
+        return negation(_evaluate(expression.inner, replace(view, counted=None, negated=not view.negated)))
     try:
-        if filtered := _filtered(that):
-            return over_selections(filtered, view, partial(_decide, that), cumulative=is_cumulative(that))
-        return _decide(that, view)
+        if filtered := _filtered(expression):
+            return over_selections(
+                filtered, view, partial(_decide, expression), cumulative=is_cumulative(expression)
+            )
+        return _decide(expression, view)
     except Exception as e:
-        what = that.bound if isinstance(that, Is) else (that.text or that.predicate.name)
-        reason = f"'{what}' could not be judged: {type(e).__name__}: {e}"
+        subject = (
+            expression.bound if isinstance(expression, Is) else (expression.text or expression.predicate.name)
+        )
+        reason = f"'{subject}' could not be judged: {type(e).__name__}: {e}"
         return Finding(Answer.UNKNOWN, reason, remedy="report this as a bug, with the run's journal")
 
 
 def _decide(leaf: Is | Named, view: View) -> Finding:
     if isinstance(leaf, Is):
         needs = needs_of(leaf.bound, leaf.graph)
-        found, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
-        return soundness.decide(found, view, needs)
+        finding, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
+        return soundness.decide(finding, view, needs)
     if earlier_predicates.uses_judge(type(check := leaf.predicate)):
         return earlier_predicates.decide(check, view)
     if _is_per_layer(check):
-        found, needs = layer_split.examine(_parts(view, check, check.needs()), check, _examine)
-        return soundness.decide(found, view, needs)
+        finding, needs = layer_split.examine(_parts(view, check, check.needs()), check, _examine)
+        return soundness.decide(finding, view, needs)
     evidence, needs = leaf.predicate.examine(view), leaf.predicate.needs()
     if isinstance(evidence, Evidence):
         return soundness.decide(evidence, view, needs)
@@ -88,7 +92,9 @@ def _examine(view: View, written: NodePredicate) -> tuple[Evidence, Needs]:
     check = _in_head_units(view, written)
     evidence = cast(Evidence, check.examine(view))
     if check is not written and written.also_in_own_unit:
-        evidence = found if (found := cast(Evidence, written.examine(view))).counterexample else evidence
+        evidence = (
+            examined if (examined := cast(Evidence, written.examine(view))).counterexample else evidence
+        )
     return evidence, check.needs()
 
 
@@ -143,15 +149,17 @@ def is_irreversible(that: That) -> bool:
     return is_cumulative(that) and not sliding and not awaits_witness(that)
 
 
-def counts_events(that: That) -> bool:
+def counts_events(expression: That) -> bool:
     """Return whether an expression forbids dated events, which count from the first instant of a fault."""
-    return is_irreversible(that) or (isinstance(that, Is) and that.bound.fact == "reorg_depth")
+    return is_irreversible(expression) or (
+        isinstance(expression, Is) and expression.bound.fact == "reorg_depth"
+    )
 
 
-def required_nodes(that: That, view: View) -> set[str]:
+def required_nodes(expression: That, view: View) -> set[str]:
     """Return the nodes that must each comply with a sampled condition, whether or not they are running."""
     required: set[str] = set()
-    for leaf in (leaf for leaf in leaves(that) if not is_cumulative(leaf)):
+    for leaf in (leaf for leaf in leaves(expression) if not is_cumulative(leaf)):
         one = _subject(leaf)
         if isinstance(one, Targets) and vars(one).get("share", "all") == "all":
             required |= set(view.targets(one)) - _exempt(leaf, view)
@@ -165,36 +173,36 @@ def _exempt(leaf: Is | Named, view: View) -> frozenset[str]:
     return layer_split.exempt_nodes(view, leaf.predicate.needs()) if is_split else frozenset()
 
 
-def progress_limits(that: That, view: View, tolerate_s: float) -> tuple[ProgressLimit, ...]:
+def progress_limits(expression: That, view: View, tolerate_s: float) -> tuple[ProgressLimit, ...]:
     """Return the longest halt that each required ``progress`` would let pass in the view's window."""
     allowance_s = resolution_s(view.sample_s) if view.phase == "after" else tolerate_s
-    checks = () if view.phase == "before" else _rising(that, view)
-    found = (check.halt_limit(layer, allowance_s) for check, layer in checks)
-    return tuple(dict.fromkeys(limit for limit in found if limit))
+    checks = () if view.phase == "before" else _rising(expression, view)
+    limits = (check.halt_limit(layer, allowance_s) for check, layer in checks)
+    return tuple(dict.fromkeys(limit for limit in limits if limit))
 
 
-def progress_due(that: That, view: View, tolerate_s: float) -> dict[str, float]:
+def progress_due(expression: That, view: View, tolerate_s: float) -> dict[str, float]:
     """Return the targets of a required ``progress`` that have not risen since a restart.
 
     Each has the time from which that is a violation.
     """
     due: dict[str, float] = {}
-    for check, layer in _rising(that, view):
+    for check, layer in _rising(expression, view):
         for node, t in check.due_after_restarts(layer, tolerate_s):
             due[node] = max(t, due.get(node, t))
     return due
 
 
-def _rising(that: That, view: View) -> Iterator[tuple[Predicate, View]]:
+def _rising(expression: That, view: View) -> Iterator[tuple[Predicate, View]]:
     """Yield each required predicate that needs a fact to rise, with the view of each of its layers."""
-    for check in (leaf.predicate for leaf in conjuncts(that) if isinstance(leaf, Named)):
+    for check in (leaf.predicate for leaf in conjuncts(expression) if isinstance(leaf, Named)):
         if check.required_rise() and _is_per_layer(check):
             yield from ((check, part.view) for part in _parts(view, check, check.needs()))
 
 
-def progress_fact(that: That) -> str:
+def progress_fact(expression: That) -> str:
     """Return the fact of a ``progress`` that is checked at every sample; empty for other expressions."""
-    rise = that.predicate.required_rise() if isinstance(that, Named) else None
+    rise = expression.predicate.required_rise() if isinstance(expression, Named) else None
     return rise.fact if rise and rise.gain is None else ""
 
 
@@ -229,7 +237,9 @@ def leaves(that: That) -> Iterator[Is | Named]:
 
 def predicates(*expressions: That) -> list[Predicate]:
     """Return the named predicates in some expressions."""
-    return [leaf.predicate for that in expressions for leaf in leaves(that) if isinstance(leaf, Named)]
+    return [
+        leaf.predicate for expression in expressions for leaf in leaves(expression) if isinstance(leaf, Named)
+    ]
 
 
 def expressions(scenario: Scenario) -> Iterator[That]:
@@ -237,8 +247,8 @@ def expressions(scenario: Scenario) -> Iterator[That]:
     yield from (e.that for e in scenario.expect)
     yield from (a.when for a in scenario.abort)
     for step in scenario.timeline:
-        found = (step.when, step.until, step.roll.next if step.roll else None)
-        yield from (that for that in found if that is not None)
+        conditions = (step.when, step.until, step.roll.next if step.roll else None)
+        yield from (expression for expression in conditions if expression is not None)
 
 
 def patterns(scenario: Scenario) -> dict[str, str]:
@@ -248,15 +258,15 @@ def patterns(scenario: Scenario) -> dict[str, str]:
 
 def required_facts(scenario: Scenario) -> frozenset[str]:
     """Return a superset of the facts whose history the scenario needs."""
-    found = {"height", "head", "finalized"}
-    for that in expressions(scenario):
-        for leaf in leaves(that):
+    facts = {"height", "head", "finalized"}
+    for expression in expressions(scenario):
+        for leaf in leaves(expression):
             values = vars(leaf.predicate).values() if isinstance(leaf, Named) else [leaf.bound.fact]
-            found.update(value for value in values if isinstance(value, str))
-            found.update(leaf.predicate.declared_facts() if isinstance(leaf, Named) else ())
-            found.update(graph_needs(vars(_subject(leaf)).get("graph")).facts)
+            facts.update(value for value in values if isinstance(value, str))
+            facts.update(leaf.predicate.declared_facts() if isinstance(leaf, Named) else ())
+            facts.update(graph_needs(vars(_subject(leaf)).get("graph")).facts)
     groups = declarations(scenario.network).values()
-    return frozenset(found).union(group.in_head_units(fact) for group in groups for fact in found)
+    return frozenset(facts).union(group.in_head_units(fact) for group in groups for fact in facts)
 
 
 def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:

@@ -107,8 +107,8 @@ def _twins(index: JournalIndex, trial: Occurrence) -> str:
         if crash.node in twins and trial.start <= crash.t <= min(index.closed, trial.end or inf):
             return f"the twin {crash.node} exited at {crash.t - index.start:.1f} s ({crash.how}){crash.quote}"
     senders, problem = _senders(index, trial)
-    if alone := [name for name in twins if name not in senders]:
-        return problem or f"the twin {names(alone)} had no connection to its side"
+    if silent := [name for name in twins if name not in senders]:
+        return problem or f"the twin {names(silent)} had no connection to its side"
     return ""
 
 

@@ -40,8 +40,8 @@ class Proof:
     @property
     def effective_at(self) -> float | None:
         """The time at which the fault was first fully active; the injection time if not measured."""
-        found = [i.effective for i in self.intervals if i.effective is not None]
-        return found[0] if found else (self.intervals[0].commanded if self.intervals else None)
+        times = [i.effective for i in self.intervals if i.effective is not None]
+        return times[0] if times else (self.intervals[0].commanded if self.intervals else None)
 
     @property
     def is_proved(self) -> bool:
@@ -115,8 +115,8 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
         effective, reason = None, gap
     remedy = ""
     if effective and (missing := missing_effect(index, occurrence, actual)):
-        lacking, remedy = missing
-        effective, reason, evidence = None, lacking.seen, (*evidence, lacking)
+        missing_evidence, remedy = missing
+        effective, reason, evidence = None, missing_evidence.seen, (*evidence, missing_evidence)
     if healed and reachable is not occurrence:
         healed, heal_problem = None, _unreachable_reason(index, occurrence, float("inf"))
     return Proof(occurrence, verified, effective, healed, reason or heal_problem, ended_by, evidence, remedy)
@@ -227,11 +227,11 @@ def _overall(
         return None, "the fault declares no measurable effect"
     for one in shown:
         for claim in _claims(trial, one):
-            found = dict(one.measured).get(claim)
-            if found is None:
+            measured = dict(one.measured).get(claim)
+            if measured is None:
                 return None, f"the fault declares the unknown claim '{claim}', which cannot be verified"
-            if found.effective is None:
-                return None, found.why or "the fault's effect was not measured"
+            if measured.effective is None:
+                return None, measured.why or "the fault's effect was not measured"
     return True, ""
 
 

@@ -63,10 +63,10 @@ class Hold:
         if self.start is not None:
             self.complete = t - self.start >= self.length_s - EPSILON and is_confirmed(found, self.start)
 
-    def _interrupt(self, t: float, found: Finding) -> None:
+    def _interrupt(self, t: float, finding: Finding) -> None:
         if not self.complete or self.start is None:
             self.start = None
-        elif found.answer is Answer.VIOLATED:
+        elif finding.answer is Answer.VIOLATED:
             since = t if self.failing_since is None else self.failing_since
             self.failing_since = since if t < self.excused_from else None
             if exceeds_resolution(min(t, self.excused_from) - since, self.sample_s):
@@ -93,11 +93,11 @@ class Hold:
         return self.awaits_progress
 
 
-def met_from(t: float, found: Finding, measuring_since: float | None) -> float:
+def met_from(t: float, finding: Finding, measuring_since: float | None) -> float:
     """Return since when a condition that holds at ``t`` is met. The time to measure a rate is no failure."""
-    if found.measured_from is None or measuring_since is None:
+    if finding.measured_from is None or measuring_since is None:
         return t
-    return min(t, max(found.measured_from, measuring_since))
+    return min(t, max(finding.measured_from, measuring_since))
 
 
 def is_confirmed(found: Finding, start: float) -> bool:

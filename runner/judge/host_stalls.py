@@ -187,40 +187,42 @@ class StallReview:
     ) -> None:
         self._stalls, self._index, self._memory, self._units = stalls, index, memory, units
 
-    def review(self, found: Resolution, window: Window, extended: Window | None) -> Resolution:
+    def review(self, resolution: Resolution, window: Window, extended: Window | None) -> Resolution:
         """Return a window's result, or unknown if stalls explain it. ``extended`` has had its samples."""
         if not self._stalls or window.phase == "before" or not window.frame.spans:
-            return found
-        if found.answer is Answer.UNKNOWN:
-            return self._with_stall(found, window)
-        if found.answer is Answer.HELD:
+            return resolution
+        if resolution.answer is Answer.UNKNOWN:
+            return self._with_stall(resolution, window)
+        if resolution.answer is Answer.HELD:
             if not any(self._is_idle_by_stall(window, track) for track in window.members):
-                return found
-            return self._unknown(f"{found.reason}; but that proves nothing, because", window)
+                return resolution
+            return self._unknown(f"{resolution.reason}; but that proves nothing, because", window)
         if extended is not None and not window.hold.complete:
             if _resolve_without(window, self._liveness_failures).answer is Answer.VIOLATED:
-                return found
-            again = _resolve_without(extended, self._explained_failures)
+                return resolution
+            retried = _resolve_without(extended, self._explained_failures)
         else:
-            again = _resolve_without(window, self._explained_failures)
-        if again.answer is Answer.VIOLATED:
-            return found if window.phase == "after" else again
-        text = f"{found.reason}; not counted as a violation, because"
-        return self._unknown(text, window, found.failed_at)._replace(coverage=found.coverage)
+            retried = _resolve_without(window, self._explained_failures)
+        if retried.answer is Answer.VIOLATED:
+            return resolution if window.phase == "after" else retried
+        text = f"{resolution.reason}; not counted as a violation, because"
+        return self._unknown(text, window, resolution.failed_at)._replace(coverage=resolution.coverage)
 
     def _unknown(self, text: str, window: Window, since: float | None = None) -> Resolution:
         frame = window.frame
         start = since if since is not None and window.phase == "always" else _onset(window)
         return unknown(f"{text} {self._stalls.describe(start, window.end, frame.zero)}", REMEDY)
 
-    def _with_stall(self, found: Resolution, window: Window) -> Resolution:
+    def _with_stall(self, resolution: Resolution, window: Window) -> Resolution:
         """Mention the severe stalls of an unknown window, because they are a likely cause of its gaps."""
         start, frame = _onset(window), window.frame
         recorded = [one for one in self._stalls.between(start, window.end) if one.cause != "unobserved"]
         if sum(one.lost_s for one in recorded if one.is_severe) < RESOLUTION_S:
-            return found
-        reason = f"{found.reason} ({self._stalls.describe(start, window.end, frame.zero)})"
-        return found._replace(reason=reason, remedy="; otherwise ".join(filter(None, (REMEDY, found.remedy))))
+            return resolution
+        reason = f"{resolution.reason} ({self._stalls.describe(start, window.end, frame.zero)})"
+        return resolution._replace(
+            reason=reason, remedy="; otherwise ".join(filter(None, (REMEDY, resolution.remedy)))
+        )
 
     # -- failures
 
@@ -310,16 +312,16 @@ class StallReview:
         ]
         return bool(changes) and all(any(start <= t <= end for start, end in spans) for t in changes)
 
-    def _explains_shortfall(self, window: Window, predicate: Predicate | None, found: Finding) -> bool:
+    def _explains_shortfall(self, window: Window, predicate: Predicate | None, finding: Finding) -> bool:
         """Return whether the disrupted part of a window explains a total that was not reached in it."""
         start, end = _onset(window), window.end
         spans = self._stalls.disruptions()
         free = self._stalls.free_s(start, end, spans) / max(end - start, EPSILON)
         if predicate and (rise := predicate.required_rise()) and rise.gain:
-            gained = rise.gain - (found.distance or 0.0)
+            gained = rise.gain - (finding.distance or 0.0)
             return free < 0.5 or (free < 1 - EPSILON and (gained + min(1, gained)) / free > rise.gain)
-        if found.unit == "%":
-            return 100 * (1 - free) >= (found.distance or 0.0) > 0
+        if finding.unit == "%":
+            return 100 * (1 - free) >= (finding.distance or 0.0) > 0
         return 1 - free >= WITNESS_SHARE
 
     def _memory_s(self, track: Track) -> float:
@@ -383,23 +385,23 @@ def _failures(window: Window, track: Track) -> list[SampleResult]:
     return [mark for mark in marks if mark.answer is Answer.VIOLATED]
 
 
-def _predicate(that: That) -> Predicate | None:
-    return that.predicate if isinstance(that, Named) else None
+def _predicate(expression: That) -> Predicate | None:
+    return expression.predicate if isinstance(expression, Named) else None
 
 
-def _is_safety(that: That) -> bool:
+def _is_safety(expression: That) -> bool:
     """Return whether a condition forbids an event that no delay can cause on a correct network."""
-    predicate = _predicate(that)
+    predicate = _predicate(expression)
     if predicate and predicate.delay_can_violate:
         return False
-    if is_cumulative(that):
-        return not awaits_witness(that)
+    if is_cumulative(expression):
+        return not awaits_witness(expression)
     return predicate is not None and predicate.needs().when_idle == "neither"
 
 
-def _expects_idleness(that: That) -> bool:
+def _expects_idleness(expression: That) -> bool:
     """Return whether nodes meet a condition by doing nothing."""
-    if isinstance(that, Not):
-        inner = _predicate(that.inner)
+    if isinstance(expression, Not):
+        inner = _predicate(expression.inner)
         return inner is not None and inner.requires_activity
-    return isinstance(that, Named) and that.predicate.requires_idleness
+    return isinstance(expression, Named) and expression.predicate.requires_idleness

@@ -18,7 +18,7 @@ FINAL = "finalized"
 def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
     """Return the first finality conflict, then each node's first crash."""
     layers = history.memory.by_layer.values() or (history.memory,)
-    conflicts = (found for memory in layers for found in _conflict(index, history, memory))
+    conflicts = (conflict for memory in layers for conflict in _conflict(index, history, memory))
     return (*islice(conflicts, 1), *_crashes(index))
 
 

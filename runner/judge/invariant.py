@@ -19,7 +19,7 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
     marks = rules.without_excused_gaps(track.marks, frame.spans, window.expectation.missing, frame.sample_s)
     failed = _untolerated(window, marks)
     if bad := [mark for mark in failed if mark.answer is Answer.VIOLATED]:
-        worst = max((mark.finding for mark in bad), key=lambda found: found.distance or 0.0)
+        worst = max((mark.finding for mark in bad), key=lambda finding: finding.distance or 0.0)
         counted = sum(not mark.finding.neutral for mark in track.marks)
         text = _dated(window, bad[0]) + (f" (in {len(bad)} of {counted} samples)" if len(bad) > 1 else "")
         if frame.tolerate_s:
@@ -33,10 +33,10 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
         return unknown(track.withdrawn.reason, track.withdrawn.remedy)
     if undecided := _undecided_flaps(window, marks):
         return undecided
-    held = next((mark.finding for mark in reversed(marks) if mark.answer is Answer.HELD), None)
-    if held is None:
-        found = rules.nothing_examined(track.marks)
-        return found._replace(remedy=found.remedy or "lengthen the window, or shorten 'tolerate'")
+    last_held = next((mark.finding for mark in reversed(marks) if mark.answer is Answer.HELD), None)
+    if last_held is None:
+        finding = rules.nothing_examined(track.marks)
+        return finding._replace(remedy=finding.remedy or "lengthen the window, or shorten 'tolerate'")
     tolerated = sum(mark.answer is Answer.VIOLATED for mark in marks)
     caveats: tuple[str, ...] = (
         (f"the condition failed in {tolerated} samples, within 'tolerate'",) if tolerated else ()
@@ -46,7 +46,12 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
     if empty := sum(mark.finding.neutral and not mark.finding.early for mark in marks):
         caveats += (f"there was no node to check in {empty} of {len(marks)} samples",)
     return Resolution(
-        Answer.HELD, held.reason, None, 0.0, coverage=held.coverage, caveats=held.caveats + caveats
+        Answer.HELD,
+        last_held.reason,
+        None,
+        0.0,
+        coverage=last_held.coverage,
+        caveats=last_held.caveats + caveats,
     )
 
 
@@ -55,7 +60,7 @@ def _undecided_flaps(window: Window, marks: Sequence[SampleResult]) -> Resolutio
     frame, undecided_s = window.frame, 0.0
     for opens, closes in frame.spans if len(frame.spans) > 1 else ():
         inside = [mark.finding for mark in marks if opens - EPSILON <= mark.t <= closes + EPSILON]
-        if any(not found.early for found in inside):
+        if any(not finding.early for finding in inside):
             undecided_s = 0.0
             continue
         undecided_s += closes - opens
@@ -70,22 +75,24 @@ def _untolerated(window: Window, marks: Sequence[SampleResult]) -> list[SampleRe
     frame = window.frame
     if not frame.tolerate_s:
         return [mark for mark in marks if _fails(mark)]
-    found: list[SampleResult] = []
+    untolerated: list[SampleResult] = []
     for opens, closes in frame.spans:
         inside = [mark for mark in marks if opens - EPSILON <= mark.t <= closes + EPSILON]
-        held = [mark.t for mark in inside if mark.answer is Answer.HELD]
+        held_times = [mark.t for mark in inside if mark.answer is Answer.HELD]
         for run in rules.runs(inside, _fails):
             failures = rules.runs(run, lambda mark: mark.answer is Answer.VIOLATED)
-            found += [m for part in failures if _observed_s(part) > frame.tolerate_s + EPSILON for m in part]
-            start = max((t for t in held if t <= run[0].t), default=opens)
-            end = min((t for t in held if t > run[-1].t), default=closes)
+            untolerated += [
+                m for part in failures if _observed_s(part) > frame.tolerate_s + EPSILON for m in part
+            ]
+            start = max((t for t in held_times if t <= run[0].t), default=opens)
+            end = min((t for t in held_times if t > run[-1].t), default=closes)
             if end - start > frame.tolerate_s + 2 * frame.sample_s:
-                found += [mark for mark in run if mark.is_gap]
+                untolerated += [mark for mark in run if mark.is_gap]
             if run[-1].t - run[0].t > frame.tolerate_s + EPSILON:
-                found.append(_unbounded(run[0], "poll more often ('every' in 'observe')"))
+                untolerated.append(_unbounded(run[0], "poll more often ('every' in 'observe')"))
             elif window.phase == "always" and run[-1] is inside[-1]:
-                found.append(_unbounded(run[0], "lengthen the run with an 'after' expectation"))
-    return found + list(_failures_across_flaps(window, marks))
+                untolerated.append(_unbounded(run[0], "lengthen the run with an 'after' expectation"))
+    return untolerated + list(_failures_across_flaps(window, marks))
 
 
 def _failures_across_flaps(window: Window, marks: Sequence[SampleResult]) -> Iterator[SampleResult]:
@@ -127,8 +134,8 @@ def _cumulative(window: Window, track: Track) -> Resolution:
         if track.awaits_witness and (unobserved := window.unobserved_end()):
             return unobserved
         first = SampleResult(track.first_violated or frame.closes, last)
-        found = Resolution(Answer.VIOLATED, _dated(window, first), None, last.distance, last.unit)
-        return found._replace(caveats=last.caveats, failed_at=_time(first))
+        resolution = Resolution(Answer.VIOLATED, _dated(window, first), None, last.distance, last.unit)
+        return resolution._replace(caveats=last.caveats, failed_at=_time(first))
     if frame.cut_short:
         return window.incomplete()
     if last.answer is not Answer.HELD:

@@ -71,9 +71,9 @@ class _Streak:
     since: float | None = None
     last: Finding = NOTHING_SEEN
 
-    def feed(self, t: float, found: Finding) -> None:
-        self.last = found
-        if found.answer is not Answer.HELD:
+    def feed(self, t: float, finding: Finding) -> None:
+        self.last = finding
+        if finding.answer is not Answer.HELD:
             self.since = None
         elif self.since is None:
             self.since = t
@@ -149,10 +149,10 @@ class LiveJudge:
         view = view_of(self.history, now, phase="trigger", since=zero, begun=zero, units=self._units)
         if name not in OBSERVED_GRAPHS and (missing := missing_lists(view, name)):
             raise ChoiceError(f"{unknown}: there is no current peer list of {names(list(missing))}")
-        found = adjacency(view, name)
-        if found is None:
+        edges = adjacency(view, name)
+        if edges is None:
             raise ChoiceError(f"{unknown}: it was not observed")
-        return found
+        return edges
 
     def patterns(self) -> dict[str, str]:
         """Map each declared log pattern to the regular expression to watch for."""
@@ -160,9 +160,9 @@ class LiveJudge:
 
     def learnt(self) -> dict[str, float]:
         """Return the learned hold time and, if known, the block interval, in seconds."""
-        out = {"hold_s": round(self.history.hold_s(), 3)}
+        learned = {"hold_s": round(self.history.hold_s(), 3)}
         interval = self.history.interval_s()
-        return out if interval is None else {**out, "interval_s": round(interval, 3)}
+        return learned if interval is None else {**learned, "interval_s": round(interval, 3)}
 
     @property
     def all_respond(self) -> bool:
@@ -175,13 +175,13 @@ class LiveJudge:
             return SteadyStatus(False, reason="nothing was observed yet")
         expectations = [e for e in self._scenario.expect if e.phase == "before"]
         if not expectations:
-            found = self._all_respond()
+            finding = self._all_respond()
             late = now > (self.history.first_sample or now) + BEFORE_WITHIN_S
-            if late and not found.reached:
+            if late and not finding.reached:
                 return replace(
-                    found, failed=True, reason=f"not met within {BEFORE_WITHIN_S:g} s: {found.reason}"
+                    finding, failed=True, reason=f"not met within {BEFORE_WITHIN_S:g} s: {finding.reason}"
                 )
-            return self._unpaced(now, BEFORE_WITHIN_S) or found if found.reached else found
+            return self._unpaced(now, BEFORE_WITHIN_S) or finding if finding.reached else finding
         missing = []
         for expectation in expectations:
             run = self._before[expectation.name]
@@ -231,7 +231,7 @@ class LiveJudge:
 
     def _evaluate(
         self,
-        that: That,
+        expression: That,
         phase: str,
         since: float,
         begun: float,
@@ -253,7 +253,7 @@ class LiveJudge:
             onset=counted,
             occurrence=occurrence,
         )
-        return evaluate(that, view)
+        return evaluate(expression, view)
 
     def _all_respond(self) -> SteadyStatus:
         now = self.history.snapshot
@@ -269,8 +269,8 @@ class LiveJudge:
         for expectation in self._scenario.expect:
             if expectation.phase == "before":
                 first = self.history.first_sample or snapshot.t
-                found = self._evaluate(expectation.that, "before", first, first)
-                self._before[expectation.name].feed(snapshot.t, found)
+                finding = self._evaluate(expectation.that, "before", first, first)
+                self._before[expectation.name].feed(snapshot.t, finding)
 
     def _evaluate_after(self, snapshot: Snapshot) -> None:
         """Update the ``after`` expectations whose recovery windows are open with the latest sample."""
@@ -280,8 +280,10 @@ class LiveJudge:
                     expectation, name, opens, begun
                 )
                 if recovery.wants(snapshot.t):
-                    own = self.history.trials if name == "faults" else [name]
-                    others = other_faults(self.history.trials.values(), own, opens, expectation.despite)
+                    own_faults = self.history.trials if name == "faults" else [name]
+                    others = other_faults(
+                        self.history.trials.values(), own_faults, opens, expectation.despite
+                    )
                     self._feed(recovery, snapshot.t, name, others.excused_from)
         self._followed = [one for one in self._followed if not one.is_closed(snapshot.t)]
         for recovery in (one for one in self._followed if one.wants(snapshot.t)):
@@ -296,9 +298,9 @@ class LiveJudge:
         return LiveRecovery(expectation, self._times(expectation, begun, opens), begun, LATER_S)
 
     def _feed(self, recovery: LiveRecovery, t: float, occurrence: str, excused_from: float) -> None:
-        that = recovery.expectation.that
-        found = self._evaluate(that, "after", recovery.opens, recovery.begun, occurrence=occurrence)
-        recovery.feed(t, found, self.history.memory.sample_s, excused_from)
+        expression = recovery.expectation.that
+        finding = self._evaluate(expression, "after", recovery.opens, recovery.begun, occurrence=occurrence)
+        recovery.feed(t, finding, self.history.memory.sample_s, excused_from)
 
     @property
     def awaits_progress(self) -> bool:
@@ -356,8 +358,8 @@ class LiveJudge:
         if trial.end is None:
             return None
         if "activity" in trial.claims:
-            over = self.history.activities.get(trial.name)
-            return None if over is None else float(over["t"])
+            result = self.history.activities.get(trial.name)
+            return None if result is None else float(result["t"])
         change = self.history.line.near(trial.end)
         now = self.history.snapshot
         if change is not None:
@@ -383,17 +385,17 @@ class LiveJudge:
         name, phase = expectation.name, expectation.phase
         if phase == "before":
             run = self._before[name]
-            held = 0.0 if run.since is None else now - run.since
+            held_s = 0.0 if run.since is None else now - run.since
             state: Literal["open", "held"] = "open" if self.history.zero is None else "held"
-            return [ExpectationStatus(name, phase, "", state, run.last.answer, run.last.reason, held)]
+            return [ExpectationStatus(name, phase, "", state, run.last.answer, run.last.reason, held_s)]
         if phase == "always":
             if self.history.zero is None:
                 return [
                     ExpectationStatus(name, phase, "", "waits", Answer.UNKNOWN, "waits for the steady state")
                 ]
             zero = self.history.zero
-            found = self._evaluate(expectation.that, "always", zero, zero)
-            return [ExpectationStatus(name, phase, "", "open", found.answer, found.reason)]
+            finding = self._evaluate(expectation.that, "always", zero, zero)
+            return [ExpectationStatus(name, phase, "", "open", finding.answer, finding.reason)]
         if phase == "during":
             return [self._during(expectation, trial, now) for trial in self._occurrences(expectation)]
         return [self._after(expectation, *window, now) for window in self._opened(expectation)]
@@ -409,11 +411,13 @@ class LiveJudge:
             return ExpectationStatus(
                 name, "during", trial.name, "closed", Answer.UNKNOWN, f"'{trial.name}' is over"
             )
-        found = self._evaluate(
+        finding = self._evaluate(
             expectation.that, "during", opens, trial.start, counted=trial.start, occurrence=trial.name
         )
         left = None if trial.end is None else trial.end - now
-        return ExpectationStatus(name, "during", trial.name, "open", found.answer, found.reason, left_s=left)
+        return ExpectationStatus(
+            name, "during", trial.name, "open", finding.answer, finding.reason, left_s=left
+        )
 
     def _after(
         self, expectation: Expectation, trial: str, opens: float, begun: float, now: float
@@ -423,7 +427,7 @@ class LiveJudge:
         if recovery.has_recovered:
             state = "held"
         start, last = recovery.hold.start, recovery.last
-        held, left = 0.0 if start is None else now - start, max(0.0, recovery.closes - now)
+        held_s, left = 0.0 if start is None else now - start, max(0.0, recovery.closes - now)
         return ExpectationStatus(
-            expectation.name, "after", trial, state, last.answer, last.reason, held, left
+            expectation.name, "after", trial, state, last.answer, last.reason, held_s, left
         )

@@ -33,14 +33,14 @@ class LiveRecovery:
         """Return whether a sample taken at ``t`` can change the result."""
         return self.opens <= t <= self._watched_until or self.hold.is_open or self.is_undecided(t)
 
-    def feed(self, t: float, found: Finding, sample_s: float, excused_from: float = inf) -> None:
+    def feed(self, t: float, finding: Finding, sample_s: float, excused_from: float = inf) -> None:
         """Process the condition's result. From ``excused_from`` on, another fault excuses a relapse."""
-        self.last, self.hold.sample_s, self.hold.excused_from = found, sample_s, excused_from
-        is_gap = found.answer is Answer.UNKNOWN and not found.neutral
+        self.last, self.hold.sample_s, self.hold.excused_from = finding, sample_s, excused_from
+        is_gap = finding.answer is Answer.UNKNOWN and not finding.neutral
         if not is_gap:
             self._known_at = t
         if not is_gap or exceeds_resolution(t - self._known_at, sample_s):
-            self.hold.feed(t, found)
+            self.hold.feed(t, finding)
 
     @property
     def has_recovered(self) -> bool:

@@ -43,23 +43,26 @@ class OtherFaults:
 
 
 def other_faults(
-    occurrences: Iterable[Occurrence], own: Collection[str], opens: float, despite: Collection[str] = ()
+    occurrences: Iterable[Occurrence],
+    own_faults: Collection[str],
+    opens: float,
+    despite: Collection[str] = (),
 ) -> OtherFaults:
-    """Classify the occurrences for a window that follows those named in ``own``.
+    """Classify the occurrences for a window that follows those named in ``own_faults``.
 
     Only a fault that begins after their end, or one named in ``despite``, excuses a relapse.
     """
     every = list(occurrences)
-    judged = [one for one in every if one.name in own]
+    judged = [one for one in every if one.name in own_faults]
     ended = min(opens, max((one.end for one in judged if one.end is not None), default=opens)) - EDGE_S
-    others = [one for one in every if one.name not in own and _last_effect(one) >= ended]
+    others = [one for one in every if one.name not in own_faults and _last_effect(one) >= ended]
     excuses = [(at, one.name) for one in others if (at := _excuses_from(one, ended, despite)) < inf]
     excused_from, excusing = min(excuses, default=(inf, ""))
     return OtherFaults(
         bool(others),
         excusing,
         excused_from - EDGE_S,
-        tuple(found for one in others for found in _disturbances(one, ended)),
+        tuple(disturbance for one in others for disturbance in _disturbances(one, ended)),
         frozenset(_stopped(judged, others, opens)),
     )
 

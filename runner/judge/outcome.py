@@ -192,11 +192,13 @@ def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
     done = sum(f.kind == "activity" for f in faults)
     proved = [f for f in faults if f.kind not in ("activity", "request")]
     unseen = [f for f in proved if f.healed is None and f.ended_by != "plan"]
-    if gone := len(proved) - len(unseen):
-        parts.append(f"{gone} faults verified and healed" if gone > 1 else "the fault verified and healed")
+    if verified := len(proved) - len(unseen):
+        parts.append(
+            f"{verified} faults verified and healed" if verified > 1 else "the fault verified and healed"
+        )
     if unseen:
-        which = ", ".join(f"'{f.name}'" for f in unseen[:3]) + (" and others" if len(unseen) > 3 else "")
-        parts.append(f"{which} verified until the end of the run (heal not checked)")
+        listing = ", ".join(f"'{f.name}'" for f in unseen[:3]) + (" and others" if len(unseen) > 3 else "")
+        parts.append(f"{listing} verified until the end of the run (heal not checked)")
     if done:
         parts.append(f"{done} activities completed" if done > 1 else "the activity completed")
     if sent := sum(f.kind == "request" for f in faults):

@@ -40,12 +40,12 @@ class PeerComparisons:
 
     def results(self) -> dict[str, PeerComparison]:
         """Return, for each kind of peer list that nodes reported, how it compares with their connections."""
-        memory, found = self._history.memory, {}
+        memory, results = self._history.memory, {}
         for name, graph in self._graphs.items():
             exempt = memory.layers.exempt(list_fact(name))
             members = tuple(node for node in self._history.roster.members if node not in exempt)
-            found[name] = graph.result(members, memory.visibility.poll_interval_s(list_fact(name)))
-        return found
+            results[name] = graph.result(members, memory.visibility.poll_interval_s(list_fact(name)))
+        return results
 
 
 class _Comparison:
@@ -69,8 +69,8 @@ class _Comparison:
         for node, listed in lists.items():
             before, live = self._live.get(node, frozenset()), (listed & near[node]) - stopped
             # A peer that is gone from both graphs at once was lost only if a fault explains it.
-            gone = {peer for peer in before - listed if peer in stopped or _is_cut(now, node, peer)}
-            for peer in sorted(((listed - live) | gone) - self._open[node].keys()):
+            unreachable = {peer for peer in before - listed if peer in stopped or _is_cut(now, node, peer)}
+            for peer in sorted(((listed - live) | unreachable) - self._open[node].keys()):
                 stale = StalePeer(
                     node=node,
                     peer=peer,

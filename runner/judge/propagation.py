@@ -81,14 +81,14 @@ def _stats(spread: Spread) -> Propagation:
     for message, phase, receivers in spread.messages:
         phases[phase].append(_delays(message, receivers))
     sightings = [one for message, _, _ in spread.messages for one in message.sightings.values()]
-    found: Propagation = {
+    stats: Propagation = {
         "phases": {phase: _phase(delays) for phase, delays in phases.items() if delays},
         "resolution_s": max(MIN_RESOLUTION_S, median_high([one.error_s for one in sightings] or [0.0])),
         "incomplete_logs": spread.incomplete_logs,
     }
     if stamped := sum(one.stamp is not None for one in sightings):
-        found["timestamped"] = stamped / len(sightings)
-    return found
+        stats["timestamped"] = stamped / len(sightings)
+    return stats
 
 
 def _delays(message: Message, nodes: Sequence[str]) -> list[float]:

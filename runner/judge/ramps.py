@@ -12,11 +12,11 @@ from runner.predicates.visibility import Span
 from runner.scenario.model import Is, Named, That
 
 
-def covers_ramps(that: That, occurrence: Occurrence, bystanders: Set[str], *, rolls: bool) -> bool:
+def covers_ramps(expression: That, occurrence: Occurrence, bystanders: Set[str], *, rolls: bool) -> bool:
     """Return whether the fault rolls or stops nodes, and no sampled condition may require its full effect."""
     if not (rolls or _stops_nodes(occurrence)):
         return False
-    sampled = (part for part in conjuncts(that) if not is_cumulative(part))
+    sampled = (part for part in conjuncts(expression) if not is_cumulative(part))
     return not any(_may_require_effect(part, occurrence, bystanders) for part in sampled)
 
 
@@ -24,19 +24,25 @@ def _stops_nodes(occurrence: Occurrence) -> bool:
     return not STOPPING_CLAIMS.isdisjoint(occurrence.claims)
 
 
-def _may_require_effect(that: That, occurrence: Occurrence, bystanders: Set[str]) -> bool:
-    if isinstance(that, Named):
-        return that.predicate.describes_fault
-    if not isinstance(that, Is) or that.bound.negated or that.bound.fact in (*GRAPH_FACTS, "degree"):
+def _may_require_effect(expression: That, occurrence: Occurrence, bystanders: Set[str]) -> bool:
+    if isinstance(expression, Named):
+        return expression.predicate.describes_fault
+    if (
+        not isinstance(expression, Is)
+        or expression.bound.negated
+        or expression.bound.fact in (*GRAPH_FACTS, "degree")
+    ):
         return True
     # A stopped node is exempt, but a bound on other targets may describe the fault, as in 'version == v2'.
-    spares_targets = occurrence.step in (that.but or ()) or (that.of and bystanders >= set(that.of))
+    spares_targets = occurrence.step in (expression.but or ()) or (
+        expression.of and bystanders >= set(expression.of)
+    )
     return not (spares_targets or _stops_nodes(occurrence))
 
 
-def ramp_caveats(occurrence: Occurrence, whole: Span, common: Span) -> tuple[str, ...]:
+def ramp_caveats(occurrence: Occurrence, span: Span, common: Span) -> tuple[str, ...]:
     """Describe a window that covers only the period ``common``, in which all parts are active."""
-    skipped_s = (whole[1] - whole[0]) - (common[1] - common[0])
+    skipped_s = (span[1] - span[0]) - (common[1] - common[0])
     text = (
         f"some conditions were checked only while all of '{occurrence.name}' was active, "
         f"not in the {skipped_s:.1f} s of its onset and heal"

@@ -71,11 +71,11 @@ def flow_s(proof: Proof | None, opens: float) -> float | None:
 
 def stages_of(windows: Mapping[str, Window]) -> dict[str, float | None]:
     """Return the seconds from a fault's end to the start of each stage's last unbroken period."""
-    out: dict[str, float | None] = {}
+    stages: dict[str, float | None] = {}
     for stage, window in windows.items():
         hold = window.hold
-        out[stage] = hold.start - window.frame.opens if hold.complete and hold.start is not None else None
-    return out
+        stages[stage] = hold.start - window.frame.opens if hold.complete and hold.start is not None else None
+    return stages
 
 
 def node_verdicts(window: Window, result: Resolution) -> dict[str, NodeVerdict]:
@@ -116,11 +116,11 @@ def _recovery(window: Window, node: str, marks: NodeResults, result: Resolution)
     return NodeVerdict("unknown", marks.last.get(Answer.UNKNOWN, marks.reason))
 
 
-def _answer_of(found: Finding, node: str) -> Answer:
+def _answer_of(finding: Finding, node: str) -> Answer:
     """Return a node's part in a violation; all nodes share one that lists none."""
-    if found.answer is not Answer.VIOLATED or not found.nodes:
-        return found.answer
-    return found.nodes[node][0] if node in found.nodes else Answer.UNKNOWN
+    if finding.answer is not Answer.VIOLATED or not finding.nodes:
+        return finding.answer
+    return finding.nodes[node][0] if node in finding.nodes else Answer.UNKNOWN
 
 
 def _known_periods(marks: NodeResults, sample_s: float) -> list[tuple[float, float, Answer]]:

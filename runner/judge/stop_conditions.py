@@ -32,13 +32,13 @@ class WatchedCondition:
 
     def feed(self, view: View) -> None:
         """Evaluate the stop condition on one sample of the network."""
-        found = evaluate(self.that, view)
-        self.held = found.answer is Answer.HELD
-        if found.answer is not Answer.UNKNOWN:
+        finding = evaluate(self.that, view)
+        self.held = finding.answer is Answer.HELD
+        if finding.answer is not Answer.UNKNOWN:
             self.known += 1
-        elif not found.neutral or found.early:
+        elif not finding.neutral or finding.early:
             self.unknown += 1
-            self.last = found
+            self.last = finding
 
     @property
     def why_unknown(self) -> str:

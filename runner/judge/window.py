@@ -129,9 +129,11 @@ class Window:
         self._member_holds = [(track, frame.new_hold()) for track in listed]
         """A member of a list is followed for as long as it would be by itself."""
 
-    def _track(self, that: That) -> Track:
-        since = self.frame.claimed[0] if self.frame.claimed and counts_events(that) else None
-        return Track(that, self.phase in ("during", "always") and is_cumulative(that), since=since)
+    def _track(self, expression: That) -> Track:
+        since = self.frame.claimed[0] if self.frame.claimed and counts_events(expression) else None
+        return Track(
+            expression, self.phase in ("during", "always") and is_cumulative(expression), since=since
+        )
 
     def tracks(self) -> list[Track]:
         """Return the result series of all conditions that must hold, with their conjunction first."""
@@ -183,8 +185,14 @@ class Window:
         elif self._awaits_late_recovery(t):
             _feed_known(self.late_hold, t, evaluate(self.expectation.that, view))
         for track, hold in self._member_holds:
-            if found := track.last if is_open else track.evaluate(view) if self._outlasts(hold, t) else None:
-                _feed_known(hold, t, found)
+            if (
+                finding := track.last
+                if is_open
+                else track.evaluate(view)
+                if self._outlasts(hold, t)
+                else None
+            ):
+                _feed_known(hold, t, finding)
 
     def _feed_tracks(self, view: View) -> None:
         t = view.now.t
@@ -204,21 +212,21 @@ class Window:
             # While a 'where' is undecided, it is not known which nodes the result is about.
             undecided = () if any(track.has_where for track in self._sampled) else view.running()
             parts = [_per_node(part, view, undecided) for part in parts]
-        found = conjunction(parts)
+        finding = conjunction(parts)
         if len(self._sampled) > 1:
-            rules.append(self.joint.marks, t, found)
+            rules.append(self.joint.marks, t, finding)
         if self.phase == "after":
-            _feed_known(self.hold, t, found)
-            _feed_known(self.late_hold, t, found)
+            _feed_known(self.hold, t, finding)
+            _feed_known(self.late_hold, t, finding)
         if recovery and self.frame.others.overlap:
-            self._follow_failing_nodes(view, found)
+            self._follow_failing_nodes(view, finding)
         if recovery and self.failing_at_deadline is None and t > self.frame.limit + EPSILON:
             failing = (item for item in self.nodes.items() if item[1].answer is Answer.VIOLATED)
             self.failing_at_deadline = {node: results.reason for node, results in failing}
-        self._record_nodes(t, found)
+        self._record_nodes(t, finding)
 
-    def _follow_failing_nodes(self, view: View, found: Finding) -> None:
-        for node, (answer, _) in found.nodes.items():
+    def _follow_failing_nodes(self, view: View, finding: Finding) -> None:
+        for node, (answer, _) in finding.nodes.items():
             if answer is Answer.HELD:
                 self._failing.discard(node)
                 self.stopped_unrecovered.pop(node, None)
@@ -255,25 +263,25 @@ class Window:
             elif track.last and (
                 track.last.early or (self.phase == "during" and track.last.answer is Answer.HELD)
             ):
-                found = evaluate(track.that, view)
-                if found.answer is not Answer.UNKNOWN and track.marks[-1].t == view.now.t:
-                    track.marks[-1] = SampleResult(view.now.t, found)
-                    self._record_nodes(view.now.t, found)
-                elif found.early and track.last.answer is Answer.HELD:
-                    track.withdrawn = found
+                finding = evaluate(track.that, view)
+                if finding.answer is not Answer.UNKNOWN and track.marks[-1].t == view.now.t:
+                    track.marks[-1] = SampleResult(view.now.t, finding)
+                    self._record_nodes(view.now.t, finding)
+                elif finding.early and track.last.answer is Answer.HELD:
+                    track.withdrawn = finding
         if len(self._sampled) > 1 and self.joint.marks and self.joint.marks[-1].finding.early:
-            found = conjunction(applicable([track.marks[-1].finding for track in self._sampled]))
-            self.joint.marks[-1] = SampleResult(self.joint.marks[-1].t, found)
+            finding = conjunction(applicable([track.marks[-1].finding for track in self._sampled]))
+            self.joint.marks[-1] = SampleResult(self.joint.marks[-1].t, finding)
 
     def _count_last_events(self, track: Track, view: View) -> None:
         """Record a forbidden event that came after the last sample, but before the window closed."""
         if track.last is None or track.last.answer is not Answer.VIOLATED:
             until = min(view.until, self.frame.closes)
-            found = evaluate(track.that, replace(view, since=track.since or view.since, until=until))
-            if found.answer is Answer.VIOLATED and found.silent_since is None:
-                track.last = found
-                rules.append(track.marks, max(until, view.now.t), found)
-                self._record_nodes(until, found)
+            finding = evaluate(track.that, replace(view, since=track.since or view.since, until=until))
+            if finding.answer is Answer.VIOLATED and finding.silent_since is None:
+                track.last = finding
+                rules.append(track.marks, max(until, view.now.t), finding)
+                self._record_nodes(until, finding)
 
     def _note_unseen_nodes(self, view: View) -> None:
         """Record the nodes that had to recover, but that another fault kept from ever complying."""
@@ -282,16 +290,16 @@ class Window:
             if node not in self.nodes or Answer.HELD not in self.nodes[node].first:
                 self.stopped_unrecovered.setdefault(node, -inf)
 
-    def _record_nodes(self, t: float, found: Finding) -> None:
-        for node, (answer, reason) in () if self._timing_only else found.nodes.items():
+    def _record_nodes(self, t: float, finding: Finding) -> None:
+        for node, (answer, reason) in () if self._timing_only else finding.nodes.items():
             marks = self.nodes.get(node)
             if marks is None:
                 marks = self.nodes[node] = NodeResults()
-            marks.feed(t, answer, reason, found.measured_from)
+            marks.feed(t, answer, reason, finding.measured_from)
 
     def unchecked_nodes(self) -> list[str]:
         """Return the nodes with only unknown results. A cumulative member cannot vouch for sampled ones."""
-        unchecked = (node for node, own in self.nodes.items() if own.first.keys() == {Answer.UNKNOWN})
+        unchecked = (node for node, track in self.nodes.items() if track.first.keys() == {Answer.UNKNOWN})
         return list(dict.fromkeys([*self._never_sampled, *unchecked]))
 
     def incomplete(self) -> Resolution:
@@ -307,18 +315,18 @@ class Window:
         return unknown(f"nothing was observed from {last - self.frame.zero:.1f} s on", remedy)
 
 
-def _feed_known(hold: Hold, t: float, found: Finding) -> None:
+def _feed_known(hold: Hold, t: float, finding: Finding) -> None:
     """Feed a result unless it is a gap, which only the whole window can tell from a brief one."""
-    if found.answer is not Answer.UNKNOWN or found.neutral:
-        hold.feed(t, found)
+    if finding.answer is not Answer.UNKNOWN or finding.neutral:
+        hold.feed(t, finding)
 
 
-def _per_node(found: Finding, view: View, undecided: tuple[str, ...]) -> Finding:
+def _per_node(finding: Finding, view: View, undecided: tuple[str, ...]) -> Finding:
     """Give every target the result of a collective condition, such as "exactly one leader".
 
     An unknown result that names no node goes to the nodes in ``undecided``.
     """
-    if found.per_node or found.overall or (found.neutral and not found.early):
-        return found
-    nodes = found.nodes or (undecided if found.answer is Answer.UNKNOWN else view.running())
-    return found._replace(nodes=dict.fromkeys(nodes, (found.answer, found.reason)))
+    if finding.per_node or finding.overall or (finding.neutral and not finding.early):
+        return finding
+    nodes = finding.nodes or (undecided if finding.answer is Answer.UNKNOWN else view.running())
+    return finding._replace(nodes=dict.fromkeys(nodes, (finding.answer, finding.reason)))

@@ -118,15 +118,15 @@ def _check_frames(
     from_call = _counts_from_call(index.check_origins.get(expectation.name), within_s)
     heals = (ended(index, proofs[name]) for name in earlier if name in proofs)
     since = called_at if from_call else max((t for t in heals if t is not None), default=-inf)
-    for whole in _frames(replace(expectation, within=None), index, proofs, units, rolling):
-        if whole.why_unknown:
-            yield whole
+    for frame in _frames(replace(expectation, within=None), index, proofs, units, rolling):
+        if frame.why_unknown:
+            yield frame
         elif expectation.phase == "after":
-            origin = CALL if from_call else f"the end of {whole.trial}"
-            yield deadline(whole.trial, whole.begun, max(since, whole.opens), origin)
+            origin = CALL if from_call else f"the end of {frame.trial}"
+            yield deadline(frame.trial, frame.begun, max(since, frame.opens), origin)
         else:
-            start = max(since, whole.onsets[0])
-            yield _clipped(whole, start + within_s, max(called_at, start) + within_s + hold_s)
+            start = max(since, frame.onsets[0])
+            yield _clipped(frame, start + within_s, max(called_at, start) + within_s + hold_s)
 
 
 def _counts_from_call(origin: str | None, within_s: float) -> bool:
@@ -149,15 +149,15 @@ def _deadline(
     return Frame(fault_name, opens, times.limit, times.closes, times.hold_s, begun, spans)
 
 
-def _clipped(whole: Frame, opens: float, closes: float) -> Frame:
+def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
     """Return the part of a ``during`` window between two times."""
-    spans = tuple((max(a, opens), min(b, closes)) for a, b in whole.spans if a < closes and b > opens)
+    spans = tuple((max(a, opens), min(b, closes)) for a, b in frame.spans if a < closes and b > opens)
     if not spans:
-        return replace(_ended_too_soon(whole.trial), closes=closes)
+        return replace(_ended_too_soon(frame.trial), closes=closes)
     start = spans[0][0]
-    is_from_onset = whole.claimed is not None and opens <= whole.onsets[0]
-    claimed = (whole.claimed[0], spans[-1][1]) if whole.claimed and is_from_onset else None
-    return replace(whole, opens=start, limit=start, closes=closes, spans=spans, origin=CALL, claimed=claimed)
+    is_from_onset = frame.claimed is not None and opens <= frame.onsets[0]
+    claimed = (frame.claimed[0], spans[-1][1]) if frame.claimed and is_from_onset else None
+    return replace(frame, opens=start, limit=start, closes=closes, spans=spans, origin=CALL, claimed=claimed)
 
 
 def _ended_too_soon(trial: str) -> Frame:
@@ -206,16 +206,18 @@ def ended(account: JournalIndex, proof: Proof) -> float | None:
         return None  # The activity's end was not reported.
     change = account.line.near(proof.trial.end)
     at = change.done if change else proof.trial.end
-    over = [i for i in proof.intervals if i.end is not None and i.end <= proof.trial.end]
-    last = max((i.end for i in over if i.end is not None), default=proof.trial.end)
+    finished = [i for i in proof.intervals if i.end is not None and i.end <= proof.trial.end]
+    last = max((i.end for i in finished if i.end is not None), default=proof.trial.end)
     claims = proof.trial.claims & {"activity", "down", "paused", "restarted", "started", "version"}
-    again = [m.healed_at for i in over if i.end == last for claim, m in i.measured if claim in claims]
+    healed_times = [
+        m.healed_at for i in finished if i.end == last for claim, m in i.measured if claim in claims
+    ]
     hit = proof.trial.targets
     if hit and not any(account.line.status(last + TOLERANCE_S, n) == "running" for n in hit):
-        again = []  # Do not wait for nodes that other faults keep down or paused.
+        healed_times = []  # Do not wait for nodes that other faults keep down or paused.
     # A lasting change ends once it is applied everywhere. Nodes that have left are not awaited.
-    stays = [i.effective for i in proof.intervals if i not in over and "version" in claims]
-    return max([at, *(t for t in (*again, *stays) if t is not None)])
+    stays = [i.effective for i in proof.intervals if i not in finished and "version" in claims]
+    return max([at, *(t for t in (*healed_times, *stays) if t is not None)])
 
 
 def _after(
@@ -234,8 +236,8 @@ def _after(
         return _none(fault_name, f"the run was over before '{unfinished}' had ended")
     begun = min(p.trial.start for p in temporary)
     frame = _deadline(expectation, index, fault_name, begun, max(e for e in ends if e is not None), units)
-    own = {p.trial.name for p in temporary}
-    others = other_faults(index.trials.values(), own, frame.opens, expectation.despite)
+    own_faults = {p.trial.name for p in temporary}
+    others = other_faults(index.trials.values(), own_faults, frame.opens, expectation.despite)
     return replace(frame.among(others), claimed=(_healed_at(index, temporary, frame.opens), frame.closes))
 
 
@@ -254,7 +256,7 @@ def _during(
     if not proof.intervals:
         return _none(occurrence.name, f"the run was over before '{occurrence.name}' began")
     active = _active_periods(index, proof)
-    whole = min(start for start, _ in active), max(end for _, end in active)
+    span = min(start for start, _ in active), max(end for _, end in active)
     common = max(start for start, _ in active), min(end for _, end in active)
     caveats: tuple[str, ...] = ()
     if not occurrence.flaps and len(active) > 1:
@@ -262,8 +264,8 @@ def _during(
         skips_ramps = common[0] < common[1] and not covers_ramps(
             expectation.that, occurrence, bystanders, rolls=rolls
         )
-        active = [common if skips_ramps else whole]
-        caveats = ramp_caveats(occurrence, whole, common) if skips_ramps else ()
+        active = [common if skips_ramps else span]
+        caveats = ramp_caveats(occurrence, span, common) if skips_ramps else ()
     spans, onsets = [], []
     for start, end in active:
         a, b = window_times(expectation, units, start, end).opens, end
@@ -277,11 +279,11 @@ def _during(
     opens, closes = spans[0][0], spans[-1][1]
     first = window_times(expectation, units, onsets[0], None).opens
     if first == onsets[0]:  # Without a grace period, events count from the command.
-        first = min(whole[0], *(i.commanded or i.start for i in proof.intervals))
+        first = min(span[0], *(i.commanded or i.start for i in proof.intervals))
     frame = Frame(
         occurrence.name, opens, opens, closes, 0.0, occurrence.start, tuple(spans), onsets=tuple(onsets)
     )
-    return replace(frame, claimed=(first, max(closes, whole[1] - EVENT_DATING_S)), caveats=caveats)
+    return replace(frame, claimed=(first, max(closes, span[1] - EVENT_DATING_S)), caveats=caveats)
 
 
 def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:

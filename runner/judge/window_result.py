@@ -24,39 +24,43 @@ def resolve(window: Window) -> Resolution:
     results = [resolve_track(window, track) for track in window.tracks()]
     members = results[-len(window.members) :]
     errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.members if track.error]
-    found = worst([*errors, *results])
-    if window.phase == "before" and found.answer is Answer.VIOLATED:
+    resolution = worst([*errors, *results])
+    if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
-        return unknown(f"no steady state: {found.reason}", "fix the network, or relax 'before: faults'")
-    if window.phase != "after" and found.answer is not Answer.UNKNOWN:
+        return unknown(f"no steady state: {resolution.reason}", "fix the network, or relax 'before: faults'")
+    if window.phase != "after" and resolution.answer is not Answer.UNKNOWN:
         reasons = dict.fromkeys(
-            part.reason for part in members if part.answer is found.answer and part.reason
+            part.reason for part in members if part.answer is resolution.answer and part.reason
         )
-        found = found._replace(reason="; ".join(reasons) or found.reason)
+        resolution = resolution._replace(reason="; ".join(reasons) or resolution.reason)
     sampled = [samples(window.joint.marks)] if window.joint.marks else []
     noted = results if window.phase == "after" else members
     caveats = [*(text for part in noted for text in part.caveats), *(frame.caveats if sampled else ())]
     unchecked = window.unchecked_nodes()
-    if unchecked and found.answer is Answer.HELD:
+    if unchecked and resolution.answer is Answer.HELD:
         text = f"no result in this window for {names(unchecked)}"
         if not window.expectation.missing and _starts_with_gap(window):
             return unknown(text, "check that these nodes report the facts, or lengthen the window")
         caveats.append(text)
-    if window.phase == "always" and found.answer is Answer.HELD and (starting := _still_starting(window)):
+    if (
+        window.phase == "always"
+        and resolution.answer is Answer.HELD
+        and (starting := _still_starting(window))
+    ):
         caveats.append(f"the run ended during the start-up grace of {names(starting)}")
-    if window.restarted_late and found.answer is Answer.HELD:
+    if window.restarted_late and resolution.answer is Answer.HELD:
         caveats.append(
             f"the run ended too soon after the restart of {names(window.restarted_late)} to show a halt"
         )
-    if window.slow_starts and found.answer is Answer.HELD:
+    if window.slow_starts and resolution.answer is Answer.HELD:
         caveats.append(
             f"'ready.within' excused missing responses of {names(list(window.slow_starts))} for up to "
             f"{max(window.slow_starts.values()):.0f} s after a start"
         )
-    return found._replace(
+    return resolution._replace(
         coverage=tuple(dict.fromkeys([*(item for part in members for item in part.coverage), *sampled])),
         caveats=tuple(dict.fromkeys(caveats)),
-        causes=causes_of(window, members) if found.answer is Answer.VIOLATED else (),
+        causes=causes_of(window, members) if resolution.answer is Answer.VIOLATED else (),
     )
 
 

@@ -68,8 +68,8 @@ def confirmed_losses(load: WorkloadHistory) -> tuple[MissingWrites, bool]:
     controls = load.controls["find"]
     if not controls.finds_written:  # a lookup that never works proves no loss
         return MissingWrites(), False
-    gone = missing(load)
-    return gone, all(controls.rejects_unsent.values()) and load.sought is not None and not gone.unread
+    losses = missing(load)
+    return losses, all(controls.rejects_unsent.values()) and load.sought is not None and not losses.unread
 
 
 def _outage(
@@ -87,7 +87,7 @@ def _outage(
     if joined is not None:
         warm_up = max(warm_up, ceil((min(joined, load.stopped) - load.at) / SLOT_S))
     silent = re.compile(rb"\0+").finditer(served.to_bytes(slots, "little"), warm_up)
-    start, end = max((found.span() for found in silent), key=lambda span: span[1] - span[0], default=(0, 0))
+    start, end = max((outage.span() for outage in silent), key=lambda span: span[1] - span[0], default=(0, 0))
     if (end - start) * SLOT_S < max(SHORTEST_S, GAPS * load.every / len(streams)):
         return None
     return ClientOutage(load.at + start * SLOT_S - zero, load.at + end * SLOT_S - zero, ongoing=end == slots)

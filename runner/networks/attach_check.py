@@ -53,7 +53,7 @@ def _attach_to_temporary_process(driver_class: Callable[..., _DriverWithState]) 
 
 def _describe_capabilities(can: Mapping[str, Any]) -> str:
     able = sorted(name for name, value in can.items() if value is True)
-    lacking = sorted(name for name, value in can.items() if value is False)
+    missing = sorted(name for name, value in can.items() if value is False)
     return f"available: {', '.join(able) or 'none'}" + (
-        f"; unavailable: {', '.join(lacking)}" if lacking else ""
+        f"; unavailable: {', '.join(missing)}" if missing else ""
     )

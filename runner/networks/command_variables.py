@@ -31,7 +31,7 @@ def node_variables(
 
     The key ``GROUP.`` holds the name of the node's partner in that group.
     """
-    own = {
+    variables = {
         "name": node.name,
         "address": node.address,
         "index": str(node.index),
@@ -42,8 +42,8 @@ def node_variables(
         "run": run,
     }
     if node.participant:
-        own |= {"participant": node.participant, **{f"{g}.": name for g, name in node.partners.items()}}
-    return {**own, **{f"port_{k}": str(v) for k, v in ports.items()}, **saved}
+        variables |= {"participant": node.participant, **{f"{g}.": name for g, name in node.partners.items()}}
+    return {**variables, **{f"port_{k}": str(v) for k, v in ports.items()}, **saved}
 
 
 def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mapping[str, str]]) -> str:
@@ -129,11 +129,13 @@ def listed_nodes(
     }
     if "participant" in fields:
         fields["participant"] = tuple(map(participant_name, fields["participant"]))
-    own = one.model_copy(update=fields)
+    selector = one.model_copy(update=fields)
     try:
-        return choose(own)
+        return choose(selector)
     except ChoiceError:
-        if own.but and set(choose(own.model_copy(update={"but": None}))) <= set(choose(Targets(of=own.but))):
+        if selector.but and set(choose(selector.model_copy(update={"but": None}))) <= set(
+            choose(Targets(of=selector.but))
+        ):
             return ()
         raise
 

@@ -38,12 +38,12 @@ PORT_LABEL = "seatrial.port."
 def with_node_ports(group: Group, name: str) -> Group:
     """Return the group with the discovered ports of one member added. Its own ports take precedence."""
     labels = group.labels[group.members.index(name)] if group.labels else {}
-    found = {
+    ports = {
         key.removeprefix(PORT_LABEL): int(value)
         for key, value in labels.items()
         if key.startswith(PORT_LABEL) and re.fullmatch(r"[1-9][0-9]{0,4}", value) and int(value) < 2**16
     }
-    return replace(group, ports={**found, **group.ports}) if found else group
+    return replace(group, ports={**ports, **group.ports}) if ports else group
 
 
 def discovered_node(
@@ -89,12 +89,12 @@ def natural_sort_key(node: NodeInfo) -> tuple[tuple[str, int], ...]:
 
 
 def _metadata_value(
-    group: Group, name: str, what: str, source: Mapping[str, str], marks: Mapping[str, Mapping[str, str]]
+    group: Group, name: str, label: str, source: Mapping[str, str], marks: Mapping[str, Mapping[str, str]]
 ) -> str:
     """Return the label or annotation named by ``source``; empty without one. Raises Missing."""
     for kind, key in source.items():
         if key not in marks[kind]:
-            text = f"{name} has no {kind} '{key}' to read its {what} from"
-            raise Missing(text, group=group.name, key=what)
+            text = f"{name} has no {kind} '{key}' to read its {label} from"
+            raise Missing(text, group=group.name, key=label)
         return marks[kind][key]
     return ""

@@ -61,8 +61,8 @@ DRIVERS = Registry("driver", _BUILTIN, _plugin_entry)
 
 def driver_keys(name: str) -> type[DriverKeys]:
     """Return the class that defines a driver's ``network`` keys and static properties."""
-    found: type[DriverKeys] = _import_object(_entry(name).keys)
-    return found
+    cls: type[DriverKeys] = _import_object(_entry(name).keys)
+    return cls
 
 
 def group_of(name: str) -> type[DiscoveredGroup] | None:
@@ -90,8 +90,8 @@ def survey(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...
         from runner.networks.deploy.backend import predict_nodes
 
         return predict_nodes(network, folder=folder)
-    found: Mapping[str, tuple[NodeInfo, ...]] = _class_of(network.driver).survey(network, folder=folder)
-    return found
+    nodes: Mapping[str, tuple[NodeInfo, ...]] = _class_of(network.driver).survey(network, folder=folder)
+    return nodes
 
 
 def foretell(network: Network) -> Sequence[str]:
@@ -155,8 +155,8 @@ def _entry(name: str) -> DriverEntry:
 
 
 def _class_of(name: str) -> type[Any]:
-    found: type[Any] = _import_object(_entry(name).made_by)
-    return found
+    cls: type[Any] = _import_object(_entry(name).made_by)
+    return cls
 
 
 def _import_object(where: str) -> Any:

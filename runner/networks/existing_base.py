@@ -92,8 +92,8 @@ class FoundDriver(abc.ABC):
     def _find(self, node: NodeInfo) -> Mapping[str, str]:
         """Return the ``{method: value}`` by which the agent locates a node. Raises UnknownVariable."""
 
-    def _programs(self, found: Mapping[str, Any]) -> Iterable[fingerprints.NodeProgram]:
-        """Return the programs or images of the nodes; ``found`` is where each node is."""
+    def _programs(self, reply: Mapping[str, Any]) -> Iterable[fingerprints.NodeProgram]:
+        """Return the programs or images of the nodes; ``reply`` is where each node is."""
         return ()
 
     # -- the contract
@@ -212,24 +212,24 @@ class FoundDriver(abc.ABC):
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Describe a node for the agent's ``attach`` request."""
         group = group_of(self.network, node.name)
-        out: dict[str, Any] = {"name": node.name, "ports": dict(group.ports)}
-        out |= {"absent": True} if group.waits else {"find": dict(self._find(node))}
+        description: dict[str, Any] = {"name": node.name, "ports": dict(group.ports)}
+        description |= {"absent": True} if group.waits else {"find": dict(self._find(node))}
         if self.network.replaces_nodes:
-            out |= {
+            description |= {
                 "replaceable": True,
                 "version": group.version,
                 "versions": {v: {} for v in group.versions},
             }
         if group.addresses:
-            out["addresses"] = [self._put(a, node.name) for a in group.addresses]
+            description["addresses"] = [self._put(a, node.name) for a in group.addresses]
         if group.run:
-            out["run"] = [self._put(word, node.name) for word in group.run]
-            out["env"] = {k: self._put(v, node.name) for k, v in group.env.items()}
-            out["cwd"] = str(self._base.resolve())
+            description["run"] = [self._put(word, node.name) for word in group.run]
+            description["env"] = {k: self._put(v, node.name) for k, v in group.env.items()}
+            description["cwd"] = str(self._base.resolve())
         for key, path in (("data", self.data_of(node.name)), ("log", self.log_of(node.name))):
             if path is not None:
-                out[key] = str(path)
-        return out
+                description[key] = str(path)
+        return description
 
     def _path(self, text: str, name: str) -> Path:
         return (self._base / self._put(text, name)).resolve()
@@ -263,8 +263,8 @@ class FoundDriver(abc.ABC):
     def _attach(self, nodes: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
         """Have the agents find the nodes. Raises NetworkError."""
         try:
-            found: Mapping[str, Any] = self.link.request("attach", nodes=nodes, within_s=60)["nodes"]
-            return found
+            reply: Mapping[str, Any] = self.link.request("attach", nodes=nodes, within_s=60)["nodes"]
+            return reply
         except LinkError as error:
             if error.kind in ("missing", "refused"):  # the description is at fault
                 raise Missing(str(error).removeprefix("attach: ")) from None

@@ -246,14 +246,14 @@ class LocalDriver:
             except command_variables.UnknownVariable:
                 if not early:
                     raise
-        found: dict[str, Mapping[str, str]] = dict(all_nodes)
+        variables: dict[str, Mapping[str, str]] = dict(all_nodes)
         for group in self.network.groups:
             for name in (
                 group.members if any(map(command_variables.differs_by_node, group.lists.values())) else ()
             ):
                 own: Any = command_variables.NodeLists(group, name, all_nodes, self._select)
-                found[name] = ChainMap(own, all_nodes[name])
-        return found
+                variables[name] = ChainMap(own, all_nodes[name])
+        return variables
 
     def _argv(self, node: NodeInfo) -> list[str]:
         group = group_of(self.network, node.name)
@@ -296,9 +296,9 @@ class LocalDriver:
     def _versions(self, node: NodeInfo, group: Group) -> dict[str, dict[str, Any]]:
         """Return the overrides for each alternative version of a node's program."""
         all_nodes = self._variables() if group.versions else {}
-        out: dict[str, dict[str, Any]] = {}
+        versions: dict[str, dict[str, Any]] = {}
         for name, version in group.versions.items():
-            out[name] = {
+            versions[name] = {
                 "run": command_variables.substitute_all(version.run, all_nodes[node.name], all_nodes),
                 "env": {
                     k: command_variables.substitute(v, all_nodes[node.name], all_nodes)
@@ -306,9 +306,9 @@ class LocalDriver:
                 },
             }
             if group.use == "devnet":
-                own = {} if version.bugs is None else {"bugs": list(version.bugs)}
-                out[name]["config"] = {"version": name, **own}
-        return out
+                bugs = {} if version.bugs is None else {"bugs": list(version.bugs)}
+                versions[name]["config"] = {"version": name, **bugs}
+        return versions
 
     def _programs(self) -> Iterator[fingerprints.NodeProgram]:
         """Yield every version of each group's program. Call after set-up, which may build them."""
@@ -328,7 +328,7 @@ class LocalDriver:
     def _files(self, node: NodeInfo, group: Group) -> dict[str, str]:
         """Return the contents of the group's ``files`` with the node's variables expanded."""
         all_nodes = self._variables() if group.files else {}
-        out = {}
+        files = {}
         for name, source in group.files.items():
             path = self._base / command_variables.substitute(source, all_nodes[node.name], all_nodes)
             try:
@@ -337,8 +337,8 @@ class LocalDriver:
                 raise NetworkError(
                     f"{node.name}: 'files' names {path}, which cannot be read: {error.strerror}"
                 ) from None
-            out[name] = command_variables.substitute(text, all_nodes[node.name], all_nodes)
-        return out
+            files[name] = command_variables.substitute(text, all_nodes[node.name], all_nodes)
+        return files
 
     def _devnet_config(self, node: NodeInfo, group: Group) -> dict[str, Any]:
         builtin = [n for n in self.nodes if group_of(self.network, n.name).use == "devnet"]

@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 
 def cache_directory() -> Path:
     """Return the cache of programs built for scenarios; ``SEATRIAL_PROGRAMS`` overrides it."""
-    own = os.environ.get("SEATRIAL_PROGRAMS")
+    configured = os.environ.get("SEATRIAL_PROGRAMS")
     cache = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
-    return Path(own) if own else Path(cache) / "seatrial" / "programs"
+    return Path(configured) if configured else Path(cache) / "seatrial" / "programs"
 
 
 def path() -> str:
@@ -38,8 +38,8 @@ def missing(network: Network, folder: Path) -> list[str]:
     """
     messages, needs = [], network.place.get("needs", {})
     for program, install_hint in needs.items():
-        found = (folder / program).exists() if "/" in program else shutil.which(program, path=path())
-        if not found:
+        exists = (folder / program).exists() if "/" in program else shutil.which(program, path=path())
+        if not exists:
             messages.append(f"'{program}' is not installed; to install it: {install_hint}")
     for program, purpose in _initial_programs(network):
         if program not in needs and shutil.which(program, path=path()) is None:

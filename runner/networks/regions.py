@@ -35,18 +35,18 @@ class RegionSet:
 @functools.cache
 def region_sets() -> Mapping[str, RegionSet]:
     """Return all region sets by name."""
-    found = (_read(path) for path in sorted(FOLDER.glob("*.toml")))
-    return MappingProxyType({one.name: one for one in found})
+    sets = (_read(path) for path in sorted(FOLDER.glob("*.toml")))
+    return MappingProxyType({one.name: one for one in sets})
 
 
 def _read(path: Path) -> RegionSet:
     import tomllib  # slow to import, and most scenarios have no regions
 
     written = tomllib.loads(path.read_text(encoding="utf-8"))
-    places = written["places"]
+    regions = written["places"]
     rtt_ms: dict[tuple[str, str], float] = {}
-    for number, here in enumerate(places):
-        row = zip(list(places)[:number], written["rtt_ms"][here], strict=True)
+    for number, here in enumerate(regions):
+        row = zip(list(regions)[:number], written["rtt_ms"][here], strict=True)
         for other_region, milliseconds in row:
             rtt_ms[here, other_region] = rtt_ms[other_region, here] = milliseconds
-    return RegionSet(path.stem, written["about"], written["source"], places, rtt_ms)
+    return RegionSet(path.stem, written["about"], written["source"], regions, rtt_ms)

@@ -72,9 +72,9 @@ class SetupRunner:
     def snapshot_data(self, report: Report, meanwhile: Meanwhile) -> None:
         """Snapshot the data directories, because rerunning set-up could generate different keys."""
         data, aside = self._run / "data", self._run / SNAPSHOT_DIRECTORY
-        made = [name for name in self._saved if any((data / name).iterdir())]
+        with_data = [name for name in self._saved if any((data / name).iterdir())]
         with ThreadPoolExecutor(1, thread_name_prefix="set-up") as pool:
-            for name in made:
+            for name in with_data:
                 copying = pool.submit(copy, str(data / name), str(aside / name))
                 while not copying.done():
                     meanwhile()

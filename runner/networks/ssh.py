@@ -67,9 +67,9 @@ class SshDriver(AttachDriver):
     @staticmethod
     def installed() -> Capability:
         """Check that an SSH client is installed; see ``drivers.installed``."""
-        found = shutil.which("ssh")
-        remedy = "" if found else "install OpenSSH's client; only 'driver: ssh' needs it"
-        return Capability("ssh", found is not None, False, found or "'ssh' was not found in PATH", remedy)
+        program = shutil.which("ssh")
+        remedy = "" if program else "install OpenSSH's client; only 'driver: ssh' needs it"
+        return Capability("ssh", program is not None, False, program or "'ssh' was not found in PATH", remedy)
 
     @staticmethod
     def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
@@ -155,19 +155,19 @@ class SshDriver(AttachDriver):
 
         A cloud host appears under its public address, and a bridged container also under its host's own.
         """
-        found = super()._attach(nodes)
+        reply = super()._attach(nodes)
         with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS) as pool:
             public = {
                 h.name: pool.submit(login_addresses, h, self.network.place) for h, _ in self._used_hosts()
             }
         self.link.nat_addresses = {
             node.host: [
-                *(() if found[node.name]["shared"] else self.link.interface_addresses(node.host)),
+                *(() if reply[node.name]["shared"] else self.link.interface_addresses(node.host)),
                 *public[node.host].result(),
             ]
             for node in self.nodes
         }
-        return found
+        return reply
 
     def _ways(self) -> Mapping[str, CommandTransport]:
         return {host.name: self._way(host.name, key) for host, key in self._used_hosts()}
@@ -192,7 +192,7 @@ class SshDriver(AttachDriver):
     def _host_of(self, node: NodeInfo) -> str:
         return node.host
 
-    def _programs(self, found: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
+    def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
         return fingerprints.of_agents(self.link.request, {node.name: node.group for node in self.nodes})
 
     def _described(self, node: NodeInfo) -> dict[str, Any]:
@@ -226,12 +226,12 @@ def heal_recorded(
 
 
 def _heal_hosts(
-    hosts: Sequence[tuple[Host, str]], place: Mapping[str, Any], within: Path | None = None
+    hosts: Sequence[tuple[Host, str]], settings: Mapping[str, Any], within: Path | None = None
 ) -> Iterator[tuple[str, state_directories.HealResult]]:
     def heal(host: Host, key: str) -> tuple[str, state_directories.HealResult]:
         state = f"{deployment.STATE}/{key}"
         argv = command(
-            host, place, deployment.bootstrap_command(state_directories.heal_arguments(state, within))
+            host, settings, deployment.bootstrap_command(state_directories.heal_arguments(state, within))
         )
         where = f"{host.name}:{state}"
         return where, state_directories.run_heal_command(argv, Path(where), deployment.bootstrap_payload())

@@ -84,8 +84,8 @@ def to_number(value: Any) -> int | float | None:
         return value[0] if [type(item) for item in value] == [int, str] else len(value)
     if not isinstance(value, str):
         return value if type(value) in (int, float) else None
-    if found := _NUMBER.fullmatch(value):
-        return float(value) if any(found.groups()) else int(value)
+    if match := _NUMBER.fullmatch(value):
+        return float(value) if any(match.groups()) else int(value)
     return int(value, 16) if _HEX.fullmatch(value) else None
 
 
@@ -95,8 +95,8 @@ def _term(text: str) -> Term:
     if "|" in outer or "&" in outer:  # these bind more loosely, so the whole text is JMESPath
         return text
     for pattern in _BY_PRECEDENCE:
-        if found := list(pattern.finditer(outer)):
-            last = found[-1]
+        if matches := list(pattern.finditer(outer)):
+            last = matches[-1]
             return Operation(last[0], _term(text[: last.start()]), _term(text[last.end() :]))
     if re.fullmatch(r"\(_+\)", outer):
         return _term(text[1:-1])

@@ -82,7 +82,7 @@ def _call_problems(node: Any) -> Iterator[str]:
         name, given, known = node["value"], len(node["children"]), signatures()
         if name not in known:
             yield f"there is no function {name}() (available: {', '.join(sorted(known))})"
-        elif given < (wanted := len(known[name])) or (given > wanted and not known[name][-1].get("variadic")):
-            yield f"{name}() takes {wanted} argument{'s' if wanted > 1 else ''}, not {given}"
+        elif given < (arity := len(known[name])) or (given > arity and not known[name][-1].get("variadic")):
+            yield f"{name}() takes {arity} argument{'s' if arity > 1 else ''}, not {given}"
     for child in _children(node):
         yield from _call_problems(child)

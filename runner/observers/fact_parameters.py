@@ -24,8 +24,8 @@ class _Unusable(Exception):
 
 def facts_in(request: Any) -> list[str]:
     """Return the names of the facts that a request's strings refer to."""
-    found = _REFERENCE.finditer(json.dumps(request, default=str))
-    return list(dict.fromkeys(match[2] for match in found if match[2]))
+    matches = _REFERENCE.finditer(json.dumps(request, default=str))
+    return list(dict.fromkeys(match[2] for match in matches if match[2]))
 
 
 def bind(query: Mapping[str, Any], facts: Mapping[str, Any]) -> dict[str, Any]:
@@ -45,9 +45,9 @@ def _fill(value: Any, facts: Mapping[str, Any], field: str) -> Any:
         return [_fill(one, facts, field) for one in value]
     if not isinstance(value, str):
         return value
-    whole = _REFERENCE.fullmatch(value)
-    if field == "post" and whole and whole[2] and not whole[1]:
-        return _value(whole[2], facts)
+    full_match = _REFERENCE.fullmatch(value)
+    if field == "post" and full_match and full_match[2] and not full_match[1]:
+        return _value(full_match[2], facts)
     return _REFERENCE.sub(lambda match: _text(match, facts, field) if match[2] else match[0], value)
 
 

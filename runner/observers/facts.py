@@ -53,8 +53,8 @@ def json_paths(facts: Mapping[str, Any]) -> Iterator[str]:
 
 def inputs_of(written: Any, fields: Iterable[str]) -> list[str]:
     """Return the ``fields`` that one fact's definition refers to."""
-    places = list(json_paths({"": written}))
-    return [field for field in fields if any(mentions(place, field) for place in places)]
+    paths = list(json_paths({"": written}))
+    return [field for field in fields if any(mentions(path, field) for path in paths)]
 
 
 def read(document: Any, facts: Mapping[str, Any], asked: int | None = None) -> Reading:
@@ -62,15 +62,21 @@ def read(document: Any, facts: Mapping[str, Any], asked: int | None = None) -> R
 
     ``asked`` is the queried height.
     """
-    out = _ExtractedFacts()
+    extracted = _ExtractedFacts()
     for name, written in facts.items():
         try:
-            _extract(out, name, written, document, asked)
+            _extract(extracted, name, written, document, asked)
         except InvalidValue as why:
-            out.why = out.why or f"{name} {why}"
-    if facts and not out.facts and not out.why and out.wall_s is None and not out.since:
-        out.why = _no_facts_message(document, facts)
-    return Reading(out.facts, out.points, out.wall_s, out.since, out.why)
+            extracted.why = extracted.why or f"{name} {why}"
+    if (
+        facts
+        and not extracted.facts
+        and not extracted.why
+        and extracted.wall_s is None
+        and not extracted.since
+    ):
+        extracted.why = _no_facts_message(document, facts)
+    return Reading(extracted.facts, extracted.points, extracted.wall_s, extracted.since, extracted.why)
 
 
 def derived_observer(facts: Mapping[str, Any]) -> Observer:
@@ -95,26 +101,26 @@ class _ExtractedFacts:
         self.why = ""
 
 
-def _extract(out: _ExtractedFacts, name: str, spec: Any, document: Any, height: int | None) -> None:
+def _extract(extracted: _ExtractedFacts, name: str, spec: Any, document: Any, height: int | None) -> None:
     if isinstance(spec, list | tuple):
         point = _point(document, spec, height)
         if point is not None:
-            out.facts[name] = point
+            extracted.facts[name] = point
     elif isinstance(spec, Mapping) and "each" in spec:
         items = find(document, spec["each"], height, partial=True)
         parsed = [_point(item, spec["point"], height) for item in items] if isinstance(items, list) else []
         points = sorted((p for p in parsed if p is not None), key=lambda p: int(p[0]))
         if points:
-            out.facts[name], out.points[name] = points[-1], points
+            extracted.facts[name], extracted.points[name] = points[-1], points
     elif isinstance(spec, Mapping) and spec.get("set"):
         if (items := find(document, spec["set"], height)) is not None:
-            out.facts[name] = _set(items)
+            extracted.facts[name] = _set(items)
     elif isinstance(spec, Mapping):
         value = find(document, spec["not"], height)
         if value is not None:
-            out.facts[name] = not to_scalar(value)
+            extracted.facts[name] = not to_scalar(value)
     else:
-        _value(out, name, find(document, spec, height))
+        _value(extracted, name, find(document, spec, height))
 
 
 def _set(items: Any) -> str:
@@ -139,21 +145,21 @@ def _point(document: Any, paths: Any, height: int | None) -> list[Any] | None:
     return [parse_height(raw_height), str(digest)]
 
 
-def _value(out: _ExtractedFacts, name: str, value: Any) -> None:
+def _value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
     if value is None:
         return
     if peer_lists.is_peer_fact(name):
-        out.facts[name] = peer_lists.encode(name, value)
+        extracted.facts[name] = peer_lists.encode(name, value)
     elif name == CLOCK or name.endswith(AGE):
         at = parse_timestamp(value)
         if at is not None and name == CLOCK:
-            out.wall_s = at
+            extracted.wall_s = at
         elif at is not None:
-            out.since[name] = at
+            extracted.since[name] = at
         elif name == CLOCK or to_scalar(value):  # zero means that the event has not happened yet
-            out.facts[name] = to_scalar(value)
+            extracted.facts[name] = to_scalar(value)
     else:
-        out.facts[name] = to_scalar(value, fractions=name != "version")
+        extracted.facts[name] = to_scalar(value, fractions=name != "version")
 
 
 def _no_facts_message(document: Any, facts: Mapping[str, Any]) -> str:

@@ -45,11 +45,11 @@ def find(document: Any, place: str, asked: int | None = None, *, partial: bool =
     if place == QUERIED_HEIGHT:
         return asked
     parts, expression = _split(place)
-    found = _dotted(document, parts)
-    if found is None and (operation := arithmetic.parse(place)):
+    result = _dotted(document, parts)
+    if result is None and (operation := arithmetic.parse(place)):
         return arithmetic.evaluate(operation, lambda path: find(document, path, asked))
-    if found is not None or not expression:
-        return found
+    if result is not None or not expression:
+        return result
     from jmespath.exceptions import JMESPathError
 
     from runner.observers.three_valued_jmespath import evaluate
@@ -67,9 +67,9 @@ def mentions(place: str, field: str) -> bool:
 
 
 @lru_cache(maxsize=1024)
-def _split(place: str) -> tuple[tuple[str, ...], bool]:
+def _split(path: str) -> tuple[tuple[str, ...], bool]:
     """Return a path's dotted parts, and whether it may be a JMESPath expression."""
-    return tuple(place.split(".")), _JMESPATH_SYNTAX.search(place) is not None
+    return tuple(path.split(".")), _JMESPATH_SYNTAX.search(path) is not None
 
 
 def _dotted(value: Any, parts: Sequence[str]) -> Any:
@@ -84,8 +84,8 @@ def _dotted(value: Any, parts: Sequence[str]) -> Any:
         return None
     for end in range(1, len(parts) + 1):
         key = ".".join(parts[:end])
-        if key in value and (found := _dotted(value[key], parts[end:])) is not None:
-            return found
+        if key in value and (result := _dotted(value[key], parts[end:])) is not None:
+            return result
     return None
 
 

@@ -19,7 +19,7 @@ def log(pattern: str) -> Observer:
     facts = {name: name for name in compiled.groupindex}
 
     def read(line: str) -> Reading:
-        found = compiled.search(line)
-        return read_facts(found.groupdict() if found else {}, facts)
+        match = compiled.search(line)
+        return read_facts(match.groupdict() if match else {}, facts)
 
     return Observer("its log", 0, "", read, tuple(facts))

@@ -22,27 +22,27 @@ def family_of(name: str) -> str:
 
 
 @lru_cache(maxsize=1024)
-def resembling_name(wanted: str, exposed: frozenset[str]) -> str:
-    """Return an exposed metric name of which ``wanted`` may be a misspelling, or an empty string."""
-    return next((name for name in sorted(exposed) if _names_resemble(wanted, name)), "")
+def resembling_name(expected: str, exposed: frozenset[str]) -> str:
+    """Return an exposed metric name of which ``expected`` may be a misspelling, or an empty string."""
+    return next((name for name in sorted(exposed) if _names_resemble(expected, name)), "")
 
 
-def labels_resemble(wanted: Mapping[str, str], labels: Mapping[str, str]) -> bool:
+def labels_resemble(expected: Mapping[str, str], labels: Mapping[str, str]) -> bool:
     """Return whether a series has each wanted label, apart from a typing error or a wrong label name."""
     return all(
         _is_typo(value, labels.get(key, ""))
         or (key not in labels and any(_is_typo(value, other) for other in labels.values()))
-        for key, value in wanted.items()
+        for key, value in expected.items()
     )
 
 
-def _names_resemble(wanted: str, name: str) -> bool:
+def _names_resemble(expected: str, name: str) -> bool:
     """Allow one typing error, another suffix, a missing namespace, or another order of the words."""
-    wanted_family, family = family_of(wanted).lower(), family_of(name).lower()
+    wanted_family, family = family_of(expected).lower(), family_of(name).lower()
     return (
         _is_typo(wanted_family, family)
-        or any(_is_typo(wanted, family + suffix) for suffix in FAMILY_SUFFIXES)
-        or ("_" in wanted and family.endswith(f"_{wanted_family}"))
+        or any(_is_typo(expected, family + suffix) for suffix in FAMILY_SUFFIXES)
+        or ("_" in expected and family.endswith(f"_{wanted_family}"))
         or sorted(wanted_family.split("_")) == sorted(family.split("_"))
     )
 

@@ -55,11 +55,11 @@ def nearest(wanted: str, paths: Iterable[str]) -> str:
     return best if score >= _MIN_SIMILARITY else ""
 
 
-def _similarity(wanted: str, path: str) -> float:
-    whole = [re.sub(r"[^a-z0-9.]", "", text[-200:].lower()) for text in (wanted, path)]
-    short, long = sorted((text.rpartition(".")[2] for text in whole), key=len)
+def _similarity(expected: str, path: str) -> float:
+    normalized = [re.sub(r"[^a-z0-9.]", "", text[-200:].lower()) for text in (expected, path)]
+    short, long = sorted((text.rpartition(".")[2] for text in normalized), key=len)
     last = max(SequenceMatcher(None, short, long).ratio(), 0.8 if len(short) > 3 and short in long else 0.0)
-    return 0.75 * last + 0.25 * SequenceMatcher(None, whole[0], whole[1]).ratio()
+    return 0.75 * last + 0.25 * SequenceMatcher(None, normalized[0], normalized[1]).ratio()
 
 
 def _walk(document: Any) -> Iterator[tuple[str, Any]]:

@@ -37,14 +37,14 @@ class InvalidSelector(ValueError):
 def parse_selector(text: str) -> tuple[str, Labels, str | None]:
     """Parse a selector into metric name, labels and the label to read, if any. Raises InvalidSelector."""
     absent = _ABSENT.fullmatch(text)
-    found = _SERIES.fullmatch((absent[1] if absent else text).strip())
-    series = None if found is None else _series(found[1], found[2])
-    if found is None or series is None or (absent and found[3]):
+    match = _SERIES.fullmatch((absent[1] if absent else text).strip())
+    series = None if match is None else _series(match[1], match[2])
+    if match is None or series is None or (absent and match[3]):
         raise InvalidSelector(
             f"'{text}' is not a valid series selector: write name, name{{label=\"value\"}} or name.label; "
             'a quoted name as {"name"}; or absent(name{label="value"})'
         )
-    return *series, found[3]
+    return *series, match[3]
 
 
 def _unquoted(text: str) -> str:
@@ -55,14 +55,14 @@ def _series(name: str | None, braces: str | None) -> tuple[str, Labels] | None:
     """Parse a series, whose name is before its braces or inside them. Return None if it is malformed."""
     text, labels, at = braces or "", {}, 0
     while at < len(text.rstrip()):
-        found = _LABEL.match(text, at)
-        if found is None or (found[2] is None and (name or found[1][0] != '"')):
+        match = _LABEL.match(text, at)
+        if match is None or (match[2] is None and (name or match[1][0] != '"')):
             return None
-        if found[2] is None:
-            name = _unquoted(found[1])
+        if match[2] is None:
+            name = _unquoted(match[1])
         else:
-            labels[_unquoted(found[1])] = _unquoted(found[2])
-        at = found.end()
+            labels[_unquoted(match[1])] = _unquoted(match[2])
+        at = match.end()
     name = name or labels.pop("__name__", None)
     return (name, labels) if name else None
 
@@ -80,9 +80,9 @@ class _Scrape:
         self._families = {_legacy(_unquoted(name)) for name in _TYPE.findall(body)}
         self._is_malformed = False
         for line in body.split("\n"):
-            found = _LINE.match(line)
-            if found and (series := _series(found[1], found[2])):
-                self._series.setdefault(_legacy(series[0]), []).append((series[1], found[3]))
+            match = _LINE.match(line)
+            if match and (series := _series(match[1], match[2])):
+                self._series.setdefault(_legacy(series[0]), []).append((series[1], match[3]))
             elif line.strip() and not line.lstrip().startswith("#"):
                 self._is_malformed = True
 
@@ -126,10 +126,10 @@ def _label(labels: Labels, name: str) -> str:
 
 def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     """Create an observer that scrapes ``path``. Only the selected metrics leave the node's host."""
-    wanted = {fact: parse_selector(place) for fact, place in facts.items()}
+    wanted = {fact: parse_selector(selector) for fact, selector in facts.items()}
     names = sorted({name for name, _, _ in wanted.values()})
     selectors = [(name, chosen) for name, chosen, _ in wanted.values()]
-    absences = {fact for fact, place in facts.items() if _ABSENT.fullmatch(place)}
+    absences = {fact for fact, selector in facts.items() if _ABSENT.fullmatch(selector)}
 
     def read(body: str) -> Reading:
         scrape, why = _Scrape(body), ""
@@ -138,15 +138,15 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
             fits = scrape.matches(name, chosen)
             values = {labels.get(label, "") if label else number for labels, number in fits}
             if fact in absences:
-                if (lacks := scrape.lacks(name, chosen)) is None:
+                if (is_absent := scrape.lacks(name, chosen)) is None:
                     why = why or NOT_METRICS
-                elif lacks and (near := scrape.near_miss(name, chosen, selectors)):
+                elif is_absent and (near := scrape.near_miss(name, chosen, selectors)):
                     why = why or (
                         f"'{facts[fact]}' may be a misspelling of {near}: correct it, "
                         "or select that series in another fact of this query"
                     )
                 else:
-                    document[fact] = lacks
+                    document[fact] = is_absent
             elif len(fits) > 1 and (label is None or len(values) > 1):
                 why = (
                     why
@@ -163,7 +163,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     keep = {_legacy(name) for name in names}
     if absences:  # every line that could hide the series, and the evidence that these are metrics
         keep |= {"{", " ", "\t", "# TYPE ", *(family_of(_legacy(wanted[fact][0])) for fact in absences)}
-    elif any(place.lstrip().startswith("{") for place in facts.values()):
+    elif any(selector.lstrip().startswith("{") for selector in facts.values()):
         keep.add("{")
     return Observer(path, port, path, read, tuple(facts), request={"keep": sorted(keep)})
 

@@ -114,9 +114,9 @@ class _Interpreter(TreeInterpreter):
         return None if _is_condition(first) else right
 
     def visit_projection(self, node: Node, value: Any) -> Any:
-        found = super().visit_projection(node, value)
-        no_item_has_it = found == [] and self.visit(node["children"][0], value)
-        return None if no_item_has_it else found
+        result = super().visit_projection(node, value)
+        no_item_has_it = result == [] and self.visit(node["children"][0], value)
+        return None if no_item_has_it else result
 
     def visit_filter_projection(self, node: Node, value: Any) -> Any:
         source, projection, condition = node["children"]

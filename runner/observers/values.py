@@ -75,8 +75,8 @@ def parse_timestamp(value: Any) -> float | None:
             return None
         return number / next(unit for below, unit in _UNITS if abs(number) < below)
     try:
-        found = datetime.fromisoformat(str(value))
-        seconds = (found if found.tzinfo else found.replace(tzinfo=UTC)).timestamp()
+        parsed = datetime.fromisoformat(str(value))
+        seconds = (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).timestamp()
     except (ValueError, OverflowError):
         raise InvalidValue(f"is not a valid timestamp: {str(value)[:40]!r}") from None
     if seconds < MIN_UNIX_TIME_S:

@@ -81,8 +81,8 @@ def with_expectations(
 
     ``skipped`` drops the scenario's own expectations, except those with ``before``.
     """
-    own = scenario.resolved.get("expect") or ()
-    expect = [*(e for e in own if not skipped or "before" in e), *more]
+    existing = scenario.resolved.get("expect") or ()
+    expect = [*(e for e in existing if not skipped or "before" in e), *more]
     return load_document({**scenario.resolved, "expect": expect}, scenario.file)
 
 
@@ -105,9 +105,9 @@ def with_actual_durations(plan: Plan) -> Scenario:
         return plan.scenario
     for trial in healed:
         step, units = plan.steps[trial.step], plan.scenario.network.units
-        least = step.flap.every if step.flap else step.onset.over if step.onset else Duration(0)
+        min_s = step.flap.every if step.flap else step.onset.over if step.onset else Duration(0)
         # A valid step outlasts its first flap and its onset.
-        lasted_s = max(plan.finished[trial.name] - trial.start_s, least.seconds(units) + 0.001)
+        lasted_s = max(plan.finished[trial.name] - trial.start_s, min_s.seconds(units) + 0.001)
         steps[trial.step]["for"] = f"{lasted_s:.3f}s"
     return load_document({**plan.scenario.resolved, "timeline": [*steps.values()]}, plan.scenario.file)
 
@@ -144,14 +144,14 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
     plan = end_faults(plan, at_s, steps)
     begun = {t.step: t.start_s for t in reversed(plan.trials) if t.start_s <= at_s}
     named = step_dependencies(plan)
-    gone = {name for name in steps if name in named and name not in begun}
+    cancelled = {name for name in steps if name in named and name not in begun}
     coming = named.keys() - begun.keys()
-    while more := {n for n in coming - gone if named[n] & gone}:
-        gone |= more
-    gone |= {t.name for t in plan.trials if t.step in steps and t.start_s > at_s}
-    gone |= {draw.name for step, draw in plan.next_draws.items() if step in steps}
+    while more := {n for n in coming - cancelled if named[n] & cancelled}:
+        cancelled |= more
+    cancelled |= {t.name for t in plan.trials if t.step in steps and t.start_s > at_s}
+    cancelled |= {draw.name for step, draw in plan.next_draws.items() if step in steps}
     activated = {**begun, **plan.activated}
-    return planning.again(replace(plan, withdrawn=plan.withdrawn | gone, activated=activated))
+    return planning.again(replace(plan, withdrawn=plan.withdrawn | cancelled, activated=activated))
 
 
 def clear_faults(plan: Plan, at_s: float) -> Plan:
@@ -172,14 +172,14 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
     stay = {t.step for t in plan.trials if not _is_past(t, until_s)} | {*plan.open_steps}
     while more := {n for s in stay for n in named[s]} - stay:
         stay |= more
-    gone = {t.name for t in plan.trials if t.step not in stay}
+    pruned = {t.name for t in plan.trials if t.step not in stay}
     return replace(
         _keep_steps(plan, stay),
         open_steps=tuple(s for s in plan.open_steps if s in stay),
-        choices={k: v for k, v in plan.choices.items() if k not in gone},
+        choices={k: v for k, v in plan.choices.items() if k not in pruned},
         activated={k: v for k, v in plan.activated.items() if k.partition(".")[0] in stay},
-        finished={k: v for k, v in plan.finished.items() if k not in gone},
-        batches={k: v for k, v in plan.batches.items() if k not in gone},
+        finished={k: v for k, v in plan.finished.items() if k not in pruned},
+        batches={k: v for k, v in plan.batches.items() if k not in pruned},
     )
 
 

@@ -30,10 +30,10 @@ class IntervalIndex(Generic[Item]):
 
     def within(self, first_s: float, last_s: float) -> list[Item]:
         """Return the items that overlap ``[first_s, last_s]``, in insertion order."""
-        found = []
+        overlapping = []
         for width, cells in self._cells.items():
             low, high = first_s // width - 1, last_s // width
             few = high - low < len(cells)  # for a wide or infinite range, scan the existing cells
             for cell in (low + i for i in range(int(high - low) + 1)) if few else cells:
-                found += [one for one in cells.get(cell, ()) if one[1] <= last_s and one[2] >= first_s]
-        return [one[3] for one in sorted(found, key=itemgetter(0))]
+                overlapping += [one for one in cells.get(cell, ()) if one[1] <= last_s and one[2] >= first_s]
+        return [one[3] for one in sorted(overlapping, key=itemgetter(0))]

@@ -41,8 +41,8 @@ def make(
     """
     try:
         normal = baseline_rules(scenario.network.links, nodes)
-    except LinksError as wrong:
-        raise PlanError([PlanProblem(f"links: {wrong}")]) from None
+    except LinksError as error:
+        raise PlanError([PlanProblem(f"links: {error}")]) from None
     first = Plan(scenario, tuple(nodes), seed, (), normal=normal, choices=dict(choices or {}))
     plan, problems = _solve(first, {}, {})
     problems += errors.plan_errors(plan)
@@ -149,12 +149,12 @@ def again(
     ``facts`` and ``graphs`` hold the observations for target selection, by step. Raises PlanError.
     """
     kept = {**plan.choices, **{t.name: t.chosen for t in plan.trials}}
-    made, problems = _solve(replace(plan, choices=kept), facts, graphs)
-    problems += errors.plan_errors(made)
+    solved, problems = _solve(replace(plan, choices=kept), facts, graphs)
+    problems += errors.plan_errors(solved)
     if problems:
         raise PlanError(problems)
-    late = tuple(w for w in warnings.plan_warnings(made, activate) if w not in plan.warnings)
-    return replace(made, warnings=plan.warnings + late)
+    late = tuple(w for w in warnings.plan_warnings(solved, activate) if w not in plan.warnings)
+    return replace(solved, warnings=plan.warnings + late)
 
 
 def _solve(
@@ -171,8 +171,8 @@ def _solve(
                 state.add_trials(_occurrences(step, state))
             except Undecided:
                 later.append(step)
-            except (ChoiceError, times.TimeError) as wrong:
-                problems.append(PlanProblem(str(wrong), step.name, step.line))
+            except (ChoiceError, times.TimeError) as error:
+                problems.append(PlanProblem(str(error), step.name, step.line))
         if len(later) == len(waiting) or not later:
             break
         waiting = later
@@ -225,7 +225,7 @@ def _occurrences(step: Step, state: _PlannerState) -> list[PlannedTrial]:
     times_, every = 1, 0.0
     if step.repeat is not None:
         times_, every = step.repeat.times, times.seconds(step.repeat.every, state.units)
-    made: list[PlannedTrial] = []
+    planned: list[PlannedTrial] = []
     late = False  # whether the previous occurrence had to wait for facts
     for number in range(times_):
         name = step.name if step.repeat is None else f"{step.name}.{number + 1}"
@@ -233,7 +233,7 @@ def _occurrences(step: Step, state: _PlannerState) -> list[PlannedTrial]:
             break
         at = spans.round_time(start + number * every)
         redraw = number == 0 or step.fault.timed or (step.repeat is not None and step.repeat.redraw)
-        last = made[-1] if made else None
+        last = planned[-1] if planned else None
         if last is not None and not (last.pending or step.fault.beside):
             if last.end_s is None or (last.end_s > at and not late):
                 raise times.TimeError(
@@ -241,19 +241,19 @@ def _occurrences(step: Step, state: _PlannerState) -> list[PlannedTrial]:
                     " increase 'every' or shorten 'for'"
                 )
             at = max(at, last.end_s)
-        at = state.plan.activated.get(name, at) if made else at
+        at = state.plan.activated.get(name, at) if planned else at
         late = at > spans.round_time(start + number * every)
         try:
-            chosen = _choose(step, name, number, at, state, made) if redraw else made[0].chosen
+            chosen = _choose(step, name, number, at, state, planned) if redraw else planned[0].chosen
         except Undecided:
-            if not made or not all(map(state.index.by_name, step_dependencies(state.plan)[step.name])):
+            if not planned or not all(map(state.index.by_name, step_dependencies(state.plan)[step.name])):
                 raise
             state.index.next_draws[step.name] = NextDraw(name, at)
             break
-        made.append(_schedule_occurrence(step, name, number, at, chosen, state))
-        state.span_count += len(made[-1].spans)
+        planned.append(_schedule_occurrence(step, name, number, at, chosen, state))
+        state.span_count += len(planned[-1].spans)
         size_limits.check_spans(step, state.span_count)
-    return made
+    return planned
 
 
 def _start(step: Step, state: _PlannerState) -> float:
@@ -277,12 +277,12 @@ def _choose(
     plan = state.plan
     own = TrialIndex(former if "started" in step.fault.claims() else ()).up_from
     up = {node for node, since in own.items() if since <= at_s}
-    gone = departed_nodes([*state.timed, *(t for t in former if t.fault.timed)], at_s)
+    departed = departed_nodes([*state.timed, *(t for t in former if t.fault.timed)], at_s)
     reused = plan.choices.get(name)
-    lasting = _duration_s(step, state.units)
-    open_ended = step.roll is not None or lasting is None
+    duration_s = _duration_s(step, state.units)
+    open_ended = step.roll is not None or duration_s is None
     heal = times.seconds(step.heal.over, state.units) if step.heal else 0.0
-    end = float("inf") if open_ended else at_s + (lasting or 0.0) + heal
+    end = float("inf") if open_ended else at_s + (duration_s or 0.0) + heal
     draw = name if number and step.repeat and step.repeat.redraw else step.name
     pool = Pool(
         nodes=plan.nodes,
@@ -292,10 +292,10 @@ def _choose(
         graphs=state.graphs.get(draw),
         hits=StepTargets(plan.steps, state.index, step.name, at_s),
         busy=state.busy(step, at_s, end),
-        absent=(absent_nodes(plan.scenario, state.index, at_s) - up) | gone,
-        left=gone,
+        absent=(absent_nodes(plan.scenario, state.index, at_s) - up) | departed,
+        left=departed,
         units=state.units,
-        lasting_s=lasting,
+        lasting_s=duration_s,
     )
     if reused is None:
         return step.fault.choose(pool)
@@ -379,19 +379,19 @@ def _schedule_occurrence(
 
 def _check_timing(step: Step, timing: spans.Timing) -> None:
     """Raise TimeError if the step's durations or timing modifiers are inconsistent."""
-    lasting, flap, onset = timing.lasting_s, timing.flap, timing.onset
+    duration_s, flap, onset = timing.lasting_s, timing.flap, timing.onset
     if step.fault.momentary:
         if step.flap is not None or step.heal is not None:
             raise times.TimeError(f"'{step.kind}' is instantaneous, so it does not accept 'flap' or 'heal'")
         return
-    if lasting is not None and lasting <= 0:
+    if duration_s is not None and duration_s <= 0:
         raise times.TimeError("the fault has no duration: 'for' must be above zero")
     if step.fault.timed and (step.roll or step.onset or step.heal or flap):
         raise times.TimeError(
             f"'{step.kind}' has its own schedule, so it does not accept 'roll', 'onset', 'heal' or 'flap'"
         )
     if flap is not None:
-        if lasting is None:
+        if duration_s is None:
             raise times.TimeError("'flap' needs a finite duration in 'for'")
         if not 0 < flap[1] <= flap[0]:
             raise times.TimeError(
@@ -404,7 +404,7 @@ def _check_timing(step: Step, timing: spans.Timing) -> None:
         raise times.TimeError("'roll' cannot be combined with 'onset' or 'heal'")
     if timing.roll_every_s is not None and timing.roll_every_s <= 0:
         raise times.TimeError("the interval of 'roll' must be above zero")
-    if onset is not None and lasting is not None and onset.over_s >= lasting and timing.stop_s is None:
+    if onset is not None and duration_s is not None and onset.over_s >= duration_s and timing.stop_s is None:
         raise times.TimeError(
-            f"the onset ({onset.over_s:g}s) must be shorter than the fault's duration ({lasting:g}s)"
+            f"the onset ({onset.over_s:g}s) must be shorter than the fault's duration ({duration_s:g}s)"
         )

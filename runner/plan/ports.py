@@ -29,11 +29,11 @@ def port_errors(plan: Plan, trial: PlannedTrial) -> Iterator[str]:
         if not isinstance(port, str):
             continue
         one, two = ([n for n in side if port not in ports.get(n, {})] for side in trial.chosen.sides.values())
-        lacking = next(((a, b) for a in one for b in two if a != b), None)
-        if lacking is not None:
-            known = ", ".join(sorted({name for n in lacking for name in ports.get(n, {})})) or "none"
+        pair = next(((a, b) for a in one for b in two if a != b), None)
+        if pair is not None:
+            known = ", ".join(sorted({name for n in pair for name in ports.get(n, {})})) or "none"
             yield (
-                f"neither {lacking[0]} nor {lacking[1]} has a port '{port}' (defined ports: {known}): add it"
+                f"neither {pair[0]} nor {pair[1]} has a port '{port}' (defined ports: {known}): add it"
                 " to their 'ports'"
             )
 
@@ -41,8 +41,8 @@ def port_errors(plan: Plan, trial: PlannedTrial) -> Iterator[str]:
 def blocked_link_counts(model: NetworkModel) -> Counter[str]:
     """Count the directed links for each set of blocked ports: ``links without p2p`` → 8."""
     blocks, cuts = model.on_links(PortCut)
-    found: Counter[str] = Counter()
+    counts: Counter[str] = Counter()
     for (i, j), cut in cuts.items():
         links = len(blocks[i]) * (len(blocks[j]) - (i == j))
-        found[f"links without {', '.join(map(str, cut.ports))}"] += links
-    return found
+        counts[f"links without {', '.join(map(str, cut.ports))}"] += links
+    return counts

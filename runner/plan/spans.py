@@ -79,23 +79,23 @@ def order_units(units: Sequence[Unit], order: str, rng: random.Random) -> tuple[
 
 def group_units(units: Sequence[Unit], participants: Participants) -> dict[Unit, list[Unit]]:
     """Group the nodes of one participant, or the links between two, under the first of them."""
-    found: dict[Unit, list[Unit]] = {}
+    groups: dict[Unit, list[Unit]] = {}
     for unit in units:
         key = participants.key
-        found.setdefault(key(unit) if isinstance(unit, str) else (key(unit[0]), key(unit[1])), []).append(
+        groups.setdefault(key(unit) if isinstance(unit, str) else (key(unit[0]), key(unit[1])), []).append(
             unit
         )
-    return {together[0]: together for together in found.values()}
+    return {together[0]: together for together in groups.values()}
 
 
 def expand_units(laid: SpanSchedule, together: Mapping[Unit, Sequence[Unit]]) -> SpanSchedule:
     """Extend a schedule from the first unit of each group to the whole group."""
 
-    def whole(units: Iterable[Unit]) -> tuple[Unit, ...]:
+    def expand(units: Iterable[Unit]) -> tuple[Unit, ...]:
         return tuple(unit for first in units for unit in together[first])
 
-    spans = (s if s.units is None else replace(s, units=frozenset(whole(s.units))) for s in laid.spans)
-    return replace(laid, spans=tuple(spans), pending=tuple(map(whole, laid.pending)))
+    spans = (s if s.units is None else replace(s, units=frozenset(expand(s.units))) for s in laid.spans)
+    return replace(laid, spans=tuple(spans), pending=tuple(map(expand, laid.pending)))
 
 
 def schedule_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
@@ -113,35 +113,35 @@ def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, floa
     ``moments`` holds (unit, start, end) in seconds since the trial's start. An end of None outlasts the
     trial. An early heal drops the later times, except those at the planned end, which move to the actual end.
     """
-    start, lasting = timing.start_s, _actual_duration(timing)
+    start, duration_s = timing.start_s, _actual_duration(timing)
     hits: list[tuple[float, float | None, Unit]] = []
     for unit, first, last in moments:
-        since, until = (_clamp_offset(x, lasting, timing.lasting_s) for x in (first, last))
+        since, until = (_clamp_offset(x, duration_s, timing.lasting_s) for x in (first, last))
         if since is not None:
             hits.append(
                 (round_time(start + since), None if until is None else round_time(start + until), unit)
             )
-    end = None if lasting is None else round_time(start + lasting)
+    end = None if duration_s is None else round_time(start + duration_s)
     return SpanSchedule(_merge_spans(hits), end, end)
 
 
-def _clamp_offset(at: float | None, lasting: float | None, planned: float | None) -> float | None:
+def _clamp_offset(at: float | None, duration_s: float | None, planned: float | None) -> float | None:
     """Adjust a time offset within a fault that may have been healed early; None if it is dropped."""
-    if at is None or lasting is None or at <= lasting:
+    if at is None or duration_s is None or at <= duration_s:
         return at
-    return lasting if planned is not None and at >= planned else None
+    return duration_s if planned is not None and at >= planned else None
 
 
 def _schedule(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     if timing.roll_every_s is not None or timing.roll_next:
         return _rolling_spans(timing, units)
-    start, lasting = timing.start_s, _actual_duration(timing)
+    start, duration_s = timing.start_s, _actual_duration(timing)
     if timing.onset is not None or timing.heal is not None:
-        return _gradual_spans(timing, units, lasting)
-    end = None if lasting is None else round_time(start + lasting)
+        return _gradual_spans(timing, units, duration_s)
+    end = None if duration_s is None else round_time(start + duration_s)
     if timing.flap is not None and end is not None:
         return SpanSchedule(_flapping_spans(start, end, *timing.flap), end, end)
-    spans = () if lasting == 0 and not timing.momentary else (Span(start, end),)
+    spans = () if duration_s == 0 and not timing.momentary else (Span(start, end),)
     return SpanSchedule(spans, end, end)
 
 
@@ -153,15 +153,15 @@ def _actual_duration(timing: Timing) -> float | None:
     return stopped if timing.lasting_s is None else min(timing.lasting_s, stopped)
 
 
-def _gradual_spans(timing: Timing, units: Sequence[Unit], lasting: float | None) -> SpanSchedule:
+def _gradual_spans(timing: Timing, units: Sequence[Unit], duration_s: float | None) -> SpanSchedule:
     start = timing.start_s
     into = _instants(timing.onset, units, start)
     if timing.momentary:
         spans = _merge_spans([(into[u], into[u], u) for u in units])
         return SpanSchedule(spans, max(into.values()), max(into.values()))
-    if lasting is None:
+    if duration_s is None:
         return SpanSchedule(_merge_spans([(into[u], None, u) for u in units]), None, None)
-    heals = round_time(start + lasting)
+    heals = round_time(start + duration_s)
     out = _instants(timing.heal, units, heals)
     spans = _merge_spans([(into[u], out[u], u) for u in units if into[u] < heals])
     return SpanSchedule(spans, max([heals, *(s.end_s for s in spans if s.end_s is not None)]), heals)
@@ -210,10 +210,10 @@ def _rolling_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     return SpanSchedule(tuple(spans), last, last, pending)
 
 
-def _flapping_spans(start: float, end: float, every: float, lasting: float) -> tuple[Span, ...]:
+def _flapping_spans(start: float, end: float, every: float, duration_s: float) -> tuple[Span, ...]:
     spans = []
     count = 0
     while (on := round_time(start + count * every)) < end:
-        spans.append(Span(on, min(end, round_time(on + lasting))))
+        spans.append(Span(on, min(end, round_time(on + duration_s))))
         count += 1
     return tuple(spans)

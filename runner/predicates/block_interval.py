@@ -67,8 +67,8 @@ class IntervalEstimator:
 
     def is_established(self, now: float) -> bool:
         """Return whether a block interval estimate exists and the time since the last block fits it."""
-        found = self.interval()
-        return found is not None and now - self.rises[-1][0] <= INTERVALS * found.rise_s
+        measured = self.interval()
+        return measured is not None and now - self.rises[-1][0] <= INTERVALS * measured.rise_s
 
     def freeze(self, now: float) -> None:
         """Freeze the block interval estimate, if it is reliable, so that faults cannot change it."""
@@ -80,15 +80,15 @@ class IntervalEstimator:
     def longest_gap_s(self, sample_s: float) -> float:
         """Return the longest natural gap if the rises before the faults were irregular, else 0."""
         if self._learned_from is None:
-            return 0.0 if self.disturbed else _longest_gap_s(_gaps(self._run), sample_s, least=2)
+            return 0.0 if self.disturbed else _longest_gap_s(_gaps(self._run), sample_s, minimum=2)
         if self._longest_gap_s is None:
-            self._longest_gap_s = _longest_gap_s(self._learned_from, sample_s, least=2)
+            self._longest_gap_s = _longest_gap_s(self._learned_from, sample_s, minimum=2)
         return self._longest_gap_s
 
     def longest_gap_in_run_s(self, sample_s: float) -> float:
         """Return the longest gap of a Poisson process if the rises of the whole run resemble one, else 0."""
         gaps = _gaps(self._run)
-        return (1 + SPREADS) * _mean_s(gaps) if _longest_gap_s(gaps, sample_s, least=1) else 0.0
+        return (1 + SPREADS) * _mean_s(gaps) if _longest_gap_s(gaps, sample_s, minimum=1) else 0.0
 
     def interval(self) -> Interval | None:
         """Estimate the block interval; return None if too few increases were seen."""
@@ -122,11 +122,11 @@ def _mean_s(gaps: Sequence[Gap]) -> float:
     return sum(min(length, cap_s) for length, _ in gaps) / sum(min(gain / step, 4) for _, gain in gaps)
 
 
-def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, least: int) -> float:
+def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, minimum: int) -> float:
     """Return the longest natural gap of irregular rises; 0 if they are regular or too few.
 
     Faults only delay the blocks of a regular chain. An irregular one also has blocks that come far earlier
-    than usual, by more than the sampling explains. ``least`` such blocks are required.
+    than usual, by more than the sampling explains. ``minimum`` such blocks are required.
     """
     if len(gaps) < MIN_GAPS_FOR_SPREAD:
         return 0.0
@@ -138,7 +138,7 @@ def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, least: int) -> float
         missed = length / mean_s - gain / step
         behind = missed if missed > INTERVALS else behind + missed if is_early and behind > 0 else 0.0
     late = sum(length - sample_s >= 1.3 * mean_s * gain / step for length, gain in gaps)
-    if early < max(least, 0.03 * len(gaps)) or late < max(2, 0.03 * len(gaps)):
+    if early < max(minimum, 0.03 * len(gaps)) or late < max(2, 0.03 * len(gaps)):
         return 0.0
     return mean_s + SPREADS * pstdev(sorted(length for length, _ in gaps)[:-1])
 

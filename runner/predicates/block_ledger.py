@@ -97,9 +97,9 @@ class Ledger:
         self._follow(t, node, points, tip, before, reorganised=lowest is not None or back)
         if tip and (lowest is not None or back):
             self.rewrites.setdefault(node, []).append((tip[0] + 1 if lowest is None else lowest, tip[0]))
-            own = self.latest[node]
-            for height in [h for h in own if h > tip[0]]:
-                del own[height]
+            latest = self.latest[node]
+            for height in [h for h in latest if h > tip[0]]:
+                del latest[height]
         return replaced or None
 
     def record_all(
@@ -114,9 +114,9 @@ class Ledger:
                 done = set(onwards)
                 rest = [n for n in nodes if n not in done]
         for node in rest:
-            found = self.record(t, node, points, tip)
-            if found is not None:
-                yield node, found
+            conflicts = self.record(t, node, points, tip)
+            if conflicts is not None:
+                yield node, conflicts
 
     def _is_new(self, nodes: Sequence[str], points: list[Point], tip: Point) -> bool:
         """Check that these heights are new to all the nodes and add no fork below the tip."""
@@ -323,14 +323,14 @@ class Ledger:
     def fork_depth(self, node: str, among: Collection[str]) -> Depth:
         """Return the bounds on the length of the shorter branch, if the node is on a fork with others."""
         self.flush()
-        own = self.chain.get(node, {}) if node in self.tip else {}
-        for height in sorted(h for h in self.forked if h in own):
-            for digest in sorted(self.said[height].keys() - {own[height]}):
+        chain = self.chain.get(node, {}) if node in self.tip else {}
+        for height in sorted(h for h in self.forked if h in chain):
+            for digest in sorted(self.said[height].keys() - {chain[height]}):
                 by = (n for n in self.said[height][digest] if n in among and n in self.tip)
                 if rivals := [n for n in by if self.chain[n].get(height) == digest]:
                     top = min(self.tip[node][0], max(self.tip[n][0] for n in rivals))
                     ancestor = self._common_height(node, rivals[:WITNESSES], height)
-                    if EMPTY in own.values():
+                    if EMPTY in chain.values():
                         rival = max(rivals, key=self.tip.__getitem__)
                         sides = [self._blocks_above(n, ancestor, height) for n in (node, rival)]
                         return Depth(min(side.least for side in sides), min(side.most for side in sides))
@@ -341,14 +341,14 @@ class Ledger:
         """Return the bounds on the length of a branch with empty slots, which differs from ``fork`` on."""
         tip = self.tip[node][0]
         known = {h: digest == EMPTY for h, digest in self.chain[node].items() if ancestor < h <= tip}
-        least = sum(h >= fork and not is_empty for h, is_empty in known.items())
-        return Depth(least, max(least, tip - ancestor - sum(known.values())))
+        min_depth = sum(h >= fork and not is_empty for h, is_empty in known.items())
+        return Depth(min_depth, max(min_depth, tip - ancestor - sum(known.values())))
 
     def _common_height(self, node: str, others: Sequence[str], below: int) -> int:
         """Return the greatest height under ``below`` at which the node and another had the same block."""
-        own = self.latest[node]
-        lower = sorted((h for h in own if h < below and own[h] != EMPTY), reverse=True)
-        return next((h for h in lower if any(self.latest[n].get(h) == own[h] for n in others)), -1)
+        latest = self.latest[node]
+        lower = sorted((h for h in latest if h < below and latest[h] != EMPTY), reverse=True)
+        return next((h for h in lower if any(self.latest[n].get(h) == latest[h] for n in others)), -1)
 
     def last_common_height(self, a: str, b: str) -> int | None:
         """Return the greatest height with a hash on both nodes' current chains, unless empty on both."""

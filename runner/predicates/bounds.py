@@ -47,26 +47,26 @@ def examine_bound(
 
 def _on_graph(view: View, bound: Bound, targets: Targets, share: str, graph: str) -> Evidence:
     chosen, local = vertices(view, targets), bound.fact == "degree"
-    found = _each(view, bound, chosen, share, graph) if local else _whole(view, bound, chosen, graph)
-    return within_coverage(view, graph, chosen, with_udp_notes(view, graph, found), local=local)
+    results = _each(view, bound, chosen, share, graph) if local else _whole(view, bound, chosen, graph)
+    return within_coverage(view, graph, chosen, with_udp_notes(view, graph, results), local=local)
 
 
 def _each(view: View, bound: Bound, chosen: tuple[str, ...], share: str, graph: str) -> Evidence:
     if bound.fact != "degree":
-        found = {node: examine_fact(view, node, bound) for node in chosen}
+        results = {node: examine_fact(view, node, bound) for node in chosen}
         if view.memory.logged and not parse_share(share).is_capped:
-            found |= _between_samples(view, bound, chosen)
+            results |= _between_samples(view, bound, chosen)
     elif (near := adjacency(view, graph)) is not None:
-        found = {node: examine_value(view, bound, len(near[node])) for node in chosen}
+        results = {node: examine_value(view, bound, len(near[node])) for node in chosen}
     else:
         return GRAPH_UNOBSERVED
     return Evidence(
         summary=str(bound),
-        nodes={node: seen for node, (seen, _) in found.items()},
+        nodes={node: seen for node, (seen, _) in results.items()},
         share=share,
         remedy=DEPTH_REMEDY if bound.fact in DEPTHS else "",
         caveats=(OLD_DEPTH,) if bound.fact in DEPTHS and not view.memory.audits else (),
-        distance=max((distance for _, distance in found.values()), default=0.0),
+        distance=max((distance for _, distance in results.values()), default=0.0),
         unit="s" if isinstance(bound.value, Duration) else "",
     )
 
@@ -77,14 +77,14 @@ def _between_samples(
     """Return the nodes that broke an invariant in a log line since the previous sample."""
     if view.phase not in ("during", "always") or view.memory.looked[0] < view.span_start:
         return {}
-    failure, found = Observed.MATCH if view.negated else Observed.MISMATCH, {}
+    failure, results = Observed.MATCH if view.negated else Observed.MISMATCH, {}
     for node in (node for node in chosen if node in view.memory.logged):
         values = (line[bound.fact] for line in view.memory.logged[node] if bound.fact in line)
         comparable = (value for value in values if bound.op is not None or isinstance(value, bool))
         outcomes = (examine_value(view, bound, value) for value in comparable)
         if first := next((one for one in outcomes if one[0][0] is failure), None):
-            found[node] = first
-    return found
+            results[node] = first
+    return results
 
 
 def _usual(view: View, fact: str) -> str:

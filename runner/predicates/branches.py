@@ -112,14 +112,14 @@ def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[
             heights.append((height, all_bits))
         elif nodes := sum(bits.get(node, 0) for node in reporters):
             heights.append((height, nodes))
-    found: dict[str, tuple[int, int]] = {}
+    runs_by_node: dict[str, tuple[int, int]] = {}
     known = 0
     for start, (_, nodes) in enumerate(heights):
         for run in () if nodes == all_bits else _parallel(heights[start : start + MAX_RUN], longest):
             if new := run.nodes & ~known:
-                found |= {node: (run.first, run.last) for node, bit in bits.items() if bit & new}
+                runs_by_node |= {node: (run.first, run.last) for node, bit in bits.items() if bit & new}
                 known |= new
-    return found
+    return runs_by_node
 
 
 def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, ...]:

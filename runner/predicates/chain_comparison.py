@@ -50,15 +50,15 @@ class ChainComparison:
 
     def of(self, tips: Mapping[str, Point], *, needs_all: bool) -> Disagreement:
         """Compare nodes with the highest tip of the chain on which most of them agree."""
-        best = found = self._with_highest(tips, needs_all=needs_all)
-        while len(found.rivals) > len(tips) - len(best.nodes):
-            rest = {node: tips[node] for node in found.rivals}
-            found = self._with_highest(rest, needs_all=needs_all)
-            if len(rest) - len(found.nodes) > len(tips) - len(best.nodes):
+        best = disagreement = self._with_highest(tips, needs_all=needs_all)
+        while len(disagreement.rivals) > len(tips) - len(best.nodes):
+            rest = {node: tips[node] for node in disagreement.rivals}
+            disagreement = self._with_highest(rest, needs_all=needs_all)
+            if len(rest) - len(disagreement.nodes) > len(tips) - len(best.nodes):
                 why = Observed.MISMATCH, f"is on another chain than the others at height {best.fork}"
                 outliers = {node: why for node in tips if node not in rest}
-                nodes, rivals = outliers | found.nodes, outliers | found.rivals
-                best = replace(found, nodes=nodes, rivals=rivals, reason=best.reason, fork=best.fork)
+                nodes, rivals = outliers | disagreement.nodes, outliers | disagreement.rivals
+                best = replace(disagreement, nodes=nodes, rivals=rivals, reason=best.reason, fork=best.fork)
                 best.distance, best.unit = float(len(nodes)), "nodes"
         self._compare_older_blocks(tips, best)
         if best.behind:
@@ -66,26 +66,30 @@ class ChainComparison:
         return best
 
     def _with_highest(self, tips: Mapping[str, Point], *, needs_all: bool) -> Disagreement:
-        found = Disagreement()
+        disagreement = Disagreement()
         if len(set(tips.values())) == 1:
-            return found
+            return disagreement
         top = max(height for height, _ in tips.values())
         tops = time_alignment.earlier_tops(self.view, self.counter, tips)
         lags = {node: int(min(top, tops.get(node, top))) - height for node, (height, _) in tips.items()}
         late = {node: tips[node] for node, by in lags.items() if by > self.lag}
-        main = self._compare_branches({n: tip for n, tip in tips.items() if n not in late}, found)
-        found.distance = float(len(found.rivals))
+        main = self._compare_branches({n: tip for n, tip in tips.items() if n not in late}, disagreement)
+        disagreement.distance = float(len(disagreement.rivals))
         if late:
-            found.behind = {
+            disagreement.behind = {
                 n: f"is at height {tip[0]}, {lags[n]} behind the highest" for n, tip in late.items()
             }
-            found.nodes |= {node: (Observed.MISMATCH, text) for node, text in found.behind.items()}
-            found.distance, found.unit = float(max(lags.values()) - self.lag), "heights"
+            disagreement.nodes |= {
+                node: (Observed.MISMATCH, text) for node, text in disagreement.behind.items()
+            }
+            disagreement.distance, disagreement.unit = float(max(lags.values()) - self.lag), "heights"
             if self.ledger.forked or not needs_all:
-                self._compare_late_nodes(late, sorted(main.nodes, key=tips.__getitem__), found, needs_all)
-        return found
+                self._compare_late_nodes(
+                    late, sorted(main.nodes, key=tips.__getitem__), disagreement, needs_all
+                )
+        return disagreement
 
-    def _compare_branches(self, tips: Mapping[str, Point], found: Disagreement) -> Branch:
+    def _compare_branches(self, tips: Mapping[str, Point], disagreement: Disagreement) -> Branch:
         """Mark forked and incomparable nodes among those near the highest tip. Return the largest branch."""
         ledger, since = self.ledger, self.view.memory.looked[0]
         main, *others = branches(
@@ -97,17 +101,17 @@ class ChainComparison:
             if height is None or height < lowest:
                 height = self._slot_conflict(main, branch)
             if height is None:
-                found.nodes |= dict.fromkeys(branch.nodes, self._incomparable())
+                disagreement.nodes |= dict.fromkeys(branch.nodes, self._incomparable())
             elif ledger.may_be_reorg(main.nodes[0], branch.nodes[0], height, since):
                 why = f"cannot be compared yet: a reorg may have replaced the block at height {height}"
-                found.nodes |= dict.fromkeys(branch.nodes, (Observed.GAP, why))
+                disagreement.nodes |= dict.fromkeys(branch.nodes, (Observed.GAP, why))
             else:
                 hashes = {n: b.chain[height] for b in (main, *others) if height in b.chain for n in b.nodes}
-                self._add_fork(found, height, branch.nodes, hashes, main.chain.get(height))
+                self._add_fork(disagreement, height, branch.nodes, hashes, main.chain.get(height))
         return main
 
     def _compare_late_nodes(
-        self, tips: Mapping[str, Point], main: Sequence[str], found: Disagreement, needs_all: bool
+        self, tips: Mapping[str, Point], main: Sequence[str], disagreement: Disagreement, needs_all: bool
     ) -> None:
         """Mark the lagging nodes that are on another chain than the last node of ``main``, or may be."""
         by_tip: dict[Point, list[str]] = {}
@@ -116,23 +120,31 @@ class ChainComparison:
         ledger, leader, unlinked = self.ledger, main[-1], []
         for tip, nodes in sorted(by_tip.items(), key=lambda group: -len(group[1])):
             height = ledger.last_common_height(leader, nodes[0])
-            own, other = (ledger.chain[n][height] if height is not None else None for n in (nodes[0], leader))
-            if height is not None and own and other and own != other:
+            own_block, other = (
+                ledger.chain[n][height] if height is not None else None for n in (nodes[0], leader)
+            )
+            if height is not None and own_block and other and own_block != other:
                 self._add_fork(
-                    found, height, nodes, dict.fromkeys(main, other) | dict.fromkeys(nodes, own), other
+                    disagreement,
+                    height,
+                    nodes,
+                    dict.fromkeys(main, other) | dict.fromkeys(nodes, own_block),
+                    other,
                 )
             elif height is None or height < tip[0] - self.lag:
                 unlinked += nodes
         if len(unlinked) > len(main) and not needs_all:  # the highest tip may be an outlier's
-            found.nodes |= dict.fromkeys(unlinked, self._incomparable())
+            disagreement.nodes |= dict.fromkeys(unlinked, self._incomparable())
 
-    def _compare_older_blocks(self, tips: Mapping[str, Point], found: Disagreement) -> None:
+    def _compare_older_blocks(self, tips: Mapping[str, Point], disagreement: Disagreement) -> None:
         """Mark nodes that differ below a common tip, which hashes that omit their ancestors allow."""
         if self.ledger.unchained:
             self.ledger.flush()
         unsure: dict[str, NodeEvidence] = {}
         for height in sorted(self.ledger.unchained, reverse=True):
-            known = ((n, self.ledger.latest.get(n, {}).get(height)) for n in tips if n not in found.nodes)
+            known = (
+                (n, self.ledger.latest.get(n, {}).get(height)) for n in tips if n not in disagreement.nodes
+            )
             hashes = {node: digest for node, digest in known if digest}
             if len(set(hashes.values())) < 2:
                 continue
@@ -141,12 +153,12 @@ class ChainComparison:
             if len(counts := Counter(kept.values())) > 1:
                 common = counts.most_common(1)[0][0]
                 differing = [node for node, digest in kept.items() if digest != common]
-                self._add_fork(found, height, differing, kept, common)
-                found.distance += len(differing) * (found.unit == "nodes")
+                self._add_fork(disagreement, height, differing, kept, common)
+                disagreement.distance += len(differing) * (disagreement.unit == "nodes")
             elif len({digest for node, digest in hashes.items() if states[node] != "replaced"}) > 1:
                 why = f"differed in {self.fact} at height {height}, which it no longer listed at a reorg"
                 unsure |= {node: (Observed.GAP, why) for node in hashes if states[node] == "unknown"}
-        found.nodes = unsure | found.nodes
+        disagreement.nodes = unsure | disagreement.nodes
 
     def _retention(self, node: str, height: int) -> Literal["kept", "replaced", "unknown"]:
         """Determine whether a node still has the hash that it last listed for a height.
@@ -166,7 +178,7 @@ class ChainComparison:
 
     def _add_fork(
         self,
-        found: Disagreement,
+        disagreement: Disagreement,
         height: int,
         nodes: Sequence[str],
         hashes: Mapping[str, str],
@@ -174,9 +186,9 @@ class ChainComparison:
     ) -> None:
         texts = {d: f"has {short(d, [main])} at height {height}" for d in {hashes[node] for node in nodes}}
         for node in nodes:
-            found.nodes[node] = found.rivals[node] = Observed.MISMATCH, texts[hashes[node]]
-        if found.fork is None:
-            found.fork, found.reason = (
+            disagreement.nodes[node] = disagreement.rivals[node] = Observed.MISMATCH, texts[hashes[node]]
+        if disagreement.fork is None:
+            disagreement.fork, disagreement.reason = (
                 height,
                 f"{self.fact} differs at height {height}: {describe_values(hashes)}",
             )

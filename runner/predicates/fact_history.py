@@ -282,8 +282,8 @@ class FactHistory:
         every = set(self._before_wipe.get((fact, node), ()))
         for series in (self.series(fact).get(node), self.texts.get(fact, {}).get(node)):
             every.update(zip(series.times, series.values, strict=True) if series else ())
-        found = sorted((pair for pair in every if pair[1] is not None), key=lambda pair: pair[0])
-        return found[max(0, bisect_right(found, since, key=lambda pair: pair[0]) - 1) :]
+        pairs = sorted((pair for pair in every if pair[1] is not None), key=lambda pair: pair[0])
+        return pairs[max(0, bisect_right(pairs, since, key=lambda pair: pair[0]) - 1) :]
 
     def interval(self, fact: str) -> Interval | None:
         """Return how often a fact usually rises; None if that is unknown."""

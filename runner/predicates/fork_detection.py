@@ -71,19 +71,21 @@ def branches(nodes: Mapping[str, ReportedChain]) -> list[Branch]:
     return sorted(result, key=lambda branch: -len(branch.nodes))
 
 
-def _settled(found: list[Branch]) -> bool:
+def _settled(branches: list[Branch]) -> bool:
     """Check that there are at most four branches and that each pair has a known fork."""
-    return len(found) <= 4 and all(a.fork(b) is not None for i, a in enumerate(found) for b in found[:i])
+    return len(branches) <= 4 and all(
+        a.fork(b) is not None for i, a in enumerate(branches) for b in branches[:i]
+    )
 
 
-def _at(height: int, found: list[Branch], nodes: Mapping[str, ReportedChain]) -> list[Branch]:
+def _at(height: int, branches: list[Branch], nodes: Mapping[str, ReportedChain]) -> list[Branch]:
     """Merge branches whose nodes reported the same hash at a height."""
-    out: list[Branch] = []
+    result: list[Branch] = []
     by_hash: dict[str, list[Branch]] = {}
-    for branch in found:
+    for branch in branches:
         digest = next((d for n in branch.nodes if (d := nodes[n].at(height)) is not None), None)
         if digest is None:
-            out.append(branch)
+            result.append(branch)
             continue
         branch.chain[height] = digest
         same = by_hash.setdefault(digest, [])
@@ -93,8 +95,8 @@ def _at(height: int, found: list[Branch], nodes: Mapping[str, ReportedChain]) ->
                 break
         else:
             same.append(branch)
-            out.append(branch)
-    return out
+            result.append(branch)
+    return result
 
 
 def _near(height: int, nodes: Mapping[str, ReportedChain], a: Branch, b: Branch) -> bool:

@@ -34,12 +34,12 @@ class Edges(tuple[tuple[str, str], ...]):
 @lru_cache(maxsize=16)
 def neighbours(edges: Edges, nodes: tuple[str, ...]) -> Mapping[str, frozenset[str]]:
     """Return the adjacency sets of the subgraph induced by ``nodes``."""
-    found: dict[str, set[str]] = {n: set() for n in nodes}
+    adjacent: dict[str, set[str]] = {n: set() for n in nodes}
     for a, b in edges:
-        if a in found and b in found:
-            found[a].add(b)
-            found[b].add(a)
-    return {n: frozenset(s) for n, s in found.items()}
+        if a in adjacent and b in adjacent:
+            adjacent[a].add(b)
+            adjacent[b].add(a)
+    return {n: frozenset(s) for n, s in adjacent.items()}
 
 
 @lru_cache(maxsize=16)
@@ -54,7 +54,7 @@ def components(edges: Edges, nodes: tuple[str, ...]) -> Components:
         )
     joined = neighbours(edges, nodes)
     left = dict.fromkeys(nodes)
-    found = []
+    result = []
     while left:
         start = next(iter(left))
         seen, queue = {start}, [start]
@@ -64,8 +64,8 @@ def components(edges: Edges, nodes: tuple[str, ...]) -> Components:
             queue.extend(fresh)
         for node in seen:
             del left[node]
-        found.append(frozenset(seen))
-    return tuple(sorted(found, key=len, reverse=True))
+        result.append(frozenset(seen))
+    return tuple(sorted(result, key=len, reverse=True))
 
 
 @lru_cache(maxsize=16)

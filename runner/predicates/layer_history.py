@@ -22,14 +22,14 @@ _OWN = frozenset(
 class LayerHistory(FactHistory):
     """The values that ``nodes`` reported. Everything else, such as downtime, is read from ``whole``."""
 
-    def __init__(self, whole: FactHistory, layer: str, nodes: Collection[str]) -> None:
-        super().__init__(whole._about)
+    def __init__(self, full_history: FactHistory, layer: str, nodes: Collection[str]) -> None:
+        super().__init__(full_history._about)
         for name in vars(self).keys() - _OWN:
             delattr(self, name)
-        self._full_history, self._nodes, self.prefix = whole, nodes, f"{layer}:"
-        self.reorgs = Reorgs(whole.restarts)
-        self.hindsight = self._layer_facts(whole.hindsight)
-        self.possible_gaps_s = self._layer_facts(whole.possible_gaps_s)
+        self._full_history, self._nodes, self.prefix = full_history, nodes, f"{layer}:"
+        self.reorgs = Reorgs(full_history.restarts)
+        self.hindsight = self._layer_facts(full_history.hindsight)
+        self.possible_gaps_s = self._layer_facts(full_history.possible_gaps_s)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._full_history, name)

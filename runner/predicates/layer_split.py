@@ -83,26 +83,28 @@ def examine(
     """Collect a check's evidence in each part, and merge it. ``share`` still counts all targets."""
     if len(parts) == 1 and not parts[0].but:
         return collect(parts[0].view, check)
-    found: list[tuple[str, Evidence, Needs]] = []
+    results: list[tuple[str, Evidence, Needs]] = []
     for part in parts:
         if part.lacks:
-            lacking = {
+            unobserved = {
                 n: part.view.lacks(n, part.lacks) for n in sorted(part.only or ()) if part.view.is_running(n)
             }
-            found.append(("", Evidence(nodes=lacking, share=vars(check)["share"]), found[0][2]))
+            results.append(("", Evidence(nodes=unobserved, share=vars(check)["share"]), results[0][2]))
             continue
-        own = check.model_copy(update={"but": (*(check.but or ()), *part.but)}) if part.but else check
-        evidence, needs = collect(part.view, own)
+        part_check = check.model_copy(update={"but": (*(check.but or ()), *part.but)}) if part.but else check
+        evidence, needs = collect(part.view, part_check)
         if evidence.nodes is not None:
             nodes = {n: seen for n, seen in evidence.nodes.items() if part.only is None or n in part.only}
             mismatch = evidence.mismatch if len(nodes) == len(evidence.nodes) else ""
             evidence = replace(
                 evidence, nodes=soundness.admissible(nodes, part.view, needs), mismatch=mismatch
             )
-        found.append((part.layer, evidence, needs))
-    common = tuple(fact for fact in found[0][2].facts if all(fact in needs.facts for _, _, needs in found))
-    merged = _merge([(layer, evidence) for layer, evidence, _ in found])
-    return merged, found[0][2]._replace(facts=common or _named_facts(check))
+        results.append((part.layer, evidence, needs))
+    common = tuple(
+        fact for fact in results[0][2].facts if all(fact in needs.facts for _, _, needs in results)
+    )
+    merged = _merge([(layer, evidence) for layer, evidence, _ in results])
+    return merged, results[0][2]._replace(facts=common or _named_facts(check))
 
 
 def _named_facts(check: Targets) -> tuple[str, ...]:

@@ -73,8 +73,8 @@ class Layers:
         """Layer → the nodes that are compared in it. Empty if that would be all nodes."""
         names = dict.fromkeys(one.layer for one in self._declared.values() if one.layer)
         nodes = self._declared.keys() - self._auxiliary
-        found = {name: frozenset(n for n in nodes if self.of(n).layer in (name, "")) for name in names}
-        return found if len(found) > 1 or self._auxiliary else {}
+        by_layer = {name: frozenset(n for n in nodes if self.of(n).layer in (name, "")) for name in names}
+        return by_layer if len(by_layer) > 1 or self._auxiliary else {}
 
     @cached_property
     def _auxiliary(self) -> frozenset[str]:
@@ -124,10 +124,10 @@ class Layers:
         Nodes of a layer that lacks the fact are left out, unless no layer has it.
         """
         layers = {self.of(node).layer for node in self.providers(fact)}
-        found: dict[str, None] = {}
+        responsible: dict[str, None] = {}
         for node in nodes:
             if node in self.exempt(fact):
-                found |= dict.fromkeys(p for p in self.partners(node) if self.of(p).provides(fact))
+                responsible |= dict.fromkeys(p for p in self.partners(node) if self.of(p).provides(fact))
             elif self.of(node).layer in (*layers, "") or not layers - {""}:
-                found[node] = None
-        return tuple(found)
+                responsible[node] = None
+        return tuple(responsible)

@@ -51,5 +51,5 @@ def applicable(parts: Sequence[Finding]) -> Sequence[Finding]:
     return [part for part in parts if part.early or not part.neutral] or parts
 
 
-def _rank(found: Finding) -> tuple[int, bool, bool]:
-    return SEVERITY[found.answer], found.neutral, not found.early
+def _rank(finding: Finding) -> tuple[int, bool, bool]:
+    return SEVERITY[finding.answer], finding.neutral, not finding.early

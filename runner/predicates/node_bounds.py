@@ -22,15 +22,15 @@ COMPUTED_FACTS = ("degree", "lag", "finality_age", *DEPTHS, "restarts")
 def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, float]:
     """Compare a node's latest value with a bound; return the outcome and the distance from the bound."""
     view = view.of_layer(node)
-    found, value = _examine_observed(view, node, bound)
+    result, value = _examine_observed(view, node, bound)
     is_relative = bound.fact in ("lag", "fork_depth") and view.fact(node, bound.fact) is None
-    if is_relative and found[0][0] in (Observed.MATCH, Observed.MISMATCH) and view.top_height[1]:
+    if is_relative and result[0][0] in (Observed.MATCH, Observed.MISMATCH) and view.top_height[1]:
         # The value is only a lower bound while a node that may be ahead, or on a fork, is unobserved.
         larger = (v for v in (bound.value, inf) if isinstance(v, int | float) and v > value)
-        if any(examine_value(view, bound, v)[0][0] is not found[0][0] for v in larger):
+        if any(examine_value(view, bound, v)[0][0] is not result[0][0] for v in larger):
             text = f"has an unknown {bound.fact}, because another node's height was not observed"
             return (Observed.GAP, text), 0.0
-    return found
+    return result
 
 
 def _examine_observed(view: View, node: str, bound: Bound) -> tuple[tuple[NodeEvidence, float], Any]:
@@ -65,12 +65,12 @@ def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence
 
     The outcome is known only if it is the same for the whole range.
     """
-    found = examine_value(view, bound, depth.least)
+    result = examine_value(view, bound, depth.least)
     others = (
         v for v in (bound.value, depth.most) if isinstance(v, int | float) and depth.least < v <= depth.most
     )
-    if all(examine_value(view, bound, v)[0][0] is found[0][0] for v in others):
-        return found
+    if all(examine_value(view, bound, v)[0][0] is result[0][0] for v in others):
+        return result
     text = f"has a {bound.fact} between {depth.least} and {depth.most}"
     return (Observed.PENDING if depth.searching and not view.last else Observed.GAP, text), 0.0
 
@@ -109,9 +109,9 @@ def value_of(view: View, node: str, fact: str) -> Any:
             if memory.number(final, node, t) is not None:
                 return t - memory.series(final)[node].unchanged_since()
     if fact == "lag":
-        own = view.fact(node, "height")
+        height = view.fact(node, "height")
         top = view.earlier_top_heights.get(node, view.top_height[0])
-        return max(0, top - own) if isinstance(own, int | float) and top is not None else None
+        return max(0, top - height) if isinstance(height, int | float) and top is not None else None
     return None
 
 
@@ -127,9 +127,9 @@ def examine_value(view: View, bound: Bound, value: Any) -> tuple[NodeEvidence, f
     if value is None:
         return (Observed.GAP, f"does not report {bound.fact}"), 0.0
     try:
-        found = compare(bound, value, view.units)
+        result = compare(bound, value, view.units)
     except Incomparable as why:
         return (Observed.GAP, str(why)), 0.0
-    text = f"{bound.fact} is {format_fact(found.value)}"
+    text = f"{bound.fact} is {format_fact(result.value)}"
     text += "" if bound.op is None else f", {bound.op} {bound.value} wanted"
-    return (Observed.MATCH if found.holds else Observed.MISMATCH, text), found.missing
+    return (Observed.MATCH if result.holds else Observed.MISMATCH, text), result.missing

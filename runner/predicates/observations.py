@@ -42,15 +42,15 @@ def no_response(node: NodeView) -> NodeEvidence:
 def outdated(view: Instant, facts: Sequence[str]) -> dict[str, NodeEvidence]:
     """Return the nodes whose last poll is too old or preceded the evaluation window."""
     visibility = view.memory.visibility
-    found: dict[str, NodeEvidence] = {}
+    by_node: dict[str, NodeEvidence] = {}
     for fact in (source_of(view, name) for name in facts):
         for node, polls in visibility.polls.get(fact, {}).items():
             text = f"was last polled for {fact} at {view.at(polls[-1][0])}"
             if view.now.t > visibility.due(node, fact) + view.sample_s:
-                found[node] = Observed.GAP, text
+                by_node[node] = Observed.GAP, text
             elif polls[-1][0] < view.span_start and view.phase != "before":  # no fault precedes 'before'
-                found[node] = Observed.PENDING, f"{text}, before the window opened"
-    return found
+                by_node[node] = Observed.PENDING, f"{text}, before the window opened"
+    return by_node
 
 
 def last_polled(view: Instant, facts: Sequence[str], nodes: Iterable[str]) -> float | None:

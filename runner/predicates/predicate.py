@@ -88,8 +88,8 @@ class Predicate(Values):
         from runner.predicates import logic, soundness
 
         view = getattr(view, "_view", view)  # such a predicate may pass its own view to ``super().judge``
-        found = self.examine(view)
-        parts = [found] if isinstance(found, Evidence) else found or [Evidence()]
+        evidence = self.examine(view)
+        parts = [evidence] if isinstance(evidence, Evidence) else evidence or [Evidence()]
         return logic.conjunction([soundness.decide(part, view, self.needs()) for part in parts])
 
     def needs(self) -> Needs:

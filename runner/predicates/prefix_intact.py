@@ -62,15 +62,16 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         refuted = {node: self._refute(view, ledger, node, starts) for node in self.judged(view)}
         if not view.memory.audits or view.phase in ("before", "trigger"):  # no anchors exist for these
             caveat = f"{self.fact} blocks from before the window were not read again"
-            nodes = {node: found or INTACT for node, found in refuted.items()}
+            nodes = {node: refutation or INTACT for node, refutation in refuted.items()}
             return Evidence(summary=summary, nodes=nodes, share=self.share, caveats=(caveat,))
         if not any(refuted.values()) and refuted and not any(self._anchor(view, n) for n in view.running()):
             gap = Gap(f"no {self.fact} block above height 0 preceded the fault", WAIT.format(self.fact))
             return Evidence(nodes=dict.fromkeys(refuted, INTACT), pending=gap)
         confirmed = {n for n in view.running() if not refuted.get(n) and self._is_confirmed(view, ledger, n)}
         outcomes = {
-            node: found or (INTACT if node in confirmed else self._unconfirmed(view, ledger, node, confirmed))
-            for node, found in refuted.items()
+            node: refutation
+            or (INTACT if node in confirmed else self._unconfirmed(view, ledger, node, confirmed))
+            for node, refutation in refuted.items()
         }
         return Evidence(
             summary=summary,
@@ -99,15 +100,15 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
 
     def _refute(self, view: View, ledger: Ledger, node: str, starts: list[float]) -> NodeEvidence | None:
         """Return evidence that a node lost a finalized block or does not report any; otherwise None."""
-        own, before = (view.memory.number(self.fact, node, t) for t in (view.now.t, view.begun))
-        if own is None:
+        node_height, before = (view.memory.number(self.fact, node, t) for t in (view.now.t, view.begun))
+        if node_height is None:
             return view.lacks(node, self.fact)
         if (
             before is not None
-            and own < before
+            and node_height < before
             and not lost_only_unstored(view, self.fact, node, view.begun, view.now.t)
         ):
-            return Observed.MISMATCH, f"{self.fact} is at {own:g}, at {before:g} before"
+            return Observed.MISMATCH, f"{self.fact} is at {node_height:g}, at {before:g} before"
         if node not in ledger.latest:
             return Observed.GAP, NO_HASH.format(self.fact)
         for height in ledger.forked:

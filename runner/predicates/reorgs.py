@@ -103,20 +103,20 @@ class _NodeReorgs:
 
     def bounds(self, reorg: _Reorg) -> tuple[int, int]:
         """Return the least and the greatest number of blocks that a reorg replaced."""
-        least, most = reorg.highest - reorg.lowest + 1, reorg.top - reorg.intact
+        low, high = reorg.highest - reorg.lowest + 1, reorg.top - reorg.intact
         if not self._empty:
-            return least, most
+            return low, high
         span = range(reorg.intact + 1, reorg.top + 1)
         blocks, empty = (
             {
                 h
-                for h in (span if most < len(seen) else seen)
+                for h in (span if high < len(seen) else seen)
                 if h in span and seen.get(h, inf) < reorg.noticed
             }
             for seen in (self._filled, self._empty)
         )
-        least = max(1, sum(reorg.lowest <= height <= reorg.highest for height in blocks))
-        return least, max(least, most - len(empty - blocks))
+        low = max(1, sum(reorg.lowest <= height <= reorg.highest for height in blocks))
+        return low, max(low, high - len(empty - blocks))
 
     def _compare(self, t: float, height: int, digest: str, tip: int) -> None:
         old, first_seen = self._blocks.get(height), t
@@ -201,24 +201,30 @@ class Reorgs:
     def depth(self, node: str, since: float, now: float, sample_s: float) -> Depth:
         """Return the bounds on the node's deepest reorg from ``since`` on."""
         self._catch_up()
-        own = self._nodes.get(node) or _NodeReorgs()
+        node_reorgs = self._nodes.get(node) or _NodeReorgs()
         search_s = SEARCH_SAMPLES * sample_s
-        depths = [Depth(*own.bounds(r), now - r.noticed < search_s) for r in own.reorgs if r.noticed >= since]
-        if rewind := own.rewind:
+        depths = [
+            Depth(*node_reorgs.bounds(r), now - r.noticed < search_s)
+            for r in node_reorgs.reorgs
+            if r.noticed >= since
+        ]
+        if rewind := node_reorgs.rewind:
             depths.append(Depth(0, rewind.tip - rewind.replayed, now - rewind.checked < search_s))
-        if now - own.unverified_since > REREAD_SAMPLES * sample_s:
-            depths.append(Depth(0, own.tip))  # any reorg to a longer chain would go unnoticed
-        settled = bisect_left(own.jumps, (now - REREAD_SAMPLES * sample_s, 0))
-        if settled and own.jumps[settled - 1][0] >= since:
-            depths.append(Depth(0, own.jumps[settled - 1][1]))  # the jump may have replaced the whole chain
+        if now - node_reorgs.unverified_since > REREAD_SAMPLES * sample_s:
+            depths.append(Depth(0, node_reorgs.tip))  # any reorg to a longer chain would go unnoticed
+        settled = bisect_left(node_reorgs.jumps, (now - REREAD_SAMPLES * sample_s, 0))
+        if settled and node_reorgs.jumps[settled - 1][0] >= since:
+            depths.append(
+                Depth(0, node_reorgs.jumps[settled - 1][1])
+            )  # the jump may have replaced the whole chain
         return deepest(*depths)
 
     def _catch_up(self) -> None:
         for t, nodes, points, tip in self._queued:
             for node in nodes:
-                own = self._nodes.get(node)
-                if own is None or not points:
+                node_reorgs = self._nodes.get(node)
+                if node_reorgs is None or not points:
                     self._nodes[node] = _NodeReorgs()
-                    self._nodes[node].reorgs = own.reorgs if own else []
+                    self._nodes[node].reorgs = node_reorgs.reorgs if node_reorgs else []
                 self._nodes[node].take(t, points, tip, self._restarts.get(node, ()))
         self._queued.clear()

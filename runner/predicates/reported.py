@@ -52,25 +52,25 @@ def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) ->
 
     An edge that only one end still lists neither connects the two nodes nor shows that they have parted.
     """
-    found = examine(view)
+    finding = examine(view)
     baseline = graph_baseline(view) if graph in view.now.reported else None
     if baseline is None or graph not in baseline.mutual or not (dropped := _one_sided(view, graph)):
-        return found
+        return finding
     reported = view.now.reported[graph]
     lists = {node: peers.difference(dropped.get(node, ())) for node, peers in reported.lists.items()}
     now = replace(view.now, reported={**view.now.reported, graph: ReportedGraph(lists, reported.unknown)})
-    return (min if view.negated else max)(found, examine(replace(view, now=now)), key=_failures)
+    return (min if view.negated else max)(finding, examine(replace(view, now=now)), key=_failures)
 
 
 def _one_sided(view: View, graph: str) -> dict[str, list[str]]:
     """Return each node's peers that do not list it. Except for a recovery, polling delays are allowed for."""
-    current, found = current_graph(view, graph), dict[str, list[str]]()
+    current, one_sided = current_graph(view, graph), dict[str, list[str]]()
     poll_s = view.memory.visibility.poll_interval_s(list_fact(graph))
     for (node, peer), since in current.one_sided.items():
         is_lasting = view.phase == "after" or exceeds_resolution(view.now.t - since - poll_s, view.sample_s)
         if is_lasting and peer in current.lists:
-            found.setdefault(node, []).append(peer)
-    return found
+            one_sided.setdefault(node, []).append(peer)
+    return one_sided
 
 
 def _failures(evidence: Evidence) -> int:

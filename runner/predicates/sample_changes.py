@@ -78,10 +78,10 @@ class SampleChanges:
         nodes: Sequence[str],
         facts: Mapping[str, Any],
         points: Mapping[str, Sequence[Sequence[Any]]],
-        about: frozenset[str] | None,
+        subjects: frozenset[str] | None,
     ) -> None:
         for name, value in facts.items():
-            if about is not None and name not in about:
+            if subjects is not None and name not in subjects:
                 continue
             if value is None:
                 self.gone += [(name, node) for node in nodes]
@@ -92,7 +92,7 @@ class SampleChanges:
             elif isinstance(value, str | bool):
                 self._texts.setdefault(name, []).append((nodes, canonical(str(value))))
         for name, fact_points in points.items():
-            if fact_points and (about is None or name in about) and not is_point(facts.get(name)):
+            if fact_points and (subjects is None or name in subjects) and not is_point(facts.get(name)):
                 self._add(nodes, name, None, fact_points)
 
     def _add(
@@ -114,10 +114,10 @@ class SampleChanges:
 
 
 def _group_changes(
-    changes: Sequence[Change], about: frozenset[str] | None
+    changes: Sequence[Change], subjects: frozenset[str] | None
 ) -> Iterator[tuple[list[str], Any, Any]]:
     """Yield groups of nodes with equal relevant changes, with the first node's facts and points."""
-    names = None if about is None else tuple(about)
+    names = None if subjects is None else tuple(subjects)
     defaults = (...,) * len(names or ())
     groups: dict[bytes | str, tuple[list[str], Any, Any]] = {}
     by_identity: dict[tuple[int, int], list[str]] = {}  # Identical objects need no comparison.

@@ -26,14 +26,14 @@ class Share:
 
     def least(self, total: int) -> int:
         """Return the minimum number of ``total`` nodes that must comply."""
-        wanted = {
+        required = {
             "all": total,
             "any": 1,
             "at most": 0,
             "most": total // 2 + 1,
             "percent": math.ceil(total * self.value / 100 - 1e-9),
         }
-        return wanted.get(self.kind, int(self.value))
+        return required.get(self.kind, int(self.value))
 
     def latest(self, times: Mapping[str, float]) -> float | None:
         """Return the latest time that enough of the nodes reach; None if none, or too many, are needed."""

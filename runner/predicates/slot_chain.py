@@ -63,12 +63,12 @@ class SlotChains:
         return self._block(*point) if point else None
 
     def period(
-        self, node: str, start: float, now: float, slot_s: float, most: int | None = None, back: int = 0
+        self, node: str, start: float, now: float, slot_s: float, limit: int | None = None, back: int = 0
     ) -> Period | None:
-        """Return the slots since the time ``start``, or the last ``most`` of them; None without a head.
+        """Return the slots since the time ``start``, or the last ``limit`` of them; None without a head.
 
         The age of the head gives the slots that have passed since, so a halted chain keeps missing slots. The
-        present slot is left out of the last ``most``, and otherwise until its block arrives. The period ends
+        present slot is left out of the last ``limit``, and otherwise until its block arrives. The period ends
         ``back`` slots earlier.
         """
         tip = self.tip(node)
@@ -76,7 +76,7 @@ class SlotChains:
             return None
         first = tip.slot + ceil((start - tip.seen) / slot_s)
         last = tip.slot + floor((now - tip.seen) / slot_s) - 1 - back
-        first, last = (first, max(last, tip.slot)) if most is None else (max(first, last - most + 1), last)
+        first, last = (first, max(last, tip.slot)) if limit is None else (max(first, last - limit + 1), last)
         links = list(self.walk(node, first))
         missed = max(0, last - max(tip.slot, first - 1))
         missed += sum(max(0, min(one.slot, last + 1) - max(one.slot - empty, first)) for one, empty in links)
@@ -93,9 +93,9 @@ class SlotChains:
                 yield Link(block, block.slot - below.slot - 1)
             else:
                 yield Link(block, 0)
-                own = self._ledger.chain.get(node, {})
-                slot = max((s for s, root in own.items() if s < block.slot and root != EMPTY), default=None)
-                below = None if slot is None else self._block(slot, own[slot])
+                chain = self._ledger.chain.get(node, {})
+                slot = max((s for s, root in chain.items() if s < block.slot and root != EMPTY), default=None)
+                below = None if slot is None else self._block(slot, chain[slot])
             block = below
 
     def _parent(self, block: Block) -> Block | None:

@@ -33,10 +33,10 @@ def longest_gap(view: View, targets: Sequence[str]) -> int:
         return 0
     cuts = graph_algorithms.as_reach(view.now.model.get("cuts"), tuple(view.now.nodes))
     sides = graph_algorithms.reach_components(cuts, tuple(filter(view.is_running, stakes)))
-    own = {client for node in targets for client in (node, *layers.partners(node))}
+    clients = {client for node in targets for client in (node, *layers.partners(node))}
     active = (
         sum(stakes[node] for node in side if all(map(view.is_running, layers.partners(node))))
-        for side in [side for side in sides if side & own] or sides
+        for side in [side for side in sides if side & clients] or sides
     )
     filled = min((stake / sum(stakes.values()) for stake in active if stake), default=1.0)
     return 1 + ceil(log(RARE) / log(1 - filled)) if filled < 1 - 1e-9 else 0

@@ -34,31 +34,31 @@ _REMEDIES = {
 
 def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
     """Derive the result: violated with a counterexample, held with enough coverage, otherwise unknown."""
-    found = Finding(Answer.HELD, evidence.summary)
+    finding = Finding(Answer.HELD, evidence.summary)
     if evidence.nodes is not None:
-        found = _over_nodes(evidence, admissible(evidence.nodes, view, needs), view, needs)
-    is_refuted = evidence.nodes and found.answer is (Answer.HELD if view.negated else Answer.VIOLATED)
+        finding = _over_nodes(evidence, admissible(evidence.nodes, view, needs), view, needs)
+    is_refuted = evidence.nodes and finding.answer is (Answer.HELD if view.negated else Answer.VIOLATED)
     if evidence.error and not is_refuted:
-        found = Finding(Answer.UNKNOWN, evidence.error, nodes=found.nodes, remedy=FIX_CUSTOM_CODE)
+        finding = Finding(Answer.UNKNOWN, evidence.error, nodes=finding.nodes, remedy=FIX_CUSTOM_CODE)
     elif evidence.counterexample:
-        found = Finding(Answer.VIOLATED, evidence.counterexample, nodes=found.nodes)
-    elif found.answer is Answer.HELD:
+        finding = Finding(Answer.VIOLATED, evidence.counterexample, nodes=finding.nodes)
+    elif finding.answer is Answer.HELD:
         if gap := evidence.pending:
-            found = Finding(Answer.UNKNOWN, gap.text, neutral=True, early=True, remedy=gap.remedy)
+            finding = Finding(Answer.UNKNOWN, gap.text, neutral=True, early=True, remedy=gap.remedy)
         elif gap := coverage_gap(evidence):
-            found = Finding(Answer.UNKNOWN, gap.text, remedy=gap.remedy)
-    found = found._replace(
+            finding = Finding(Answer.UNKNOWN, gap.text, remedy=gap.remedy)
+    finding = finding._replace(
         distance=evidence.distance,
         unit=evidence.unit,
         overall=evidence.overall,
-        coverage=evidence.coverage + found.coverage,
+        coverage=evidence.coverage + finding.coverage,
         caveats=evidence.caveats + _slow_polls(view, needs.facts),
         confirmed=evidence.confirmed,
         error=evidence.error,
         causes=evidence.causes,
         measured_from=evidence.measured_from,
     )
-    return _despite_lost_host(found, view, needs) if view.now.lost else found
+    return _despite_lost_host(finding, view, needs) if view.now.lost else finding
 
 
 def coverage_gap(evidence: Evidence) -> Gap | None:
@@ -66,8 +66,8 @@ def coverage_gap(evidence: Evidence) -> Gap | None:
     if evidence.gaps:
         return evidence.gaps[0]
     for coverage in evidence.coverage:
-        least = max(1, coverage.required or 0) if coverage.minimum is None else coverage.minimum
-        if coverage.examined < least:
+        minimum = max(1, coverage.required or 0) if coverage.minimum is None else coverage.minimum
+        if coverage.examined < minimum:
             return coverage.gap or replace(NOTHING_EXAMINED, text=f"only {coverage}")
     return None if evidence.nodes or any(c.examined for c in evidence.coverage) else NOTHING_EXAMINED
 
@@ -76,36 +76,36 @@ def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> M
     """Replace node results for which the predicate's required observations are missing."""
     if not needs.facts and needs.kind != "response":
         return nodes
-    lacking = {n: why for n, why in observations.unobserved(view, needs.facts).items() if n in nodes}
+    unobserved = {n: why for n, why in observations.unobserved(view, needs.facts).items() if n in nodes}
     if needs.kind == "history":
         return {
-            n: seen if seen[0] is Observed.MISMATCH else _uncovered(view, n, needs, lacking.get(n)) or seen
+            n: seen if seen[0] is Observed.MISMATCH else _uncovered(view, n, needs, unobserved.get(n)) or seen
             for n, seen in nodes.items()
         }
     if needs.kind != "current":
         certain = Observed.MATCH if needs.kind == "witness" else Observed.MISMATCH
-        lacking = {n: why for n, why in lacking.items() if nodes[n][0] is not certain}
-    return _allowing_for_grace({**nodes, **lacking} if lacking else nodes, view)
+        unobserved = {n: why for n, why in unobserved.items() if nodes[n][0] is not certain}
+    return _allowing_for_grace({**nodes, **unobserved} if unobserved else nodes, view)
 
 
 def _allowing_for_grace(nodes: Mapping[str, NodeEvidence], view: View) -> Mapping[str, NodeEvidence]:
     """Excuse what a node cannot report yet while it has time to become ready. What it does report counts."""
     if view.has_deadline or not view.memory.down or not view.now.in_grace:
         return nodes
-    found = dict(nodes)
+    by_node = dict(nodes)
     for node in (node for node in view.now.in_grace if node.name in nodes):
         seen, text = nodes[node.name]
         if node.grace == "unconfirmed" and seen in (Observed.SILENT, Observed.GAP):
-            found[node.name] = Observed.GAP, f"{text}, and did not become ready before the run ended"
+            by_node[node.name] = Observed.GAP, f"{text}, and did not become ready before the run ended"
         elif seen is Observed.GAP and node.answers:
-            del found[node.name]
-    return found
+            del by_node[node.name]
+    return by_node
 
 
-def _uncovered(view: View, node: str, needs: Needs, lacking: NodeEvidence | None) -> NodeEvidence | None:
-    """Return the gap in a node's history, if any. ``lacking`` is the gap at this instant."""
-    if lacking and view.is_running(node) and (view.phase == "after" or lacking[0] is Observed.PENDING):
-        return lacking
+def _uncovered(view: View, node: str, needs: Needs, unobserved: NodeEvidence | None) -> NodeEvidence | None:
+    """Return the gap in a node's history, if any. ``unobserved`` is the gap at this instant."""
+    if unobserved and view.is_running(node) and (view.phase == "after" or unobserved[0] is Observed.PENDING):
+        return unobserved
     rules = observations.incomplete_history, observations.failed_audit
     return next((gap for fact in needs.facts for rule in rules if (gap := rule(view, node, fact))), None)
 
@@ -138,13 +138,15 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     matching, examined = counts[Observed.MATCH], counts[Observed.MATCH] + counts[Observed.MISMATCH]
     results = possible_results(share, matching, total - examined, total)
     if len(results) == 2 or not examined:
-        found = _undecided(evidence, nodes, counts)
-        found = found._replace(silent_since=_blocking_silence(share, counts, silent, negated=view.negated))
+        finding = _undecided(evidence, nodes, counts)
+        finding = finding._replace(
+            silent_since=_blocking_silence(share, counts, silent, negated=view.negated)
+        )
     else:
-        found = _decided(evidence, nodes, share, matching, holds=True in results)
-        found = found._replace(silent_since=max(overdue.values(), default=None))
-    deciding = (n for n, (seen, _) in nodes.items() if share.is_capped or _ANSWERS[seen] is found.answer)
-    return found._replace(
+        finding = _decided(evidence, nodes, share, matching, holds=True in results)
+        finding = finding._replace(silent_since=max(overdue.values(), default=None))
+    deciding = (n for n, (seen, _) in nodes.items() if share.is_capped or _ANSWERS[seen] is finding.answer)
+    return finding._replace(
         nodes={n: (_ANSWERS[seen], text) for n, (seen, text) in nodes.items()},
         coverage=(Coverage("nodes", examined, total),),
         per_node=share.kind in ("all", "most", "percent"),
@@ -198,14 +200,14 @@ def _slow_polls(view: View, facts: Sequence[str]) -> tuple[str, ...]:
     )
 
 
-def _despite_lost_host(found: Finding, view: View, needs: Needs) -> Finding:
+def _despite_lost_host(finding: Finding, view: View, needs: Needs) -> Finding:
     """Make a result unknown if a lost host or failed command would produce it even on a correct network."""
     idle = {"fails": Answer.VIOLATED, "holds": Answer.HELD}.get(needs.when_idle)
-    if found.answer is not idle and found.silent_since is None:
-        return found
-    return found._replace(
+    if finding.answer is not idle and finding.silent_since is None:
+        return finding
+    return finding._replace(
         answer=Answer.UNKNOWN,
-        reason=f"{found.reason}, but {view.now.lost}",
+        reason=f"{finding.reason}, but {view.now.lost}",
         remedy=view.now.lost_remedy,
         silent_since=None,
     )

@@ -63,14 +63,14 @@ class Roster:
         """
         chosen = set(self.members) if targets.of is None else self._union(targets.of)
         for info in self.nodes:
-            wrong = (
+            is_excluded = (
                 (targets.zone is not None and info.zone not in targets.zone)
                 or (targets.host is not None and info.host not in targets.host)
                 or (targets.participant is not None and info.participant not in targets.participant)
                 or any(info.labels.get(k) != v for k, v in (targets.label or {}).items())
                 or (targets.where is not None and not (complies and complies(info.name, targets.where)))
             )
-            if wrong:
+            if is_excluded:
                 chosen.discard(info.name)
         chosen -= self._union(targets.but or ())
         return tuple(n for n in self.names if n in chosen)

@@ -93,12 +93,12 @@ class Column:
 
     def _part(self, series: Series[float] | None, nodes: Sequence[str]) -> Series[float]:
         """Give these nodes their own copy of a shared series."""
-        own = Series[float]() if series is None else Series(list(series.times), list(series.values))
+        part = Series[float]() if series is None else Series(list(series.times), list(series.values))
         if series is not None:
             self._sharers[id(series)] -= len(nodes)
-        self._sharers[id(own)] = len(nodes)
-        self._of.update(dict.fromkeys(nodes, own))
-        return own
+        self._sharers[id(part)] = len(nodes)
+        self._of.update(dict.fromkeys(nodes, part))
+        return part
 
     def record(self, t: float, value: float, nodes: Sequence[str]) -> list[tuple[str, float]]:
         """Record a value for several nodes. Return (node, previous value) for each decrease."""

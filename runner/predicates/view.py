@@ -61,8 +61,8 @@ class View(Instant):
     def top_height(self) -> tuple[float | None, bool]:
         """The greatest observed height of a running node, and whether an unobserved node may be higher."""
         unobserved, reporting = observations.unobserved(self, ("height",)), self.memory.series("height")
-        lacking = {node for node, (seen, _) in unobserved.items() if seen is not Observed.PENDING}
-        heights = [None if n in lacking else self.fact(n, "height") for n in self._running if n in reporting]
+        missing = {node for node, (seen, _) in unobserved.items() if seen is not Observed.PENDING}
+        heights = [None if n in missing else self.fact(n, "height") for n in self._running if n in reporting]
         return max((h for h in heights if isinstance(h, int | float)), default=None), None in heights
 
     @cached_property

@@ -27,20 +27,20 @@ def over_selections(
     """Call ``judge`` with every possible outcome of the targets' ``where``, and combine the results."""
 
     def judge_with(selected: frozenset[Selected]) -> Finding:
-        found = judge(replace(view, selected=selected))
-        is_empty = outcomes and not selected and found.neutral and not found.early
-        return _empty_selection(filtered[0], view, found) if is_empty and not cumulative else found
+        finding = judge(replace(view, selected=selected))
+        is_empty = outcomes and not selected and finding.neutral and not finding.early
+        return _empty_selection(filtered[0], view, finding) if is_empty and not cumulative else finding
 
     outcomes = dict(pair for targets in filtered for pair in _outcomes(targets, view, cumulative=cumulative))
     certain = frozenset(key for key, seen in outcomes.items() if seen is Observed.MATCH)
     uncertain = [key for key, seen in outcomes.items() if seen not in (Observed.MATCH, Observed.MISMATCH)]
-    found = judge_with(certain)
+    finding = judge_with(certain)
     subsets = (more for size in range(len(uncertain), 0, -1) for more in combinations(uncertain, size))
     results = (judge_with(certain.union(more)) for more in subsets)
     if len(uncertain) <= MAX_UNCERTAIN and all(
-        (other.answer, other.neutral) == (found.answer, found.neutral) for other in results
+        (other.answer, other.neutral) == (finding.answer, finding.neutral) for other in results
     ):
-        return found
+        return finding
     nodes = list(dict.fromkeys(node for _, node in uncertain))
     early = all(outcomes[key] is Observed.PENDING for key in uncertain)
     return Finding(
@@ -71,11 +71,13 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
     """Yield whether each candidate meets ``where``: now or, for a cumulative check, ever in the window."""
     where = targets.where
     assert where is not None
-    lacking = observations.unobserved(view, (where.fact,))
+    unobserved = observations.unobserved(view, (where.fact,))
     for node in view.roster.select(targets, lambda _node, _bound: True):
         # A node that a fault has stopped is selected by its last report.
         running = view.is_running(node)
-        seen = lacking[node][0] if running and node in lacking else examine_fact(view, node, where)[0][0]
+        seen = (
+            unobserved[node][0] if running and node in unobserved else examine_fact(view, node, where)[0][0]
+        )
         if cumulative:
             seen = _ever(view, node, where, seen)
         may_be_selected = seen is not Observed.MISMATCH and bool(view.node(node).facts)

@@ -109,10 +109,10 @@ def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span
     if not load.whole:
         return evidence
     gaps, caveats = [], []
-    wanted = min(span[1], max(load.stopped, view.memory.loads.needed))
+    required_until = min(span[1], max(load.stopped, view.memory.loads.needed))
     for stream in load.streams.values():
         last = stream.due(stream.sent - 1)
-        if last + stream.every + STOPPED_S < wanted:
+        if last + stream.every + STOPPED_S < required_until:
             gaps.append(Gap(f"nothing was sent to {stream.node} from {view.at(last)} on", CHECK_AGENT))
     for fault in faults_within(view, span):
         during = load.during[fault]

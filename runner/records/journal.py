@@ -172,19 +172,19 @@ class Reader:
         return not line.endswith(b"\n") and line[: len(begin)] == begin[: len(line)]
 
     def _event(self, line: bytes, number: int, brief: Callable[[], bool] | None) -> dict[str, Any]:
-        def wrong(why: str) -> JournalError:
-            what = "not a journal" if number == 1 else "the journal is damaged here"
-            return JournalError(f"{self.path}:{number}: {what}: {why}")
+        def invalid(why: str) -> JournalError:
+            problem = "not a journal" if number == 1 else "the journal is damaged here"
+            return JournalError(f"{self.path}:{number}: {problem}: {why}")
 
         try:
             event = sample(line, brief=bool(brief and brief())) or from_json(line)
         except (ValueError, RecursionError):
-            raise wrong("the line is not JSON") from None
+            raise invalid("the line is not JSON") from None
         if not isinstance(event, dict) or not isinstance(event.get("event"), str):
-            raise wrong("the line is not a JSON object with an 'event' name")
+            raise invalid("the line is not a JSON object with an 'event' name")
         t = event.get("t")
         if isinstance(t, bool) or not isinstance(t, int | float) or not math.isfinite(t):
-            raise wrong("the event has no time 't'")
+            raise invalid("the event has no time 't'")
         return event
 
     def _check_first(self, event: Event) -> None:

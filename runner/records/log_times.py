@@ -25,7 +25,9 @@ class Growth(NamedTuple):
 
 def write_log_times(logs: Path, times: Mapping[str, Sequence[Growth]]) -> None:
     """Write the growth of each node's log into a run's ``logs`` folder. Raises OSError."""
-    rounded = {node: [(size, round(a, 3), round(b, 3)) for size, a, b in own] for node, own in times.items()}
+    rounded = {
+        node: [(size, round(a, 3), round(b, 3)) for size, a, b in marks] for node, marks in times.items()
+    }
     (logs / FILE).write_text(json.dumps(rounded, separators=(",", ":")), encoding="utf-8")
 
 
@@ -33,6 +35,8 @@ def read_log_times(logs: Path) -> dict[str, list[Growth]]:
     """Read the growth of each node's log; return nothing if the file is missing or damaged."""
     try:
         stored = json.loads((logs / FILE).read_bytes(), parse_constant=int)  # int() rejects NaN
-        return {n: [Growth(int(size), float(a), float(b)) for size, a, b in own] for n, own in stored.items()}
+        return {
+            n: [Growth(int(size), float(a), float(b)) for size, a, b in marks] for n, marks in stored.items()
+        }
     except (OSError, ValueError, TypeError, AttributeError):
         return {}

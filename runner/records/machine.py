@@ -23,6 +23,6 @@ def machine() -> dict[str, Any]:
 def _model() -> str:
     """Return the CPU model from ``/proc/cpuinfo``, or an empty string if it is not listed."""
     with suppress(OSError), open("/proc/cpuinfo") as file:
-        found = re.search(r"^model name\s*:\s*(.+)$", file.read(4096), re.MULTILINE)
-        return found[1].strip() if found else ""
+        match = re.search(r"^model name\s*:\s*(.+)$", file.read(4096), re.MULTILINE)
+        return match[1].strip() if match else ""
     return ""

@@ -12,8 +12,8 @@ from runner.records.run_directory import runs_in
 
 def unfinished_runs(folder: Path) -> list[Path]:
     """Return the run directories with no verdict, no ``end`` event and no live runner."""
-    over = (run for run in runs_in(folder) if not (run / "verdict.json").exists() and not _is_live(run))
-    return [run for run in over if not _ended(run / "journal.jsonl")]
+    unfinished = (run for run in runs_in(folder) if not (run / "verdict.json").exists() and not _is_live(run))
+    return [run for run in unfinished if not _ended(run / "journal.jsonl")]
 
 
 def _ended(journal: Path) -> bool:

@@ -34,16 +34,16 @@ def _rewrite(path: Path) -> Shifts:
     shifts: Shifts = []
     temporary = path.with_name(f".{path.name}.redacted")
     try:
-        with temporary.open("xb") as out:
+        with temporary.open("xb") as file:
             read = 0
             for block in _blocks(path):
                 old, new = (text.encode(errors="surrogateescape") for text in (block, REGISTRY.text(block)))
-                ends = zip(_line_ends(old, read), _line_ends(new, out.tell()), strict=False)
+                ends = zip(_line_ends(old, read), _line_ends(new, file.tell()), strict=False)
                 for before, after in ends:
                     if after - before != (shifts[-1][1] if shifts else 0):
                         shifts.append((before, after - before))
                 read += len(old)
-                out.write(new)
+                file.write(new)
         shutil.copymode(path, temporary)
         temporary.replace(path)
     except OSError:

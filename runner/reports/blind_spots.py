@@ -58,11 +58,11 @@ def sections(verdict: Entry) -> list[Section]:
     if why := _NOT_ANALYSED.get(verdict.get("blind_spot_analysis", "")):
         return [Section("blind spots", [why], ", ")]
     caught = [phrase for phrase, _ in _phrases(verdict.get("would_have_caught", ()))]
-    found = [
+    result = [
         Section("would have caught", caught, "; " if any("," in phrase for phrase in caught) else ", "),
         Section("not checked", not_checked(verdict.get("blind_spots", ())), "; "),
     ]
-    return [section for section in found if section.items]
+    return [section for section in result if section.items]
 
 
 def not_checked(spots: Iterable[Entry]) -> list[str]:
@@ -80,15 +80,17 @@ def _phrases(entries: Iterable[Entry]) -> list[tuple[str, str]]:
     by_defect: dict[str, list[Entry]] = {}
     for entry in sorted(entries, key=lambda e: (e.get("cause") == "unobserved", e["period"] != ALWAYS)):
         by_defect.setdefault(entry["defect"], []).append(entry)
-    found = []
-    for defect, own in by_defect.items():
+    phrases = []
+    for defect, defect_spots in by_defect.items():
         nodes = (
-            [*dict.fromkeys(n for e in own for n in e["nodes"])] if all(e.get("nodes") for e in own) else []
+            [*dict.fromkeys(n for e in defect_spots for n in e["nodes"])]
+            if all(e.get("nodes") for e in defect_spots)
+            else []
         )
         where = f"at {names(nodes, 3)}" if nodes else ""
-        parts = NOUNS.get(defect, defect), where, _when([entry["period"] for entry in own])
-        found.append((clean(" ".join(filter(None, parts))), own[0].get("remedy", "")))
-    return found
+        parts = NOUNS.get(defect, defect), where, _when([entry["period"] for entry in defect_spots])
+        phrases.append((clean(" ".join(filter(None, parts))), defect_spots[0].get("remedy", "")))
+    return phrases
 
 
 def _when(periods: Sequence[str]) -> str:
@@ -99,9 +101,9 @@ def _when(periods: Sequence[str]) -> str:
     if "" in phases:
         return ""
     steps: dict[str, list[str]] = {}
-    for step, own in phases.items():
-        steps.setdefault(" or ".join(sorted(own, reverse=True)), []).append(step)
-    return ", ".join(f"{phase} {_alternatives(own)}" for phase, own in steps.items())
+    for step, step_phases in phases.items():
+        steps.setdefault(" or ".join(sorted(step_phases, reverse=True)), []).append(step)
+    return ", ".join(f"{phase} {_alternatives(step_phases)}" for phase, step_phases in steps.items())
 
 
 def _alternatives(steps: Sequence[str]) -> str:

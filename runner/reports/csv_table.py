@@ -73,9 +73,9 @@ def parameter_cells(
 
 def csv_line(row: Iterable[object]) -> str:
     """Format one row, with its line ending."""
-    out = io.StringIO(newline="")
-    csv.writer(out).writerow(map(_cell, row))
-    return out.getvalue()
+    buffer = io.StringIO(newline="")
+    csv.writer(buffer).writerow(map(_cell, row))
+    return buffer.getvalue()
 
 
 def escape_formula(value: str) -> str:
@@ -87,22 +87,33 @@ def _rows(trials: Sequence[Mapping[str, Any]], values: Sequence[Sequence[object]
     for trial, given in zip(trials, values, strict=True):
         of_trial = [trial["run"], bool(trial["undisturbed"]), trial["seed"], trial["verdict"]]
         machine = trial["machine"] or {}
-        made = [trial["seatrial"], _programs(trial["programs"])]
-        made += [machine.get(name) for name in ("kernel", "name", "processors")]
-        made += [trial[name] for name in ("started", "took_s", "sha256")]
-        for found in trial["expectations"] or [None]:
-            cells = _expectation(found, trial["verdict"]) if found else [None] * (len(EXPECTATION) - 1)
-            reason = found["reason"] if found else " ".join(trial["reasons"])
-            yield [trial["scenario"], *given, *of_trial, *cells, trial["sampled_s"], *made, reason]
+        provenance = [trial["seatrial"], _programs(trial["programs"])]
+        provenance += [machine.get(name) for name in ("kernel", "name", "processors")]
+        provenance += [trial[name] for name in ("started", "took_s", "sha256")]
+        for expectation in trial["expectations"] or [None]:
+            cells = (
+                _expectation(expectation, trial["verdict"])
+                if expectation
+                else [None] * (len(EXPECTATION) - 1)
+            )
+            reason = expectation["reason"] if expectation else " ".join(trial["reasons"])
+            yield [trial["scenario"], *given, *of_trial, *cells, trial["sampled_s"], *provenance, reason]
 
 
-def _expectation(found: Mapping[str, Any], outcome: str) -> list[object]:
+def _expectation(expectation: Mapping[str, Any], outcome: str) -> list[object]:
     """Return an expectation's cells; ``recovered`` is empty unless trial and result are conclusive."""
     recovered = None
-    if found["phase"] == "after" and found["verdict"] != "unknown" and outcome != "inconclusive":
-        recovered = found["verdict"] == "held"
-    time = found["recovery_s"] if recovered else None
-    return [found["name"], found["phase"], found["verdict"], recovered, time, found["within_s"]]
+    if expectation["phase"] == "after" and expectation["verdict"] != "unknown" and outcome != "inconclusive":
+        recovered = expectation["verdict"] == "held"
+    time = expectation["recovery_s"] if recovered else None
+    return [
+        expectation["name"],
+        expectation["phase"],
+        expectation["verdict"],
+        recovered,
+        time,
+        expectation["within_s"],
+    ]
 
 
 def _value(of: Factor, given: str, as_written: bool) -> object:
@@ -118,9 +129,9 @@ def _cell(value: object) -> object:
     return escape_formula(value) if isinstance(value, str) and not isinstance(value, _Numeral) else value
 
 
-def _programs(found: Sequence[Mapping[str, Any]] | None) -> str:
+def _programs(programs: Sequence[Mapping[str, Any]] | None) -> str:
     """Format the node executables as one cell, with their SHA-256 hashes where known."""
     words = (
-        f"{p['program']} sha256:{p['sha256']}" if p["sha256"] else str(p["program"]) for p in found or ()
+        f"{p['program']} sha256:{p['sha256']}" if p["sha256"] else str(p["program"]) for p in programs or ()
     )
     return ", ".join(words)

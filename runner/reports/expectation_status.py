@@ -156,11 +156,13 @@ def _live_parts(expectation: Expectation) -> Iterator[Expectation]:
         yield expectation
         return
     groups: dict[bool, list[That]] = {}
-    for that in conjuncts(expectation.that):
-        if not any(isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(that)):
-            groups.setdefault(expectation.phase != "after" and _can_still_occur(that), []).append(that)
+    for expression in conjuncts(expectation.that):
+        if not any(isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(expression)):
+            groups.setdefault(expectation.phase != "after" and _can_still_occur(expression), []).append(
+                expression
+            )
     yield from (replace(expectation, that=All(tuple(group))) for group in groups.values())
 
 
-def _can_still_occur(that: That) -> bool:
-    return is_cumulative(that) and awaits_witness(that)
+def _can_still_occur(expression: That) -> bool:
+    return is_cumulative(expression) and awaits_witness(expression)

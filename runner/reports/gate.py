@@ -27,12 +27,12 @@ def render_text(
     for reason in headline(gate):
         broken = wrap(reason, width - 4)
         lines += [f"  {'- ' if i == 0 else '  '}{paint(part, 'bold')}" for i, part in enumerate(broken)]
-    for text in blind_spots(gate, most=MAX_BLIND_SPOTS):
+    for text in blind_spots(gate, limit=MAX_BLIND_SPOTS):
         lines += [f"  {'  ' if i else ''}{part}" for i, part in enumerate(wrap(text, width - 4))]
-    found = rules(gate, most=6)
-    size = max((len(name) for name, _, _ in found), default=0)
-    lines += [""] if found else []
-    for rule, status, evidence in found:  # not wrapped, so that logs can be searched by rule
+    rule_rows = rules(gate, most=6)
+    size = max((len(name) for name, _, _ in rule_rows), default=0)
+    lines += [""] if rule_rows else []
+    for rule, status, evidence in rule_rows:  # not wrapped, so that logs can be searched by rule
         lines.append(
             f"  {rule:<{size}}  {paint(f'{status:<14}', _STATUS_TONES.get(status, 'yellow'))}  {evidence}"
         )
@@ -60,36 +60,40 @@ def markdown(gate: Mapping[str, Any]) -> str:
     )
 
 
-def blind_spots(gate: Mapping[str, Any], *, most: int | None = None) -> list[str]:
-    """Describe the incidents that no verdict counted, and at ``most`` so many blind spots."""
+def blind_spots(gate: Mapping[str, Any], *, limit: int | None = None) -> list[str]:
+    """Describe the incidents that no verdict counted, and at ``limit`` so many blind spots."""
     incidents = [clean(f"warning: {one['trial']}: {one['text']}") for one in gate.get("incidents", ())]
     spots = gate.get("blind_spots", ())
     scenarios: dict[str, list[str]] = {}
     for name in dict.fromkeys(spot["scenario"] for spot in spots):
         for text in not_checked(spot for spot in spots if spot["scenario"] == name):
             scenarios.setdefault(text, []).append(clean(name))
-    found = [f"not checked in {names(own, 3)}: {text}" for text, own in scenarios.items()]
+    lines = [
+        f"not checked in {names(scenario_names, 3)}: {text}" for text, scenario_names in scenarios.items()
+    ]
     unknown = gate.get("not_analysed")
     return [
         *_first(incidents, MAX_INCIDENTS, "more incident"),
-        *_first(found, most or len(found), "more blind spot"),
+        *_first(lines, limit or len(lines), "more blind spot"),
         *([clean(f"blind spots were not analysed in {names(unknown, 3)}")] if unknown else []),
     ]
 
 
-def _first(texts: list[str], most: int, noun: str) -> list[str]:
-    return texts[:most] + ([f"… and {count(len(texts) - most, noun)} in gate.json"] if texts[most:] else [])
+def _first(texts: list[str], limit: int, noun: str) -> list[str]:
+    return texts[:limit] + (
+        [f"… and {count(len(texts) - limit, noun)} in gate.json"] if texts[limit:] else []
+    )
 
 
 def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str, str, str]]:
     """Return each rule's name, status and evidence, with at ``most`` so many statements."""
-    out = []
+    rows = []
     for rule in gate.get("rules", ()):
         shown = rule["evidence"]
         if most and len(shown) > most:  # the last two name the baseline and the test
             shown = [*shown[: most - 3], f"{len(shown) - most + 1} more in gate.json", *shown[-2:]]
-        out.append((clean(rule["rule"]), str(rule["status"]), clean("; ".join(shown))))
-    return out
+        rows.append((clean(rule["rule"]), str(rule["status"]), clean("; ".join(shown))))
+    return rows
 
 
 def headline(gate: Mapping[str, Any]) -> list[str]:
@@ -108,8 +112,8 @@ def row(series: Mapping[str, Any]) -> tuple[str, ...]:
     """
     tried = series["held"] + series["violated"]
     low, high = series["holds"]["low"], series["holds"]["high"]
-    found = series["recoveries"].values()
-    slowest = max(found, key=_slowness, default=None)
+    recoveries = series["recoveries"].values()
+    slowest = max(recoveries, key=_slowness, default=None)
     before = None if slowest is None or "before_s" not in slowest else slowest
     return (
         clean(series["name"]),

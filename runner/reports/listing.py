@@ -64,5 +64,5 @@ def _scenario_row(file: Path) -> dict[str, Any]:
     with suppress(OSError):
         data = read(input_files.read_bytes(file, MAX_BYTES), str(file)).data
     data = data if isinstance(data, dict) else {}
-    about = " ".join(str(data.get("about") or "").split())
-    return {"file": str(file), "name": str(data.get("name") or file.stem), "about": about}
+    description = " ".join(str(data.get("about") or "").split())
+    return {"file": str(file), "name": str(data.get("name") or file.stem), "about": description}

@@ -41,10 +41,13 @@ def frame(
         *_nodes(scene, width, paint),
     ]
     top += _pending_expectations(scene, width, paint)
-    room = max(height - len(top) - 1, 0)
+    max_lines = max(height - len(top) - 1, 0)
     last = (
-        [paint(" " + truncate(line.show(Paint()), width - 2), *_tone(line)) for line in list(said)[-room:]]
-        if room
+        [
+            paint(" " + truncate(line.show(Paint()), width - 2), *_tone(line))
+            for line in list(said)[-max_lines:]
+        ]
+        if max_lines
         else []
     )
     return [*top[:height], *([""] if last and len(top) < height else []), *last]
@@ -111,11 +114,11 @@ def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
     ]
     running = len(scene.running())
     parts = [paint(f"{running} running", "green")]
-    room = width - 22
+    free_width = width - 22
     for word, of, tone in groups:
-        if of and room > 12:
-            text = truncate(f"{len(of)} {word} ({scene.format_nodes(of, 3)})", room)
-            room -= len(text) + 3
+        if of and free_width > 12:
+            text = truncate(f"{len(of)} {word} ({scene.format_nodes(of, 3)})", free_width)
+            free_width -= len(text) + 3
             parts.append(paint(text, tone))
     lines = [" nodes       " + "   ".join(parts)]
     parts_found = scene.components()

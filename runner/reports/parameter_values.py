@@ -57,15 +57,15 @@ class Factor:
 
 def factor(name: str, texts: Iterable[str]) -> Factor:
     """Build a factor from a parameter's distinct values; an empty string means unset."""
-    found = dict.fromkeys(texts)
-    read = {text: _number(text) for text in found if text}
+    distinct = dict.fromkeys(texts)
+    read = {text: _number(text) for text in distinct if text}
     units = {number[1] for number in read.values() if number}
     if read and all(read.values()) and len(units) == 1:
         numbers = {text: number[0] for text, number in read.items() if number}
         # Two spellings of one plain number, such as 1.1 and 1.10, are labels.
         if (unit := units.pop()) or len(set(numbers.values())) == len(numbers):
-            return Factor(name, tuple(sorted(found, key=lambda t: numbers.get(t, -1e300))), numbers, unit)
-    return Factor(name, tuple(sorted(found)), {})
+            return Factor(name, tuple(sorted(distinct, key=lambda t: numbers.get(t, -1e300))), numbers, unit)
+    return Factor(name, tuple(sorted(distinct)), {})
 
 
 def _number(text: str) -> tuple[float, str] | None:
@@ -80,5 +80,5 @@ def varied_factors(groups: Iterable[Mapping[str, str]]) -> list[Factor]:
     """Return the parameters whose values differ between the groups."""
     known = list(groups)
     names = dict.fromkeys(name for values in known for name in values)
-    found = [factor(name, (values.get(name, "") for values in known)) for name in names]
-    return [f for f in found if len(f.texts) > 1]
+    factors = [factor(name, (values.get(name, "") for values in known)) for name in names]
+    return [f for f in factors if len(f.texts) > 1]

@@ -19,10 +19,10 @@ def format_peer_comparison(graph: str, found: PeerComparison) -> str:
         noticed, lost = sum(n["noticed"] for n in nodes.values()), sum(n["lost"] for n in nodes.values())
         slowest = max(nodes, key=lambda name: nodes[name]["max_s"] or 0.0)
         took_s = nodes[slowest]["max_s"]
-        took = (
+        slowest_text = (
             f", slowest {slowest} in {format_duration(took_s)}" if took_s else " at once" if noticed else ""
         )
-        parts.append(f"{noticed} of {count(lost, 'lost peer')} noticed{took}")
+        parts.append(f"{noticed} of {count(lost, 'lost peer')} noticed{slowest_text}")
     if found["not_compared"]:
         parts.append(f"no list from {format_names(found['not_compared'], 3)}")
     return clean(f"graph '{graph}': {'; '.join(parts)}")

@@ -87,11 +87,11 @@ def _side_by_side(groups: Sequence[Group], metrics: Sequence[Metric]) -> _Figure
     shown = [f.name for f in varied_factors(g["values"] for g in groups)]
     rows = []
     for name, phase in dict.fromkeys((m.name, m.phase) for m in metrics):
-        own = [m for m in metrics if (m.name, m.phase) == (name, phase)]
-        found = [(g, m, one) for g in groups for m, one in estimates(g).items() if m in own]
-        cells = [_estimate_cell(one, f"{label(g, shown, alone=False)}: {m.of}") for g, m, one in found]
+        matching = [m for m in metrics if (m.name, m.phase) == (name, phase)]
+        measured = [(g, m, one) for g in groups for m, one in estimates(g).items() if m in matching]
+        cells = [_estimate_cell(one, f"{label(g, shown, alone=False)}: {m.of}") for g, m, one in measured]
         title = Metric(name, "", phase).title(())
-        rows.append(_row(title, own[0], [one for _, _, one in found], [Panel("", [(0, cells)])]))
+        rows.append(_row(title, matching[0], [one for _, _, one in measured], [Panel("", [(0, cells)])]))
     names = dict.fromkeys(cell.at for row in rows for cell in row.panels[0].cells)
     return _Figure(Factor("", tuple(names), {}), rows, [])
 
@@ -99,8 +99,8 @@ def _side_by_side(groups: Sequence[Group], metrics: Sequence[Metric]) -> _Figure
 def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_pass_rate: bool) -> _Figure:
     factors = varied_factors(g["values"] for g in groups)
     name = groups[0]["scenario"] if groups else ""
-    over = max(factors, key=lambda f: (f.is_number, len(f.texts)), default=factor("", [name]))
-    others = [f for f in factors if f is not over]
+    x_factor = max(factors, key=lambda f: (f.is_number, len(f.texts)), default=factor("", [name]))
+    others = [f for f in factors if f is not x_factor]
     series = next((f for f in others if len(f.texts) <= MAX_SERIES), None)
     apart = [f for f in others if f is not series]
     rows = []
@@ -113,37 +113,37 @@ def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_p
             ]  # fmt: skip
             title = ", ".join(f"{f.name} = {t or '–'}" for f, t in zip(apart, chosen, strict=True))
             if here:
-                panels.append(_panel(here, metric, title, over, series))
+                panels.append(_panel(here, metric, title, x_factor, series))
         if metric is None:
             rows.append(Row("trials that held (%)", panels, top=100.0))
         else:
-            found = [one for g in groups if (one := estimates(g).get(metric))]
-            rows.append(_row(metric.title(metrics), metric, found, panels))
+            measured = [one for g in groups if (one := estimates(g).get(metric))]
+            rows.append(_row(metric.title(metrics), metric, measured, panels))
     names = [f"{series.name} = {t or '–'}" for t in series.texts] if series else []
-    return _Figure(over, rows, names)
+    return _Figure(x_factor, rows, names)
 
 
 def _panel(
-    groups: Sequence[Group], metric: Metric | None, title: str, over: Factor, series: Factor | None
+    groups: Sequence[Group], metric: Metric | None, title: str, x_factor: Factor, series: Factor | None
 ) -> Panel:
-    found = []
+    all_series = []
     for style, value in enumerate(series.texts if series else [""]):
-        own = [g for g in groups if series is None or g["values"].get(series.name, "") == value]
-        own.sort(key=lambda g: over.index_of(_at(g, over)))
-        cells = [c for g in own if (c := _cell(g, metric, _at(g, over)))]
-        found.append((style, cells))
-    return Panel(title, found)
+        series_groups = [g for g in groups if series is None or g["values"].get(series.name, "") == value]
+        series_groups.sort(key=lambda g: x_factor.index_of(_at(g, x_factor)))
+        cells = [c for g in series_groups if (c := _cell(g, metric, _at(g, x_factor)))]
+        all_series.append((style, cells))
+    return Panel(title, all_series)
 
 
-def _row(title: str, metric: Metric, found: Sequence[Estimate], panels: Sequence[Panel]) -> Row:
+def _row(title: str, metric: Metric, measured: Sequence[Estimate], panels: Sequence[Panel]) -> Row:
     """Build a row. Its censored trials are labelled with their limit if they all share one."""
-    limits = {one["limit"] for one in found if one["censored"]}
+    limits = {one["limit"] for one in measured if one["censored"]}
     top = 100.0 if metric.quantity.unit == "%" else None
     return Row(title, panels, limits.pop() if len(limits) == 1 else None, top)
 
 
-def _at(group: Group, over: Factor) -> str:
-    return str(group["values"].get(over.name, "") if over.name else over.texts[0])
+def _at(group: Group, x_factor: Factor) -> str:
+    return str(group["values"].get(x_factor.name, "") if x_factor.name else x_factor.texts[0])
 
 
 def _cell(group: Group, metric: Metric | None, at: str) -> Cell | None:
@@ -157,8 +157,10 @@ def _cell(group: Group, metric: Metric | None, at: str) -> Cell | None:
     return Cell(at, 100 * group["held"] / conclusive, 100 * holds["low"], 100 * holds["high"])
 
 
-def _estimate_cell(found: Estimate, at: str) -> Cell:
-    return Cell(at, found["median"], found["low"], found["high"], found["each"], found["trials"] > 1)
+def _estimate_cell(estimate: Estimate, at: str) -> Cell:
+    return Cell(
+        at, estimate["median"], estimate["low"], estimate["high"], estimate["each"], estimate["trials"] > 1
+    )
 
 
 def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> str:
@@ -166,26 +168,26 @@ def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) 
     groups, metrics = _selection(summary, quantities)
     if not groups:
         return "There are no trials to show."
-    found = [(m, one) for g in groups for m, one in estimates(g).items() if m in metrics]
-    out = [
-        "Rings: trials; filled marks: medians" if found else "Filled marks: percentage of trials that held"
+    measured = [(m, one) for g in groups for m, one in estimates(g).items() if m in metrics]
+    lines = [
+        "Rings: trials; filled marks: medians" if measured else "Filled marks: percentage of trials that held"
     ]
-    if several := [one["confidence"] for _, one in found if one["trials"] > 1]:
-        out[0] += f" with confidence intervals (at least {percent(min(several))})"
+    if several := [one["confidence"] for _, one in measured if one["trials"] > 1]:
+        lines[0] += f" with confidence intervals (at least {percent(min(several))})"
     if not quantities and _has_pass_rate(groups, metrics):
-        out.append("The pass rate has 95% Wilson intervals")
-    if censored := dict.fromkeys(m.quantity.censored for m, one in found if one["censored"]):
-        out.append(f"Open triangles: {', or '.join(censored)}")
-    trials = sorted({g["held"] + g["violated"] for g in groups} | {one["trials"] for _, one in found})
+        lines.append("The pass rate has 95% Wilson intervals")
+    if censored := dict.fromkeys(m.quantity.censored for m, one in measured if one["censored"]):
+        lines.append(f"Open triangles: {', or '.join(censored)}")
+    trials = sorted({g["held"] + g["violated"] for g in groups} | {one["trials"] for _, one in measured})
     many = f"{trials[0]}" if len(trials) == 1 else f"{trials[0]} to {trials[-1]}"
-    out.append(f"{many} trials for each value" if trials != [1] else "One trial for each value")
+    lines.append(f"{many} trials for each value" if trials != [1] else "One trial for each value")
     if inconclusive := sum(g["inconclusive"] for g in groups):
-        out.append(f"Inconclusive trials: {inconclusive}")
+        lines.append(f"Inconclusive trials: {inconclusive}")
     sampled = max(g["sampled_s"] for g in groups)
     if sampled and any(m.name == "recovery" for m in metrics):
-        out.append(f"Sampling interval: {format_duration(sampled)}")
-        out += recovery_notes(groups)
-    return ". ".join([*out, *precision_notes(groups, metrics)]) + "."
+        lines.append(f"Sampling interval: {format_duration(sampled)}")
+        lines += recovery_notes(groups)
+    return ". ".join([*lines, *precision_notes(groups, metrics)]) + "."
 
 
 def _document(figure: _Figure, caption: str, name: str) -> str:
@@ -213,10 +215,10 @@ def _document(figure: _Figure, caption: str, name: str) -> str:
     )
 
 
-def _x_label_layout(over: Factor, wide: float) -> tuple[bool, float]:
+def _x_label_layout(x_factor: Factor, wide: float) -> tuple[bool, float]:
     """Return whether the x-axis labels need rotating, and the height that they take."""
-    longest = max(map(len, over.texts), default=0)
-    if over.is_number or longest * CHAR_WIDTH < (wide - LEFT - RIGHT) / max(len(over.texts), 1):
+    longest = max(map(len, x_factor.texts), default=0)
+    if x_factor.is_number or longest * CHAR_WIDTH < (wide - LEFT - RIGHT) / max(len(x_factor.texts), 1):
         return False, 40.0
     return True, 16 + min(longest, 34) * CHAR_WIDTH * math.sin(math.radians(60))
 

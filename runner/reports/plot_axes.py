@@ -36,13 +36,15 @@ class Scale:
         if self.is_log:
             powers = range(math.floor(math.log10(self.low)), math.ceil(math.log10(self.high)) + 1)
             steps = (1, 2, 5) if len(powers) < 4 else (1,)
-            found = [step * 10.0**power for power in powers for step in steps]
+            candidates = [step * 10.0**power for power in powers for step in steps]
         else:
             rough = (self.high - self.low) / 6
             unit = 10.0 ** math.floor(math.log10(rough))
             step = next(unit * n for n in (1, 2, 5, 10) if unit * n >= rough * 0.999)
-            found = [step * n for n in range(math.ceil(self.low / step), math.floor(self.high / step) + 1)]
-        return [t for t in found if self.low * 0.999 <= t <= self.high * 1.001]
+            candidates = [
+                step * n for n in range(math.ceil(self.low / step), math.floor(self.high / step) + 1)
+            ]
+        return [t for t in candidates if self.low * 0.999 <= t <= self.high * 1.001]
 
 
 def y_axis(values: Sequence[float], bottom: float, top: float) -> Scale:
@@ -73,16 +75,16 @@ def x_axis(of: Factor, left: float, right: float) -> XAxis:
     """Return the x axis: to scale for numbers, evenly spaced for categories."""
     margin = (right - left) / (2 * len(of.texts))
     if not of.is_number or "" in of.texts:
-        places = {t: left + margin * (2 * i + 1) for i, t in enumerate(of.texts)}
-        return XAxis(places, {t: t or "–" for t in of.texts}, of.name)
+        positions = {t: left + margin * (2 * i + 1) for i, t in enumerate(of.texts)}
+        return XAxis(positions, {t: t or "–" for t in of.texts}, of.name)
     numbers, unit = of.numbers, of.unit
-    least, most = min(numbers.values()), max(numbers.values())
+    low, high = min(numbers.values()), max(numbers.values())
     margin = min(margin, (right - left) * 0.12)
-    scale = Scale(least, most, left + margin, right - margin, least > 0 and most / least >= LOG_RATIO_X)
+    scale = Scale(low, high, left + margin, right - margin, low > 0 and high / low >= LOG_RATIO_X)
     size = 1.0
     if unit == "s":
-        unit, size = next(((u, s) for u, s in _LENGTHS if least >= s), (unit, size))
+        unit, size = next(((u, s) for u, s in _LENGTHS if low >= s), (unit, size))
     words = ", ".join(filter(None, [unit, "log scale" if scale.is_log else ""]))
     name = f"{of.name} ({words})" if words else of.name
-    places = {t: scale.at(n) for t, n in numbers.items()}
-    return XAxis(places, {t: f"{n / size:.4g}" if unit else t for t, n in numbers.items()}, name, True)
+    positions = {t: scale.at(n) for t, n in numbers.items()}
+    return XAxis(positions, {t: f"{n / size:.4g}" if unit else t for t, n in numbers.items()}, name, True)

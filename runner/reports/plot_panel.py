@@ -136,8 +136,8 @@ def draw(
     _draw_y_title(on, row.measured, x, roof, bottom)
     _draw_x_axis(on, axis, bottom, (left + right) / 2, turn=turn)
     apart = min(16.0, axis.gap / (len(panel.series) + 0.5))
-    for place, (style, cells) in enumerate(panel.series):
-        moved = apart * (place - (len(panel.series) - 1) / 2)
+    for position, (style, cells) in enumerate(panel.series):
+        moved = apart * (position - (len(panel.series) - 1) / 2)
         _series(on, axis, scale, style, cells, moved, top - STRIP / 2)
 
 
@@ -154,15 +154,15 @@ def _draw_y_title(on: Drawing, title: str, x: float, top: float, bottom: float) 
 def _draw_x_axis(on: Drawing, axis: XAxis, bottom: float, middle: float, *, turn: bool) -> None:
     """Draw the x-axis ticks and title, skipping labels that would overlap."""
     free = -math.inf
-    for text, place in sorted(axis.places.items(), key=lambda pair: pair[1]):
-        on.line(place, bottom, place, bottom + 4)
+    for text, position in sorted(axis.places.items(), key=lambda pair: pair[1]):
+        on.line(position, bottom, position, bottom + 4)
         if turn:
-            on.text(place + 3, bottom + 10, truncate(axis.labels[text], 34), "end", turn=-60)
+            on.text(position + 3, bottom + 10, truncate(axis.labels[text], 34), "end", turn=-60)
             continue
         half = len(axis.labels[text]) * CHAR_WIDTH / 2
-        if place - half > free:
-            on.text(place, bottom + 14, axis.labels[text])
-            free = place + half + 3
+        if position - half > free:
+            on.text(position, bottom + 14, axis.labels[text])
+            free = position + half + 3
     if not turn:
         on.text(middle, bottom + 28, axis.name)
 
@@ -207,10 +207,10 @@ def _trials(on: Drawing, cell: Cell, x: float, scale: Scale, colour: str, over: 
 
     A single observed value is skipped, because it equals the median.
     """
-    alone = len(cell.each) == 1
-    if alone and cell.middle is not None:
+    is_single = len(cell.each) == 1
+    if is_single and cell.middle is not None:
         return
-    x += 0 if alone else 7
+    x += 0 if is_single else 7
     shapes = [
         f'<circle cx="{x + (number % 3) * 1.6:.1f}" cy="{scale.at(value):.1f}" r="1.9"'
         for number, value in enumerate(cell.each)

@@ -192,10 +192,10 @@ class ProgressReporter:
                 proof = _PendingEvidence(str(step["trial"]), claim, len(waits), waits, began, at)
                 self._proofs.append(proof)
                 # Observations made while a change is being applied precede it in the journal.
-                for what in sorted(waits):
-                    seen = self._seen.get((claim, what, began), float("-inf"))
+                for subject in sorted(waits):
+                    seen = self._seen.get((claim, subject, began), float("-inf"))
                     if seen >= at - NEAR_S:
-                        lines += self._record_evidence(claim, what, began=began, at=seen)
+                        lines += self._record_evidence(claim, subject, began=began, at=seen)
         return lines
 
     def _still_faulted(self, claim: str, node: str) -> bool:
@@ -203,15 +203,15 @@ class ProgressReporter:
         return self.scene.skewed(node) if claim == "clock" else self.scene.status(node) == claim
 
     def _record_evidence(
-        self, claim: str, what: Any, *, began: bool, at: float | None = None
+        self, claim: str, subject: Any, *, began: bool, at: float | None = None
     ) -> list[ProgressLine]:
         """Record an observation; return a line for each fault whose evidence it completes."""
         lines = []
-        self._seen[claim, what, began] = self.scene.now if at is None else at
+        self._seen[claim, subject, began] = self.scene.now if at is None else at
         for proof in list(self._proofs):
-            if proof.claim != claim or proof.began is not began or what not in proof.waits:
+            if proof.claim != claim or proof.began is not began or subject not in proof.waits:
                 continue
-            proof.waits.discard(what)
+            proof.waits.discard(subject)
             proof.since = max(proof.since, at or self.scene.now)
             if not proof.waits:
                 self._proofs.remove(proof)
@@ -281,9 +281,9 @@ class ProgressReporter:
     def _on_activity(self, event: Event) -> list[ProgressLine]:
         """Report a finished Chaos Toolkit activity; one without a ``trial`` is a rollback."""
         good = event.get("status") == "succeeded"
-        which = event.get("trial") or f"rollback '{event.get('name')}'"
+        label = event.get("trial") or f"rollback '{event.get('name')}'"
         return [
-            self._line(f"{which}: {describe_activity(cast('ActivityEvent', event))}", "" if good else "bad")
+            self._line(f"{label}: {describe_activity(cast('ActivityEvent', event))}", "" if good else "bad")
         ]
 
     def _on_probe(self, event: Event) -> list[ProgressLine]:
@@ -319,8 +319,8 @@ class ProgressReporter:
         if event.get("expected"):
             return []
         code = event.get("code")
-        how = f"killed by signal {-code}" if isinstance(code, int) and code < 0 else f"with code {code}"
-        return [self._line(f"{event['node']} exited unexpectedly, {how}{Crash.of(event).quote}", "bad")]
+        cause = f"killed by signal {-code}" if isinstance(code, int) and code < 0 else f"with code {code}"
+        return [self._line(f"{event['node']} exited unexpectedly, {cause}{Crash.of(event).quote}", "bad")]
 
     def _on_sample(self, event: Event) -> list[ProgressLine]:
         silent = {

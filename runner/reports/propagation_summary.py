@@ -28,5 +28,5 @@ def propagation_note(found: Propagation) -> str:
     return note + (f"; nodes left out because of incomplete logs: {omitted}" if omitted else "")
 
 
-def _decimals(found: Propagation) -> int:
-    return 3 if found["resolution_s"] < 0.01 else 2
+def _decimals(propagation: Propagation) -> int:
+    return 3 if propagation["resolution_s"] < 0.01 else 2

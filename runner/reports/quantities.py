@@ -117,17 +117,17 @@ def select(groups: Sequence[Group], names: Sequence[str] = ()) -> list[Metric]:
 
 def _select(measured: Sequence[Metric], text: str) -> list[Metric]:
     name, phase = _parse(text)
-    found = [metric for metric in measured if metric.name == name]
-    if not found:
+    matching = [metric for metric in measured if metric.name == name]
+    if not matching:
         others = ", ".join(dict.fromkeys(metric.name for metric in measured)) or "nothing"
         needs = QUANTITIES[name].source
         raise QuantityError(f"no conclusive trial measured '{name}', which needs {needs}; measured: {others}")
     if not phase:
         order = ("during", "before", "after", "")
-        best = {m.of: m for m in sorted(found, key=lambda m: order.index(m.phase), reverse=True)}
-        return [metric for metric in found if best[metric.of] == metric]
-    if not (chosen := [metric for metric in found if metric.phase == phase]):
-        others = ", ".join(dict.fromkeys(f"{name}:{metric.phase}" for metric in found))
+        best = {m.of: m for m in sorted(matching, key=lambda m: order.index(m.phase), reverse=True)}
+        return [metric for metric in matching if best[metric.of] == metric]
+    if not (chosen := [metric for metric in matching if metric.phase == phase]):
+        others = ", ".join(dict.fromkeys(f"{name}:{metric.phase}" for metric in matching))
         raise QuantityError(f"no conclusive trial measured '{name}' {PHASES[phase]}; measured: {others}")
     return chosen
 
@@ -146,8 +146,12 @@ def _parse(text: object) -> tuple[str, str]:
 def precision_notes(groups: Sequence[Group], metrics: Sequence[Metric]) -> list[str]:
     """State the resolution of the propagation times among ``metrics``."""
     timed = [m for m in metrics if m.name.startswith("propagation")]
-    found = [one["resolution"] for g in groups for m, one in estimates(g).items() if m in timed]
-    return [f"Resolution of propagation times: {format_duration(max(found) / 1000)}"] if found else []
+    resolutions = [one["resolution"] for g in groups for m, one in estimates(g).items() if m in timed]
+    return (
+        [f"Resolution of propagation times: {format_duration(max(resolutions) / 1000)}"]
+        if resolutions
+        else []
+    )
 
 
 def percent(confidence: float) -> str:

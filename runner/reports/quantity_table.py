@@ -18,25 +18,25 @@ _TRIAL_COLUMNS = ("run", "undisturbed", "seed", "verdict", *_METRIC, "value", "c
 
 def cells(group: Group, metric: Metric) -> tuple[str, ...]:
     """Format a group's estimate, matching ``HEADING``."""
-    found, conclusive = estimates(group).get(metric), group["held"] + group["violated"]
-    measured = found["trials"] if found else 0
+    estimate, conclusive = estimates(group).get(metric), group["held"] + group["violated"]
+    measured = estimate["trials"] if estimate else 0
     trials = str(measured) if measured == conclusive else f"{measured} of {conclusive}"
     trials += f" +{group['inconclusive']}" if group["inconclusive"] else ""
-    if found is None:
+    if estimate is None:
         return trials, "–", "–", "–", "–"
-    median, low, high, worst = (_format(metric, found, key) for key in ("median", "low", "high", "worst"))
-    interval = "–" if measured == 1 else low if found["low"] is None else f"{low} to {high}"
-    return trials, median, interval, worst, str(found["censored"] or "–")
+    median, low, high, worst = (_format(metric, estimate, key) for key in ("median", "low", "high", "worst"))
+    interval = "–" if measured == 1 else low if estimate["low"] is None else f"{low} to {high}"
+    return trials, median, interval, worst, str(estimate["censored"] or "–")
 
 
-def _format(metric: Metric, found: Estimate, key: str) -> str:
-    if found.get(key) is not None:
-        return metric.quantity.format(found[key])
+def _format(metric: Metric, estimate: Estimate, key: str) -> str:
+    if estimate.get(key) is not None:
+        return metric.quantity.format(estimate[key])
     # A median between an observed and a censored value need not exceed the limit.
-    is_bounded = found["limit"] is not None and not (
-        key == "median" and 2 * found["censored"] == found["trials"]
+    is_bounded = estimate["limit"] is not None and not (
+        key == "median" and 2 * estimate["censored"] == estimate["trials"]
     )
-    return f">{metric.quantity.format(found['limit'])}" if is_bounded else "censored"
+    return f">{metric.quantity.format(estimate['limit'])}" if is_bounded else "censored"
 
 
 def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
@@ -45,12 +45,14 @@ def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
     rows = []
     for metric in metrics:
         for group, values in zip(groups, given, strict=True):
-            found = estimates(group).get(metric)
-            measured, censored = (found["trials"], found["censored"]) if found else (0, 0)
+            estimate = estimates(group).get(metric)
+            measured, censored = (estimate["trials"], estimate["censored"]) if estimate else (0, 0)
             counts = measured, censored, group["held"] + group["violated"] - measured, group["inconclusive"]
-            numbers = [found and (float("inf") if found[k] is None else found[k]) for k in STATISTICS]
-            about = *metric, metric.quantity.unit
-            rows.append([group["scenario"], *values, *about, *counts, *numbers, group["undisturbed"]])
+            numbers = [
+                estimate and (float("inf") if estimate[k] is None else estimate[k]) for k in STATISTICS
+            ]
+            columns = *metric, metric.quantity.unit
+            rows.append([group["scenario"], *values, *columns, *counts, *numbers, group["undisturbed"]])
     return ["scenario", *names, *_GROUP_COLUMNS], rows
 
 
@@ -62,8 +64,8 @@ def trial_table(
     rows = []
     for trial, values in zip(trials, given, strict=True):
         measured = {Metric.from_json(one): one for one in trial["measurements"]}
-        about = [trial["scenario"], *values, *(trial[k] for k in ("run", "undisturbed", "seed", "verdict"))]
+        columns = [trial["scenario"], *values, *(trial[k] for k in ("run", "undisturbed", "seed", "verdict"))]
         for metric in metrics:
-            found = [measured.get(metric, {}).get(key) for key in ("value", "censored", "limit")]
-            rows.append([*about, *metric, metric.quantity.unit, *found])
+            measurement = [measured.get(metric, {}).get(key) for key in ("value", "censored", "limit")]
+            rows.append([*columns, *metric, metric.quantity.unit, *measurement])
     return ["scenario", *names, *_TRIAL_COLUMNS], rows

@@ -63,25 +63,25 @@ def _series(events: Iterable[Mapping[str, Any]]) -> _Series:
     """Extract the time series from the journal, with times relative to the steady state."""
     everything = list(events)
     zero = next((float(e["zero"]) for e in everything if e["event"] == "steady"), 0.0)
-    scene, out, reach = RunState(), _Series(), None
+    scene, series, reach = RunState(), _Series(), None
     for event in everything:
         scene.feed(event)
         at = scene.now - zero
         if event["event"] in ("sample", "model"):
-            _append_change(out.components, at, scene.components())
+            _append_change(series.components, at, scene.components())
             reach = event.get("reach") or reach
             if reach:
-                _append_change(out.reached, at, _reachable(scene, as_reach(reach)))
+                _append_change(series.reached, at, _reachable(scene, as_reach(reach)))
         if event["event"] == "sample":
             for name, view in event.get("nodes", {}).items():
                 height = (view.get("facts") or {}).get("height")
                 if isinstance(height, int | float):
-                    out.heights.setdefault(name, []).append((at, float(height)))
+                    series.heights.setdefault(name, []).append((at, float(height)))
         if event["event"] in ("sample", "heal"):
-            out.end_s = max(out.end_s, at)
-    out.components, out.reached = _from_start(out.components), _from_start(out.reached)
-    out.heights = {name: _from_start(curve) for name, curve in out.heights.items()}
-    return out
+            series.end_s = max(series.end_s, at)
+    series.components, series.reached = _from_start(series.components), _from_start(series.reached)
+    series.heights = {name: _from_start(curve) for name, curve in series.heights.items()}
+    return series
 
 
 def _reachable(scene: RunState, reach: Reach) -> Sequence[frozenset[str]]:
@@ -173,20 +173,20 @@ def _plot(sheet: Canvas, name: str, draw: Drawer | None) -> None:
 def _components_drawer(curve: _Curve, end_s: float) -> Drawer | None:
     if not curve:
         return None
-    most = max(n for _, n in curve)
+    maximum = max(n for _, n in curve)
     steps = [*curve, (end_s, curve[-1][1])]
 
     def draw(sheet: Canvas, top: float) -> str:
         def y(value: float) -> float:
-            return top + 10 + (PLOT - 18) * (1 - (value - 1) / max(most - 1, 1))
+            return top + 10 + (PLOT - 18) * (1 - (value - 1) / max(maximum - 1, 1))
 
         points, level = [], steps[0][1]
         for at, value in steps:
             points += [(sheet.x(at), y(level)), (sheet.x(at), y(value))]
             level = value
         sheet.text(LEFT - 10, y(1) + 4, "1", "soft small", "end")
-        if most > 1:
-            sheet.text(LEFT - 10, y(most) + 4, f"{most:g}", "soft small", "end")
+        if maximum > 1:
+            sheet.text(LEFT - 10, y(maximum) + 4, f"{maximum:g}", "soft small", "end")
         return f'<polyline class="curve" points="{_points(points)}"/>'
 
     return draw
@@ -222,12 +222,12 @@ def _step_line(
     curve: Sequence[tuple[float, float]], x: Callable[[float], float], y: Callable[[float], float]
 ) -> list[tuple[float, float]]:
     """Convert a curve to the points of a step line."""
-    out: list[tuple[float, float]] = []
+    points: list[tuple[float, float]] = []
     for at, value in curve:
-        if out:
-            out.append((x(at), out[-1][1]))
-        out.append((x(at), y(value)))
-    return out
+        if points:
+            points.append((x(at), points[-1][1]))
+        points.append((x(at), y(value)))
+    return points
 
 
 def _envelope(
@@ -248,12 +248,12 @@ def _envelope(
 
 def _points(points: Iterable[tuple[float, float]]) -> str:
     """Format an SVG ``points`` attribute, dropping consecutive duplicates."""
-    out: list[str] = []
+    result: list[str] = []
     for x, y in points:
         word = f"{x:.1f},{y:.1f}"
-        if not out or out[-1] != word:
-            out.append(word)
-    return " ".join(out)
+        if not result or result[-1] != word:
+            result.append(word)
+    return " ".join(result)
 
 
 def _expectations(
@@ -296,8 +296,8 @@ def window(
         return start_s, 0.0
     if phase == "always":
         return 0.0, end_s
-    about = [f for f in faults if of in ("", "faults", f["name"], str(f["name"]).split(".")[0])]
-    spans = [s for f in about for s in f.get("intervals") or ()]
+    relevant = [f for f in faults if of in ("", "faults", f["name"], str(f["name"]).split(".")[0])]
+    spans = [s for f in relevant for s in f.get("intervals") or ()]
     ends = [s["ended_s"] for s in spans if s.get("ended_s") is not None]
     if phase == "after":
         opens = max(ends, default=0.0)

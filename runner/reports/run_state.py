@@ -141,19 +141,19 @@ class RunState:
             text = f"{count(self.participants.count(members), 'participant')} ({text})"
         return f"{text} and {count(len(self.helpers), 'helper')}" if self.helpers else text
 
-    def format_nodes(self, names: Iterable[str], most: int = 6) -> str:
+    def format_nodes(self, names: Iterable[str], limit: int = 6) -> str:
         """Format node names, with complete participants by number: ``participants 1 2 and el3``."""
         left = dict.fromkeys(names)
-        whole = [n for n, clients in self.participants.members.items() if all(c in left for c in clients)]
-        if not whole:
-            return format_names(left, most)
+        complete = [n for n, clients in self.participants.members.items() if all(c in left for c in clients)]
+        if not complete:
+            return format_names(left, limit)
         rest = [
             n
             for n in left
-            if n not in self.participants.nodes or self.participants.nodes[n].participant not in whole
+            if n not in self.participants.nodes or self.participants.nodes[n].participant not in complete
         ]
-        text = f"participant{'s' * (len(whole) > 1)} {format_names(whole, most)}"
-        return f"{text} and {format_names(rest, most)}" if rest else text
+        text = f"participant{'s' * (len(complete) > 1)} {format_names(complete, limit)}"
+        return f"{text} and {format_names(rest, limit)}" if rest else text
 
     def components(self) -> list[list[str]] | None:
         """Return the overlay's connected components, largest first, or None if it was not observed.
@@ -168,7 +168,7 @@ class RunState:
             if participants.declared:
                 linked = set(participants.whole(filter(participants.carries_votes, running)))
                 running = [n for n in running if n in linked]
-                internal = ((own[0], n) for own in participants.split(running) for n in own)
+                internal = ((clients[0], n) for clients in participants.split(running) for n in clients)
                 edges = (*internal, *(e for e in edges if all(map(participants.carries_votes, e))))
             self._components = connected(running, edges)
         return self._components

@@ -52,11 +52,11 @@ def summary(
     header, reasons = _header(verdict, width, paint)
     footer = _footer(verdict, directory, width, paint)
     wraps = len(NEXT_STEPS + clean(directory)) > width  # the terminal wraps it; a truncated path is useless
-    room = max(height - 1 - len(header) - len(footer) - wraps, 8)
+    max_lines = max(height - 1 - len(header) - len(footer) - wraps, 8)
     required = len(_expectations(verdict["expectations"], reasons, width, 0, paint))
-    fault_room = min(room - required, max(room // 2, room - 4 - len(verdict["expectations"])))
+    fault_room = min(max_lines - required, max(max_lines // 2, max_lines - 4 - len(verdict["expectations"])))
     faults = _faults(verdict.get("faults", ()), width, fault_room, paint)
-    expectations = _expectations(verdict["expectations"], reasons, width, room - len(faults), paint)
+    expectations = _expectations(verdict["expectations"], reasons, width, max_lines - len(faults), paint)
     return "\n".join([*header, *_blind_spots(verdict, width), *expectations, *faults, *footer]) + "\n"
 
 
@@ -65,8 +65,8 @@ def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list
     word = str(verdict["verdict"]).upper()
     name = clean(verdict.get("scenario", {}).get("name", ""))
     right = f"seed {verdict.get('seed')}"
-    room = width - len(word) - len(right) - 4
-    title = truncate(name, room)
+    free_width = width - len(word) - len(right) - 4
+    title = truncate(name, free_width)
     lines = [f"{paint(title, 'bold')}: {paint.verdict(word)}{right:>{width - len(title) - len(word) - 2}}"]
     reasons = [clean(r) for r in verdict.get("reasons", ())]
     for reason in reasons[:3]:
@@ -93,9 +93,9 @@ def _wrap_indented(text: str, width: int) -> list[str]:
 
 
 def _expectations(
-    rows: Sequence[Mapping[str, Any]], notes: Sequence[str], width: int, room: int, paint: Paint
+    rows: Sequence[Mapping[str, Any]], notes: Sequence[str], width: int, max_lines: int, paint: Paint
 ) -> list[str]:
-    """Format the expectation table within ``room`` lines.
+    """Format the expectation table within ``max_lines`` lines.
 
     An expectation that did not hold is followed by its reason, unless that is already in ``notes``.
     """
@@ -113,11 +113,11 @@ def _expectations(
         if f"{clean(row['name'])}: {clean(row.get('reason', ''))}" in notes:
             entry = entry[:1]
         is_required = row["verdict"] != "held" and len(ordered) - remaining < MIN_FAILED_ROWS
-        if not is_required and len(lines) + len(entry) + (remaining > 1) > room:
+        if not is_required and len(lines) + len(entry) + (remaining > 1) > max_lines:
             break
         coverage = _coverage(row, width, paint) if row["verdict"] == "held" else []
         lines += entry + coverage
-        room += len(coverage)
+        max_lines += len(coverage)
         remaining -= 1
     if remaining:
         lines.append(
@@ -157,7 +157,7 @@ def _tally(rows: Sequence[Mapping[str, Any]]) -> str:
     return ", ".join(f"{words.count(w)} {w}" for w in ("violated", "unknown", "held") if w in words)
 
 
-def _faults(rows: Sequence[Mapping[str, Any]], width: int, room: int, paint: Paint) -> list[str]:
+def _faults(rows: Sequence[Mapping[str, Any]], width: int, max_lines: int, paint: Paint) -> list[str]:
     if not rows:
         return []
     labels = [clean(fault_label(r)) for r in rows]
@@ -172,7 +172,7 @@ def _faults(rows: Sequence[Mapping[str, Any]], width: int, room: int, paint: Pai
         entry = [_fault(rows[i], truncate(labels[i], wide), wide, paint)]
         if why := _contrary_evidence(rows[i]):
             entry += [f"      {part}" for part in wrap(why, width - 6)]
-        if len(lines) + len(entry) + (done < len(rows) - 1) > room and done:
+        if len(lines) + len(entry) + (done < len(rows) - 1) > max_lines and done:
             lines.append(f"  … and {count(len(rows) - done, 'more fault')} (verdict.json)")
             break
         lines += entry
@@ -190,28 +190,28 @@ def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, 
         force = (format_timestamp(effective), "green") if shown else ("DISPROVED", "red")
     elif not spans:
         force = ("never began", "yellow")
-    gone = ("not verified", "yellow")
+    heal_cell = ("not verified", "yellow")
     if row.get("permanent"):
         # The fault is either permanent by design or was undone only when the run ended.
-        gone = ("stays" if row.get("ended_by", "plan") == "plan" else "not checked", "dim")
+        heal_cell = ("stays" if row.get("ended_by", "plan") == "plan" else "not checked", "dim")
     if shown is None and not spans:
-        gone = ("–", "dim")
+        heal_cell = ("–", "dim")
     if row.get("healed") is not None:
-        gone = (format_timestamp(healed), "green") if row["healed"] else ("NOT HEALED", "red")
+        heal_cell = (format_timestamp(healed), "green") if row["healed"] else ("NOT HEALED", "red")
     if row.get("kind") in ("activity", "request") and shown is None and spans:
         # An activity's effects are unknown, so its end does not count as a heal.
-        force, gone = ("failed" if row.get("healed") else "unfinished", "yellow"), ("–", "dim")
-    return force, gone
+        force, heal_cell = ("failed" if row.get("healed") else "unfinished", "yellow"), ("–", "dim")
+    return force, heal_cell
 
 
 def _fault(row: Mapping[str, Any], label: str, wide: int, paint: Paint) -> str:
-    spans, (force, gone) = row.get("intervals", ()), evidence_cells(row)
+    spans, (force, healed) = row.get("intervals", ()), evidence_cells(row)
     leaks = [s["leaked_s"] for s in spans if s.get("leaked_s") is not None]
     hit = "–" if row.get("kind") == "activity" else count(len(row.get("targets", ())), "node")
     times = f" ×{len(spans)}" if len(spans) > 1 else ""
     return (
         f"  {label:<{wide}}  {hit:>8}  {paint(f'{force[0]:<13}', force[1])} "
-        f"{paint(f'{gone[0] + times:<13}', gone[1])} {format_duration(max(leaks, default=None)):>13}"
+        f"{paint(f'{healed[0] + times:<13}', healed[1])} {format_duration(max(leaks, default=None)):>13}"
     )
 
 
@@ -266,12 +266,12 @@ def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[
         lines += [f"    {part}" for part in wrap(format_availability(load), width - 4, lines=2)]
     if len(loads) > MAX_WORKLOADS:
         lines.append(f"  … and {count(len(loads) - MAX_WORKLOADS, 'more workload')} (verdict.json)")
-    for graph, found in list((verdict.get("reported_peers") or {}).items())[:MAX_GRAPHS]:
-        lines += [f"  {part}" for part in wrap(format_peer_comparison(graph, found), width - 2, lines=2)]
-    for pattern, found in list((verdict.get("propagation") or {}).items())[:MAX_GRAPHS]:
-        title = f"propagation of '{clean(pattern)}' ({propagation_note(found)}):"
+    for graph, comparison in list((verdict.get("reported_peers") or {}).items())[:MAX_GRAPHS]:
+        lines += [f"  {part}" for part in wrap(format_peer_comparison(graph, comparison), width - 2, lines=2)]
+    for pattern, comparison in list((verdict.get("propagation") or {}).items())[:MAX_GRAPHS]:
+        title = f"propagation of '{clean(pattern)}' ({propagation_note(comparison)}):"
         lines += [f"  {part}" for part in wrap(title, width - 2, lines=3)]
-        lines += ["".join(f"{cell:>11}" for cell in row) for row in propagation_rows(found)]
+        lines += ["".join(f"{cell:>11}" for cell in row) for row in propagation_rows(comparison)]
     for key, noun in (("reported_peers", "more graph"), ("propagation", "more propagation pattern")):
         if (omitted := len(verdict.get(key) or ()) - MAX_GRAPHS) > 0:
             lines.append(f"  … and {count(omitted, noun)} (verdict.json)")

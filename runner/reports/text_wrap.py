@@ -9,35 +9,35 @@ import textwrap
 def wrap(text: str, width: int) -> str:
     """Wrap long lines with a hanging indent."""
 
-    out: list[str] = []
+    lines: list[str] = []
     for line in text.replace("``", "'").splitlines():
         if len(line) <= width:
-            out.append(line)
+            lines.append(line)
             continue
         if re.match(r"  (- )?(\w+: )?[{\[]", line):
-            out += _wrap_yaml(line, width)
+            lines += _wrap_yaml(line, width)
             continue
         head = re.match(r"( *\S+ {2,})\S|( *)", line)
         indent = len(head[1] or head[2] or "") if head else 0
         lead = line[:indent]
-        out += textwrap.wrap(
+        lines += textwrap.wrap(
             line[indent:],
             width,
             initial_indent=lead,
             subsequent_indent=" " * min(indent, width // 2),
             break_on_hyphens=False,
         )
-    return "\n".join(out) + "\n"
+    return "\n".join(lines) + "\n"
 
 
 def _wrap_yaml(line: str, width: int) -> list[str]:
     """Wrap a line of flow-style YAML at commas, with indentation that preserves its meaning."""
     first, *more = line.split(", ")
-    out = [first]
+    lines = [first]
     for part in more:
-        if len(out[-1]) + len(part) + 3 > width:
-            out[-1] += ","
-            out.append(f"      {part}")
+        if len(lines[-1]) + len(part) + 3 > width:
+            lines[-1] += ","
+            lines.append(f"      {part}")
         else:
-            out[-1] += f", {part}"
-    return out
+            lines[-1] += f", {part}"
+    return lines

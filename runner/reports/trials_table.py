@@ -22,11 +22,12 @@ def render_text(
     paint = paint or Paint()
     table = rows(summary)
     held_width = max(8, *(len(row[1]) for row in [HEADING, *table]))
-    room = width - 48 - held_width
+    free_width = width - 48 - held_width
     sizes = [
-        min(max(len(r[i]) for r in [HEADING, *table]), limit) for i, limit in ((0, room * 3 // 5), (3, room))
+        min(max(len(r[i]) for r in [HEADING, *table]), limit)
+        for i, limit in ((0, free_width * 3 // 5), (3, free_width))
     ]
-    name_width = min(sizes[1], max(room - sizes[0], 12))
+    name_width = min(sizes[1], max(free_width - sizes[0], 12))
 
     def line(row: Sequence[str]) -> str:
         name, held, holds, expectation, recovered, never = row
@@ -85,12 +86,12 @@ def quantity_tables(
     """Return a table per metric, by title. Each row has a group's label and ``quantity_table.HEADING``."""
     groups, metrics = summary["groups"], _tabulated(summary, quantities)
     shown = [f.name for f in varied_factors(g["values"] for g in groups)]
-    alone = len({g["scenario"] for g in groups}) == 1
+    one_scenario = len({g["scenario"] for g in groups}) == 1
     tables = {}
     for metric in metrics:
         scenarios = {g["scenario"] for g in groups if metric in estimates(g)}
         tables[metric.title(metrics)] = [
-            (label(g, shown, alone=alone), *quantity_table.cells(g, metric))
+            (label(g, shown, alone=one_scenario), *quantity_table.cells(g, metric))
             for g in groups
             if g["scenario"] in scenarios
         ]
@@ -113,21 +114,21 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:
     """Return the table's rows, matching ``HEADING``."""
     groups = summary["groups"]
     shown = [f.name for f in varied_factors(g["values"] for g in groups)]
-    alone = len({g["scenario"] for g in groups}) == 1
-    out: list[tuple[str, ...]] = []
+    one_scenario = len({g["scenario"] for g in groups}) == 1
+    table: list[tuple[str, ...]] = []
     for group in groups:
         conclusive = group["held"] + group["violated"]
         holds = f"{group['holds']['low']:.0%}–{group['holds']['high']:.0%}" if conclusive else "–"
         left_out = f" +{group['inconclusive']}" if group["inconclusive"] else ""
-        first = (label(group, shown, alone=alone), f"{group['held']} of {conclusive}{left_out}", holds)
-        found = [
+        first = (label(group, shown, alone=one_scenario), f"{group['held']} of {conclusive}{left_out}", holds)
+        recoveries = [
             (clean(name), _median_with_interval(r), str(r["never"] or "–"))
             for name, r in group["recoveries"].items()
         ]
-        for row in found or [("–", "–", "–")]:
-            out.append((*first, *row))
+        for row in recoveries or [("–", "–", "–")]:
+            table.append((*first, *row))
             first = ("", "", "")
-    return out
+    return table
 
 
 def _median_with_interval(recovery: Mapping[str, Any]) -> str:
@@ -148,31 +149,33 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
     silent = sum(g["inconclusive"] for g in groups)
     sampled = max((g["sampled_s"] for g in groups), default=0.0)
     several = [r["confidence"] for g in groups for r in g["recoveries"].values() if r["trials"] > 1]
-    out = [clean(text) for text in summary.get("warnings", ())]
-    out += [
+    lines = [clean(text) for text in summary.get("warnings", ())]
+    lines += [
         clean(f"gate {g['folder']}: {g['answer']}: {'; '.join(g['reasons'][:2])}")
         for g in summary.get("gates", ())
     ]
     if several:
-        out.append(f"recovered after: median and its confidence interval (at least {percent(min(several))})")
+        lines.append(
+            f"recovered after: median and its confidence interval (at least {percent(min(several))})"
+        )
     if sampled and any(g["recoveries"] for g in groups):
-        out.append(f"recovery times are accurate to the sampling interval, {format_duration(sampled)}")
-    out += _quantity_notes(groups, _tabulated(summary, quantities))
+        lines.append(f"recovery times are accurate to the sampling interval, {format_duration(sampled)}")
+    lines += _quantity_notes(groups, _tabulated(summary, quantities))
     if 0 < (empty := sum(not g["held"] + g["violated"] for g in groups)) < len(groups):
-        out.append(f"incomplete: {empty} of {len(groups)} combinations had no conclusive trial")
+        lines.append(f"incomplete: {empty} of {len(groups)} combinations had no conclusive trial")
     if silent:
-        out.append(f"inconclusive: {count(silent, 'trial')}, shown as +N and left out of all figures")
-    return out
+        lines.append(f"inconclusive: {count(silent, 'trial')}, shown as +N and left out of all figures")
+    return lines
 
 
 def _quantity_notes(groups: Sequence[Mapping[str, Any]], metrics: Sequence[Metric]) -> list[str]:
-    found = [(m, one) for g in groups for m, one in estimates(g).items() if m in metrics]
-    out = [
+    measured = [(m, one) for g in groups for m, one in estimates(g).items() if m in metrics]
+    lines = [
         text[0].lower() + text[1:] for text in (*recovery_notes(groups), *precision_notes(groups, metrics))
     ]
-    if several := [one["confidence"] for _, one in found if one["trials"] > 1]:
-        out.append(
+    if several := [one["confidence"] for _, one in measured if one["trials"] > 1]:
+        lines.append(
             f"interval: confidence interval of the median over trials (at least {percent(min(several))})"
         )
-    censored = dict.fromkeys(m.quantity for m, one in found if one["censored"])
-    return [*out, *(f"censored {quantity.label}: {quantity.censored}" for quantity in censored)]
+    censored = dict.fromkeys(m.quantity for m, one in measured if one["censored"])
+    return [*lines, *(f"censored {quantity.label}: {quantity.censored}" for quantity in censored)]

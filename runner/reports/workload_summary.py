@@ -13,7 +13,7 @@ PHASES = ("before", "during", "after")
 def format_counts(name: str, load: Mapping[str, Any]) -> str:
     """Format a workload's request counts by outcome."""
     parts = [f"{count(load['sent'], 'request')}", f"{load['acknowledged']} acknowledged"]
-    parts += [f"{load[what]} {what}" for what in ("refused", "unknown") if load[what]]
+    parts += [f"{load[outcome]} {outcome}" for outcome in ("refused", "unknown") if load[outcome]]
     parts += [
         f"{load[key]} {label}"
         for key, label in (("lost", "lost"), ("doubled", "duplicated"))
@@ -27,11 +27,11 @@ def format_counts(name: str, load: Mapping[str, Any]) -> str:
 def format_availability(load: Mapping[str, Any]) -> str:
     """Format a workload's outages, and its median latency before, during and after faults."""
     parts = []
-    outage, alone = load.get("outage"), load.get("node_outage")
+    outage, node_outage = load.get("outage"), load.get("node_outage")
     if outage:
         parts.append(f"outage of all nodes for {_span(outage)}")
-    if alone:
-        parts.append(f"outage of {clean(alone['node'])} for {_span(alone)}")
+    if node_outage:
+        parts.append(f"outage of {clean(node_outage['node'])} for {_span(node_outage)}")
     seen = [(phase, load["latency"][phase]) for phase in PHASES if phase in load.get("latency", {})]
     if seen:
         medians = ", ".join(f"{format_latency(one['p50_ms'])} {phase}" for phase, one in seen)

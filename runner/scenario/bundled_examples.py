@@ -65,8 +65,8 @@ def copy(name: str, destination: Path) -> list[Path]:
                 f"{target} already exists and differs from the example, so nothing was copied; "
                 f"choose another folder: seatrial init --from {name} FOLDER"
             )
-    wanted = {file for part in (name, *_COMPANIONS.get(name, ())) for file in _files(part)}
-    new = sorted(file for file in wanted if not os.path.lexists(destination / file))
+    files = {file for part in (name, *_COMPANIONS.get(name, ())) for file in _files(part)}
+    new = sorted(file for file in files if not os.path.lexists(destination / file))
     for file in new:
         _copy_file(root() / file, destination / file)
     return [destination / file for file in new]
@@ -74,8 +74,8 @@ def copy(name: str, destination: Path) -> list[Path]:
 
 def _files(part: str) -> list[Path]:
     top = root()
-    found = (path.relative_to(top) for path in (top / part, *(top / part).rglob("*")) if path.is_file())
-    return sorted(file for file in found if _GENERATED.isdisjoint(file.parts))
+    files = (path.relative_to(top) for path in (top / part, *(top / part).rglob("*")) if path.is_file())
+    return sorted(file for file in files if _GENERATED.isdisjoint(file.parts))
 
 
 def _same_content(source: Path, target: Path) -> bool:

@@ -95,29 +95,29 @@ class CommandFiles:
         self.folders.update(
             p for p in paths if os.path.isdir(p) and p not in bases and (words or self._is_local(p))
         )
-        found = list(filter(os.path.isfile, paths))
+        files = list(filter(os.path.isfile, paths))
         if self._search:
             bare = {name for name in names if "/" not in name}
-            found += filter(None, (shutil.which(name, path=program_lookup.path()) for name in sorted(bare)))
+            files += filter(None, (shutil.which(name, path=program_lookup.path()) for name in sorted(bare)))
         for module in (name for option, name in pairwise(tokens) if option == "-m"):
             local = self._module(f"{module}.__main__", self._roots(here))
-            found += local or self._module(f"{module}.__main__", list(_site_packages(found)))
-        return found
+            files += local or self._module(f"{module}.__main__", list(_site_packages(files)))
+        return files
 
     def _of_python(self, text: str, here: str) -> list[str]:
         self._add_import_paths(text, here)
-        found, roots = [], self._roots(here)
+        files, roots = [], self._roots(here)
         site, marker, inside = here.partition("/site-packages/")
         for dots, package, listed in _IMPORT.findall(text):
             for name in re.findall(r"[\w.*]+", listed):
                 module = f"{package}.{name}".strip(".")
                 if dots:
-                    found += self._module(module, [here + "/.." * (len(dots) - 1)])
+                    files += self._module(module, [here + "/.." * (len(dots) - 1)])
                 elif marker and module.partition(".")[0] == inside.partition("/")[0]:
-                    found += self._module(module, [site + marker])
+                    files += self._module(module, [site + marker])
                 else:
-                    found += self._module(module, roots)
-        return found
+                    files += self._module(module, roots)
+        return files
 
     def _add_import_paths(self, text: str, here: str) -> None:
         paths = self._paths(_names(" ".join(_IMPORT_PATH.findall(text))), [*self._bases, here])
@@ -131,9 +131,9 @@ class CommandFiles:
         parts = name.split(".")
         stems = ["/".join(parts[:end]) for end in range(1, len(parts) + 1)]
         names = [stem + suffix for stem in stems for suffix in (".py", "/__init__.py")]
-        found = list(filter(os.path.isfile, self._paths(names, roots)))
-        self._modules.update(found)
-        return found
+        files = list(filter(os.path.isfile, self._paths(names, roots)))
+        self._modules.update(files)
+        return files
 
     def _paths(self, names: Iterable[str], bases: Sequence[str]) -> list[str]:
         paths = dict.fromkeys(os.path.abspath(os.path.join(base, name)) for name in names for base in bases)

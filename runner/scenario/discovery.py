@@ -131,11 +131,11 @@ def _texts(raw: Any, keys: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ..
 
 
 def _make(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
-    found = fields.found or [DiscoveredNode(name=name) for name in fields.names or ()]
+    nodes = fields.found or [DiscoveredNode(name=name) for name in fields.names or ()]
     images = {name: version.image for name, version in (fields.versions or {}).items()}
     return Group(
         name=fields.group or "nodes",
-        members=tuple(one.name for one in found),
+        members=tuple(one.name for one in nodes),
         ports=fields.ports or {},
         ready=fields.ready,
         helper=fields.helper,
@@ -143,14 +143,14 @@ def _make(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
         version=fields.version,
         versions={name: Version.model_validate({}) for name in images},
         images=images,
-        stakes=tuple(one.stake for one in found),
-        zones=tuple(one.zone for one in found),
+        stakes=tuple(one.stake for one in nodes),
+        zones=tuple(one.zone for one in nodes),
         find=dict(find),
         zone_from=_metadata_source(fields.zone),
         stake_from=_metadata_source(fields.stake),
-        labels=tuple(one.labels for one in found),
-        hosts=tuple(one.host for one in found),
-        stay_down=frozenset(one.name for one in found if not one.comes_back),
+        labels=tuple(one.labels for one in nodes),
+        hosts=tuple(one.host for one in nodes),
+        stay_down=frozenset(one.name for one in nodes if not one.comes_back),
         data=getattr(fields, "data", None),
         log=getattr(fields, "log", None),
     )

@@ -31,10 +31,10 @@ def read_driver_settings(raw: Mapping[str, Any], loc: Loc, driver: str, context:
     fields = driver_keys(driver)
     own = tuple(fields.model_fields)
     present = {*raw, *generated_settings(raw)}
-    for key, about in fields.needed.items():
+    for key, description in fields.needed.items():
         if present.isdisjoint((key, *fields.instead.get(key, ()))) and not misspelt(key, raw, own):
-            context.report.add(loc, f"'{key}' is missing in the network: {about}")
+            context.report.add(loc, f"'{key}' is missing in the network: {description}")
     words = [k for k in own if not isinstance(raw.get(k), list)]  # list items have numeric fields
     given = restore_source_text({k: raw[k] for k in own if k in raw}, loc, words, context)
-    made = validate_model(fields, given, loc, context.report, what="the network")
-    return {} if made is None else made.model_dump(exclude_none=True)
+    validated = validate_model(fields, given, loc, context.report, what="the network")
+    return {} if validated is None else validated.model_dump(exclude_none=True)

@@ -85,8 +85,8 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
         return None
     phase = _phase(raw, loc, context)
     key = "always" if phase == "always" else "that"
-    that = None if raw.get(key) is None else read_condition(raw[key], (*loc, key), context)
-    read = {**raw, key: that} if key in raw else raw
+    expression = None if raw.get(key) is None else read_condition(raw[key], (*loc, key), context)
+    read = {**raw, key: expression} if key in raw else raw
     fields = validate_model(ExpectationFields, read, loc, context.report, what="an expectation")
     if phase is None:
         return None
@@ -103,12 +103,12 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
         context.mention("step", of, (*loc, phase))
     for index, name in enumerate(fields.despite or ()):
         context.mention("step", name, (*loc, "despite", index))
-    if that is None or (not of and phase != "always"):
+    if expression is None or (not of and phase != "always"):
         return ParsedExpectation(loc, phase, raw, None)
-    made = Expectation(
+    expectation = Expectation(
         fields.name or "",
         phase,
-        that,
+        expression,
         of,
         fields.within,
         fields.hold,
@@ -117,7 +117,7 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
         line,
         fields.tolerate,
     )
-    return ParsedExpectation(loc, phase, raw, made)
+    return ParsedExpectation(loc, phase, raw, expectation)
 
 
 def _phase(raw: Mapping[str, Any], loc: Loc, context: Context) -> Phase | None:
@@ -163,10 +163,10 @@ def read_abort(raw: Any, loc: Loc, context: Context) -> Abort | None:
         return None
     when = None if raw.get("when") is None else read_condition(raw["when"], (*loc, "when"), context)
     read = {**raw, "when": when or INVALID_CONDITION} if "when" in raw else raw
-    made = validate_model(Abort, read, loc, context.report, what="'abort'")
-    if made is not None:
-        collect(made, raw, loc, context)
-    return made
+    validated = validate_model(Abort, read, loc, context.report, what="'abort'")
+    if validated is not None:
+        collect(validated, raw, loc, context)
+    return validated
 
 
 def with_default_names(expectations: list[ParsedExpectation]) -> tuple[Expectation, ...]:
@@ -174,7 +174,7 @@ def with_default_names(expectations: list[ParsedExpectation]) -> tuple[Expectati
     from dataclasses import replace
 
     taken = {e.made.name for e in expectations if e.made is not None and e.made.name}
-    out = []
+    named = []
     for one in expectations:
         if one.made is None:
             continue
@@ -184,11 +184,11 @@ def with_default_names(expectations: list[ParsedExpectation]) -> tuple[Expectati
         while not one.made.name and name in taken:
             name, number = f"{base} {number}", number + 1
         taken.add(name)
-        out.append(replace(one.made, name=name))
-    return tuple(out)
+        named.append(replace(one.made, name=name))
+    return tuple(named)
 
 
 def split_occurrence(name: str) -> tuple[str, int | None]:
     """Split a reference into step name and occurrence number: ``split.2`` → ``("split", 2)``."""
-    found = re.fullmatch(rf"({NAME})\.(\d+)", name)
-    return (found[1], int(found[2])) if found else (name, None)
+    match = re.fullmatch(rf"({NAME})\.(\d+)", name)
+    return (match[1], int(match[2])) if match else (name, None)

@@ -178,9 +178,9 @@ def explain(topic: str) -> dict[str, Any]:
         return _regions(topic)
     if topic in kinds:
         kind = kinds[topic]
-        out = _model(topic, "fault", kind, kind.short)
+        entry = _model(topic, "fault", kind, kind.short)
         return {
-            **out,
+            **entry,
             "momentary": kind.momentary,
             "example": FAULTS.get(topic, ""),
             **_provider(kinds, topic),
@@ -195,8 +195,8 @@ def explain(topic: str) -> dict[str, Any]:
     if topic in _PARTS:
         return _model(topic, "part", _PARTS[topic], getattr(_PARTS[topic], "short", None))
     if topic in VALUES:
-        about, examples = VALUES[topic]
-        return {"topic": topic, "kind": "value", "about": about, "examples": list(examples)}
+        description, examples = VALUES[topic]
+        return {"topic": topic, "kind": "value", "about": description, "examples": list(examples)}
     if topic in presets():
         return _preset(topic)
     if topic in INSTALLED:
@@ -241,14 +241,18 @@ def _preset(name: str) -> dict[str, Any]:
 def _regions(name: str) -> dict[str, Any]:
     """Describe a region set: its source, and each region's RTT (ms) to the preceding regions."""
     known = region_sets()[name]
-    places = list(known.places)
+    region_names = list(known.places)
     rows = [
-        {"name": here, "place": known.places[here], "rtt_ms": {a: known.rtt_ms[a, here] for a in places[:i]}}
-        for i, here in enumerate(places)
+        {
+            "name": here,
+            "place": known.places[here],
+            "rtt_ms": {a: known.rtt_ms[a, here] for a in region_names[:i]},
+        }
+        for i, here in enumerate(region_names)
     ]
     use = f"To use it, set 'links: [{{use: {name}}}]' and give each node one of its regions as its zone."
-    about = f"{known.about} {use}\n\nSource: {known.source}"
-    return {"topic": name, "kind": "region set", "about": about, "regions": rows}
+    description = f"{known.about} {use}\n\nSource: {known.source}"
+    return {"topic": name, "kind": "region set", "about": description, "regions": rows}
 
 
 def _devnet() -> dict[str, Any]:
@@ -256,17 +260,19 @@ def _devnet() -> dict[str, Any]:
 
     keys = ("name", "about", "caught_by", "expectation", "reason_has")
     bugs = [{key: getattr(bug, key) for key in keys} for bug in catalogue().values()]
-    about = topics()["networks"]["devnet"] + "\n\nSwitch a bug on with --set 'network.nodes.bugs=[NAME]'."
-    return {"topic": "devnet", "kind": "network", "about": about, "bugs": bugs}
+    description = (
+        topics()["networks"]["devnet"] + "\n\nSwitch a bug on with --set 'network.nodes.bugs=[NAME]'."
+    )
+    return {"topic": "devnet", "kind": "network", "about": description, "bugs": bugs}
 
 
 def _model(topic: str, kind: str, cls: type[BaseModel], short: str | None) -> dict[str, Any]:
     fields = field_rows(cls, _TOPIC_OF_MODEL)
     chooses = issubclass(cls, Targets) and cls is not Targets
-    own = [f for f in fields if f["name"] not in Targets.model_fields or not chooses]
-    targets = [f["name"] for f in fields if f not in own]
-    out = {"topic": topic, "kind": kind, "about": docstring(cls), "short": short, "fields": own}
-    return {**out, "targets": targets} if targets else out
+    own_fields = [f for f in fields if f["name"] not in Targets.model_fields or not chooses]
+    targets = [f["name"] for f in fields if f not in own_fields]
+    entry = {"topic": topic, "kind": kind, "about": docstring(cls), "short": short, "fields": own_fields}
+    return {**entry, "targets": targets} if targets else entry
 
 
 def text(described: Mapping[str, Any]) -> str:
@@ -324,5 +330,5 @@ def _topics_text(described: Mapping[str, Any]) -> str:
     for kind, names in described.items():
         lines.append("sections:" if kind == "parts" else f"{kind}:")
         width = max(map(len, names), default=0)
-        lines += [f"  {name:<{width}}  {about}" for name, about in names.items()]
+        lines += [f"  {name:<{width}}  {description}" for name, description in names.items()]
     return "\n".join(lines) + "\n"

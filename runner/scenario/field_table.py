@@ -29,7 +29,7 @@ def field_rows(cls: type[BaseModel], topics: Mapping[str, str]) -> list[dict[str
     descriptions = field_descriptions(cls)
     rows = []
     for name, field in schema.get("properties", {}).items():
-        about, *default = re.split(r" Default: (.+?)\.(?= |$)", descriptions[name], maxsplit=1)
+        description, *default = re.split(r" Default: (.+?)\.(?= |$)", descriptions[name], maxsplit=1)
         takes = _type_name(field, topics) or "any value"
         rows.append(
             {
@@ -38,7 +38,7 @@ def field_rows(cls: type[BaseModel], topics: Mapping[str, str]) -> list[dict[str
                 "required": name in schema.get("required", ()),
                 "default": field.get("default"),
                 "default_text": default[0] if default else _format_default(field.get("default"), takes),
-                "about": about + "".join(default[1:]),
+                "about": description + "".join(default[1:]),
             }
         )
     return sorted(rows, key=lambda row: not row["required"])

@@ -67,14 +67,14 @@ def read_hosts(network: dict[str, Any], loc: Loc, place: dict[str, Any], context
     context.about_hosts = {host.name: host for host in hosts}
 
 
-def _inventory_hosts(place: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
+def _inventory_hosts(settings: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
     """Return the hosts of an inline list or an Ansible inventory file."""
-    given, where = place["inventory"], (*loc, "inventory")
+    given, where = settings["inventory"], (*loc, "inventory")
     hosts = _from_file(given, where, context) if isinstance(given, str) else [Host(**one) for one in given]
     names = [host.name for host in hosts]
     for name in sorted({n for n in names if names.count(n) > 1}):
         context.report.add(where, f"the inventory has two hosts named '{name}'")
-    if "allow" in place:
+    if "allow" in settings:
         text = (
             "'allow' applies only to 'terraform' and 'consul': with 'inventory', list only the hosts to use"
         )
@@ -82,13 +82,13 @@ def _inventory_hosts(place: Mapping[str, Any], loc: Loc, context: Context) -> Se
     return hosts
 
 
-def _discover_hosts(source: str, place: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
+def _discover_hosts(source: str, settings: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
     """Return the allowed hosts of a Terraform state or Consul catalog, and report the lookup."""
     from runner.networks.inventory import consul, terraform  # lazy: imports an HTTP client
     from runner.networks.inventory.allowlist import allowed_hosts, list_names, report_lines
     from runner.networks.inventory.config import ConsulService, TerraformState
 
-    given, where = place[source], (*loc, source)
+    given, where = settings[source], (*loc, source)
     try:
         if source == "terraform":
             state = TerraformState(**given)
@@ -103,9 +103,9 @@ def _discover_hosts(source: str, place: Mapping[str, Any], loc: Loc, context: Co
         context.report.add(where, f"'{given.get('path') or given['address']}' cannot be used: {error}")
         return ()
     hosts: Sequence[Host] = ()
-    if "allow" in place:
+    if "allow" in settings:
         try:
-            hosts = allowed_hosts(machines, place["allow"])
+            hosts = allowed_hosts(machines, settings["allow"])
         except InventoryError as error:
             context.report.add((*loc, "allow"), str(error))
             return ()
@@ -205,5 +205,5 @@ def describe_shortage(assigned: Sequence[str]) -> str:
     hosts = list(dict.fromkeys(assigned))
     if len(hosts) == len(assigned):
         return ""
-    found = "1 host was" if len(hosts) == 1 else f"{len(hosts)} hosts were"
-    return f"only {found} found for {len(assigned)} nodes ({abbreviate(hosts, 5, ' …')})"
+    count_text = "1 host was" if len(hosts) == 1 else f"{len(hosts)} hosts were"
+    return f"only {count_text} found for {len(assigned)} nodes ({abbreviate(hosts, 5, ' …')})"

@@ -59,7 +59,7 @@ def schema() -> Schema:
     defs["step"] = _step(defs.pop(key[StepFields]), kinds, key)
     defs["expectation"] = _expectation(defs.pop(key[ExpectationFields]))
     top = defs.pop(key[TopFields])
-    out = {
+    document = {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Seatrial scenario",
         "type": "object",
@@ -68,7 +68,7 @@ def schema() -> Schema:
         "properties": _top(top, key),
         "$defs": defs,
     }
-    cleaned: Schema = _with_parameters(_strip_noise(out))
+    cleaned: Schema = _with_parameters(_strip_noise(document))
     return cleaned
 
 
@@ -189,25 +189,25 @@ def _strip_noise(node: Any) -> Any:
         return node
     if node.get("title") == "that" and not node.keys() & {"type", "anyOf"}:
         return {**_THAT, **{k: v for k, v in node.items() if k == "description"}}
-    out = {}
+    result = {}
     for name, value in node.items():
         if (name == "title" and isinstance(value, str) and "$defs" not in node) or (
             name == "default" and value is None
         ):
             continue
         if name == "properties" and isinstance(value, dict):
-            out[name] = {k: _strip_noise(v) for k, v in value.items()}
+            result[name] = {k: _strip_noise(v) for k, v in value.items()}
             continue
-        out[name] = _strip_noise(value)
-    either = out.get("anyOf")
+        result[name] = _strip_noise(value)
+    either = result.get("anyOf")
     if isinstance(either, list):
         left = [e for e in either if e != {"type": "null"}]
         if len(left) == 1 and len(left) < len(either):
-            del out["anyOf"]
-            out = {**left[0], **out}
+            del result["anyOf"]
+            result = {**left[0], **result}
         else:
-            out["anyOf"] = left
-    return out
+            result["anyOf"] = left
+    return result
 
 
 def _with_parameters(node: Any) -> Any:
@@ -216,14 +216,18 @@ def _with_parameters(node: Any) -> Any:
         return [_with_parameters(n) for n in node]
     if not isinstance(node, dict):
         return node
-    out = {
+    result = {
         k: {n: _with_parameters(v) for n, v in value.items()}
         if k in ("properties", "$defs") and isinstance(value, dict)
         else _with_parameters(value)
         for k, value in node.items()
     }
-    plain = out.get("type") in ("integer", "number", "boolean") or out.keys() & {"pattern", "enum", "const"}
-    if plain and out != _PARAMETER and "anyOf" not in out and out.get("const") != 1:
-        described = {k: out.pop(k) for k in ("description", "default") if k in out}
-        return {**described, "anyOf": [out, _PARAMETER]}
-    return out
+    plain = result.get("type") in ("integer", "number", "boolean") or result.keys() & {
+        "pattern",
+        "enum",
+        "const",
+    }
+    if plain and result != _PARAMETER and "anyOf" not in result and result.get("const") != 1:
+        described = {k: result.pop(k) for k in ("description", "default") if k in result}
+        return {**described, "anyOf": [result, _PARAMETER]}
+    return result

@@ -37,13 +37,13 @@ def _facts(queries: Sequence[Observe]) -> frozenset[str]:
 def unit_conflicts(network: Network) -> Iterator[str]:
     """Yield a problem for each fact that groups of one layer report in different units."""
     groups = [(g.name, queries_of(network, g)) for g in network.groups if not g.helper]
-    found = [
+    units = [
         (fact, unit, name, layer_of(queries))
         for name, queries in groups
         for fact, unit in dict.fromkeys(pair for query in queries for pair in query.units.items())
     ]
-    for index, (fact, unit, group, layer) in enumerate(found):
-        for other, other_unit, other_group, other_layer in found[:index]:
+    for index, (fact, unit, group, layer) in enumerate(units):
+        for other, other_unit, other_group, other_layer in units[:index]:
             is_comparable = other_group != group and len({layer, other_layer} - {""}) < 2
             if other == fact and other_unit != unit and is_comparable:
                 yield (

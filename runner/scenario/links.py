@@ -28,7 +28,7 @@ def read_links(raw: Any, loc: Loc, context: Context) -> tuple[Links, ...]:
             loc, "'links' must be a list, such as [{between: [X, Y], delay: 40ms}] or [{use: world}]"
         )
         return ()
-    out: list[Links] = []
+    links: list[Links] = []
     for index, one in enumerate(ensure_list(raw)):
         where = item_path(raw, index, loc)
         if not isinstance(one, dict):
@@ -41,10 +41,10 @@ def read_links(raw: Any, loc: Loc, context: Context) -> tuple[Links, ...]:
             continue
         collect(item, one, where, context)
         _sets(one, where, context)
-        if item.use is not None and not _use(item.use, where, out, context):
+        if item.use is not None and not _use(item.use, where, links, context):
             continue
-        out.append(item)
-    return tuple(out)
+        links.append(item)
+    return tuple(links)
 
 
 def item_path(raw: Any, index: int, loc: Loc) -> Loc:

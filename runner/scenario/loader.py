@@ -82,7 +82,7 @@ def load(
     origin = _origin(assembled)
     sha256 = hashlib.sha256(raw).hexdigest()
     notes: list[str] = []
-    scenario, errors = _check(assembled, params or {}, origin, sha256, told=notes, allow_exec=allow_exec)
+    scenario, errors = _check(assembled, params or {}, origin, sha256, notes=notes, allow_exec=allow_exec)
     if scenario is not None and not scenario.network.surveyed and survey is not None:
         try:
             discovered = survey(scenario.network, folder=scenario.folder)
@@ -96,10 +96,10 @@ def load(
     return Loaded(None if ordered else scenario, ordered, notes)
 
 
-def _missing_node_problem(missing: Missing, whole: overrides.Assembly) -> Problem:
+def _missing_node_problem(missing: Missing, assembly: overrides.Assembly) -> Problem:
     """Convert a missing node to a problem located at the group that selects it."""
-    network = whole.document.data["network"]
-    mark = whole.document.where(("network", *discovery.group_path(network, missing.group), missing.key))
+    network = assembly.document.data["network"]
+    mark = assembly.document.where(("network", *discovery.group_path(network, missing.group), missing.key))
     return Problem(mark.file, mark.line, mark.column, str(missing))
 
 
@@ -119,22 +119,22 @@ def _bytes(
     return (given if isinstance(given, bytes) else given.encode("utf-8", "surrogatepass")), name, folder
 
 
-def _origin(whole: overrides.Assembly) -> Mapping[str, Any]:
+def _origin(assembly: overrides.Assembly) -> Mapping[str, Any]:
     """Remove and return a resolved document's source metadata, and restore its base folders."""
-    data = whole.document.data
+    data = assembly.document.data
     if not isinstance(data, dict) or not isinstance(data.get(RESOLVED), dict):
         return {}
     origin: Mapping[str, Any] = data.pop(RESOLVED)
     if "search" in origin:
         # A finding of 'explore' refers back to the original scenario only while it is in its search's folder.
-        if whole.home.resolve().name == origin["search"]:
-            whole.home = Path(os.path.normpath(whole.home.resolve() / str(origin.get("home", "."))))
-        whole.folder = whole.home / str(origin.get("folder", "."))
+        if assembly.home.resolve().name == origin["search"]:
+            assembly.home = Path(os.path.normpath(assembly.home.resolve() / str(origin.get("home", "."))))
+        assembly.folder = assembly.home / str(origin.get("folder", "."))
         return origin
     if isinstance(origin.get("folder"), str):
-        whole.folder = Path(origin["folder"])
+        assembly.folder = Path(origin["folder"])
     if isinstance(origin.get("home"), str):
-        whole.home = Path(origin["home"])
+        assembly.home = Path(origin["home"])
     return origin
 
 
@@ -144,18 +144,18 @@ def is_gate(data: Any) -> bool:
 
 
 def _check(
-    whole: overrides.Assembly,
+    assembly: overrides.Assembly,
     params: Mapping[str, Any],
     origin: Mapping[str, Any],
     sha256: str,
     discovered: DiscoveredNodes | None = None,
     *,
-    told: list[str] | None = None,
+    notes: list[str] | None = None,
     allow_exec: bool = False,
 ) -> tuple[Scenario | None, list[Problem]]:
-    """Run all checks. ``discovered`` has the discovered nodes; inventory lookups are added to ``told``."""
-    document = whole.document
-    report = Report(document.where, found=document.problems, told=[] if told is None else told)
+    """Run all checks. ``discovered`` has the discovered nodes; inventory lookups are added to ``notes``."""
+    document = assembly.document
+    report = Report(document.where, found=document.problems, told=[] if notes is None else notes)
     report.settled.update(Position(p.file, p.line, p.column) for p in document.problems)
     report.places.update(report.settled)
     if not isinstance(document.data, dict):
@@ -176,14 +176,14 @@ def _check(
         return None, report.found
     if document.problems and document.data == {}:
         return None, report.found
-    put = _substitute(whole, params, report)
+    put = _substitute(assembly, params, report)
     data = put.document(document.data)
     report.note = partial(_note, data, put)
-    _report_unused(whole, put, report)
+    _report_unused(assembly, put, report)
     report_null_values(data, (), report)
     if discovered is not None:
         data["network"] = discovery.insert_discovered(data["network"], discovered)
-    checker = Checker(whole, data, report, dict(put.values), origin, sha256, spellings=put.spellings)
+    checker = Checker(assembly, data, report, dict(put.values), origin, sha256, spellings=put.spellings)
     return checker.scenario(allow_exec=allow_exec), report.found
 
 
@@ -195,12 +195,12 @@ def _note(data: Any, put: parameters.Substitution, loc: Loc) -> str:
 
 
 def _substitute(
-    whole: overrides.Assembly, params: Mapping[str, Any], report: Report
+    assembly: overrides.Assembly, params: Mapping[str, Any], report: Report
 ) -> parameters.Substitution:
-    raw = whole.document.data.get("parameters")
+    raw = assembly.document.data.get("parameters")
     if raw is not None and not isinstance(raw, dict):
         report.add(("parameters",), "'parameters' must be a mapping, such as {lasting: 30s}")
-    values, marks = overrides.parameters_of(whole, params)
+    values, marks = overrides.parameters_of(assembly, params)
     for name, value in values.items():
         mark = marks[name]
         if not re.fullmatch(r"[a-z][a-z0-9_-]*", name):
@@ -230,7 +230,7 @@ def _substitute(
                 )
             )
     put = {k: _unescape_dollars(v) for k, v in values.items() if v is not None}
-    return parameters.Substitution(put, report, _parameter_texts(whole, params, values))
+    return parameters.Substitution(put, report, _parameter_texts(assembly, params, values))
 
 
 def _unescape_dollars(value: Any) -> Any:
@@ -238,16 +238,16 @@ def _unescape_dollars(value: Any) -> Any:
 
 
 def _parameter_texts(
-    whole: overrides.Assembly, params: Mapping[str, Any], values: Mapping[str, Any]
+    assembly: overrides.Assembly, params: Mapping[str, Any], values: Mapping[str, Any]
 ) -> dict[str, str]:
     """Return the parameters' values as written, before YAML converted them to numbers."""
-    own = {name: whole.document.words.get(("parameters", name)) for name in values}
-    return {n: w for n, w in {**own, **params}.items() if n in values and isinstance(w, str)}
+    texts = {name: assembly.document.words.get(("parameters", name)) for name in values}
+    return {n: w for n, w in {**texts, **params}.items() if n in values and isinstance(w, str)}
 
 
-def _report_unused(whole: overrides.Assembly, put: parameters.Substitution, report: Report) -> None:
+def _report_unused(assembly: overrides.Assembly, put: parameters.Substitution, report: Report) -> None:
     """Report unused parameters, unless an override or another network may have removed the use."""
-    if whole.swapped or whole.overridden:
+    if assembly.swapped or assembly.overridden:
         return
     for name in put.values:
         if name not in put.used:
@@ -262,8 +262,8 @@ def report_null_values(data: Any, loc: Loc, report: Report) -> None:
     for key, value in items:
         where = (*loc, key)
         if value is None and not report.found_at(where):
-            what = f"'{key}' has no value" if isinstance(key, str) else "this list item has no value"
-            report.add(where, what, key=True)
+            message = f"'{key}' has no value" if isinstance(key, str) else "this list item has no value"
+            report.add(where, message, key=True)
             report.settled.update((report.where(where, False), report.where(where, True)))
         elif isinstance(value, dict | list) and where != ("sweep",) and not is_toolkit_syntax(where, value):
             report_null_values(value, where, report)

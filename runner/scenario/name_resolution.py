@@ -86,18 +86,18 @@ def collect_names(
     return names
 
 
-def _report_duplicate(name: str, what: str, loc: Loc, context: Context) -> None:
+def _report_duplicate(name: str, subject: str, loc: Loc, context: Context) -> None:
     """Report a discovered node whose name is already taken."""
-    if what == "node":
+    if subject == "node":
         text = f"'{name}' is matched by two groups: narrow 'find' so that each node belongs to one group"
     else:
-        text = f"discovered node '{name}' has the same name as a {what}: rename the {what}"
+        text = f"discovered node '{name}' has the same name as a {subject}: rename the {subject}"
     context.report.add(loc, text, key=True)
 
 
-def _claim(name: str, what: str, loc: Loc, seen: dict[str, str], names: Names, context: Context) -> bool:
+def _claim(name: str, subject: str, loc: Loc, seen: dict[str, str], names: Names, context: Context) -> bool:
     if name in RESERVED or name in AMOUNTS or name in CLOCK_UNITS or name in _unit_words(names.units):
-        context.report.add(loc, f"'{name}' is a reserved word and cannot name a {what}")
+        context.report.add(loc, f"'{name}' is a reserved word and cannot name a {subject}")
         return False
     if name in seen:
         context.report.add(
@@ -105,7 +105,7 @@ def _claim(name: str, what: str, loc: Loc, seen: dict[str, str], names: Names, c
             f"'{name}' is already the name of a {seen[name]}: nodes, groups and steps need distinct names",
         )
         return False
-    seen[name] = what
+    seen[name] = subject
     return True
 
 
@@ -117,16 +117,16 @@ def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
     """Return a name for each step, by default from its fault kind and position (``kill-3``)."""
     items = raw if isinstance(raw, list) else []
     seen = dict.fromkeys(names.nodes, "node") | {g: "group" for g in names.groups if g != "nodes"}
-    own: dict[int, str] = {}
+    explicit: dict[int, str] = {}
     for index, item in enumerate(items):
         name = item.get("name") if isinstance(item, dict) else None
         if isinstance(name, str) and re.fullmatch(NAME, name):
             _claim(name, "step", ("timeline", index, "name"), seen, names, context)
-            own[index] = name
-    out = []
+            explicit[index] = name
+    step_names = []
     for index, item in enumerate(items):
-        if index in own:
-            out.append(own[index])
+        if index in explicit:
+            step_names.append(explicit[index])
             continue
         kind = next(iter(faults_in(item, context)), "step") if isinstance(item, dict) else "step"
         name = base = f"{kind}-{index + 1}"
@@ -134,8 +134,8 @@ def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
         while name in seen:
             name, number = f"{base}-{number}", number + 1
         seen[name] = "step"
-        out.append(name)
-    return out
+        step_names.append(name)
+    return step_names
 
 
 def check_mentions(names: Names, context: Context) -> None:

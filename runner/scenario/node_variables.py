@@ -34,14 +34,16 @@ _TOKEN = re.compile(
 def check_node_variables(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:
     """Report the first node of each group for which a list, a partner or an expression is undefined."""
     pool = Pool(describe_nodes(network), random.Random(0))
-    made = {name: group for group in network.groups for name in group.members}
+    group_by_node = {name: group for group in network.groups for name in group.members}
     saved = {step.save: "1" for step in network.setup if step.save}
     all_nodes = {
-        node.name: node_variables(node, run="", data="", ports=made[node.name].ports, saved=saved)
+        node.name: node_variables(node, run="", data="", ports=group_by_node[node.name].ports, saved=saved)
         for node in pool.nodes
     }
     for name, values in all_nodes.items():
-        values |= dict.fromkeys([*made[name].lists, *([topology.VARIABLE] if network.topology else [])], "")
+        values |= dict.fromkeys(
+            [*group_by_node[name].lists, *([topology.VARIABLE] if network.topology else [])], ""
+        )
     for parsed, group in zip(groups, network.groups, strict=True):
         for key, text in _texts(group):
             problems = (_problem(text, group, all_nodes[name], all_nodes, pool) for name in group.members)

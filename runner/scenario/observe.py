@@ -270,11 +270,11 @@ def apply_overrides(ask: Observe, asks: Collection[Observe], given: Observe) -> 
     name = next(iter(ask.ports), None)
     ports: Mapping[str, int] = given.ports
     if name is not None:
-        alone = len({next(iter(one.ports), name) for one in asks}) == 1
-        ports = {name: ports[name]} if name in ports else ports if ports and alone else ask.ports
-    every, wanted = ask.every, given.every
-    if wanted and (every is None or wanted.is_protocol or every.seconds() < wanted.seconds()):
-        every = wanted
+        has_one_port = len({next(iter(one.ports), name) for one in asks}) == 1
+        ports = {name: ports[name]} if name in ports else ports if ports and has_one_port else ask.ports
+    every, requested = ask.every, given.every
+    if requested and (every is None or requested.is_protocol or every.seconds() < requested.seconds()):
+        every = requested
     return replace(
         ask,
         ports=dict(ports),
@@ -325,8 +325,8 @@ def all_presets() -> dict[str, Preset]:
 
 def queries_of(network: Network, group: Group) -> tuple[Observe, ...]:
     """Return the queries for a group's nodes. Without any, only kernel-level facts are available."""
-    own = group.observe if group.observe is not None or group.helper else network.observe
-    return own or ((DEVNET,) if group.use == "devnet" else ())
+    entries = group.observe if group.observe is not None or group.helper else network.observe
+    return entries or ((DEVNET,) if group.use == "devnet" else ())
 
 
 def facts_of(asks: Iterable[Observe]) -> frozenset[str]:

@@ -45,16 +45,16 @@ def assemble(
     document: Document, *, file: str, folder: Path, sets: Sequence[str], network: str | None
 ) -> Assembly:
     """Return the document with the network file included and the overrides applied."""
-    whole = Assembly(document, file, folder, folder)
+    assembly = Assembly(document, file, folder, folder)
     if not isinstance(document.data, dict):
-        return whole
+        return assembly
     if network is not None:
-        whole.swapped = True
-        _network_file(whole, Path(network), Position("--network"))
+        assembly.swapped = True
+        _network_file(assembly, Path(network), Position("--network"))
     for one in sets:
-        _override(whole, one)
-    _named_network(whole)
-    return whole
+        _override(assembly, one)
+    _named_network(assembly)
+    return assembly
 
 
 def read_file(path: Path, shown: str, problems: list[Problem], at: Position | None = None) -> bytes | None:
@@ -62,55 +62,62 @@ def read_file(path: Path, shown: str, problems: list[Problem], at: Position | No
 
     On failure, record a problem at ``at``, the position that names the file, and return None.
     """
-    place = at or Position(shown)
+    position = at or Position(shown)
     try:
         with path.open("rb") as stream:
             return stream.read(MAX_BYTES + 1)
     except OSError as error:
-        what = f"'{shown}' cannot be read" if at else "cannot be read"
+        problem = f"'{shown}' cannot be read" if at else "cannot be read"
         problems.append(
-            Problem(place.file, place.line, place.column, f"{what}: {error.strerror or type(error).__name__}")
+            Problem(
+                position.file,
+                position.line,
+                position.column,
+                f"{problem}: {error.strerror or type(error).__name__}",
+            )
         )
     except ValueError:
-        problems.append(Problem(place.file, place.line, place.column, f"'{shown}' is not a valid file name"))
+        problems.append(
+            Problem(position.file, position.line, position.column, f"'{shown}' is not a valid file name")
+        )
     return None
 
 
-def _named_network(whole: Assembly) -> None:
+def _named_network(assembly: Assembly) -> None:
     """Read the file that ``network`` names, if any.
 
     Only YAML and JSON extensions are accepted: an untrusted scenario could name any file, and error messages
     would disclose its content.
     """
-    data = whole.document.data
+    data = assembly.document.data
     if isinstance(data, dict) and isinstance(data.get("network"), str):
         name = data["network"]
-        at = whole.document.where(("network",))
+        at = assembly.document.where(("network",))
         if "$" in name:
             return
         if not name.endswith(NETWORK_FILES):
-            whole.problem(
+            assembly.problem(
                 at, f"'{name}' is not a network file: the name must end in {' or '.join(NETWORK_FILES)}"
             )
             data["network"] = None
             return
-        _network_file(whole, whole.folder / os.path.expanduser(name), at, name)
+        _network_file(assembly, assembly.folder / os.path.expanduser(name), at, name)
 
 
-def _network_file(whole: Assembly, path: Path, at: Position, shown: str | None = None) -> None:
+def _network_file(assembly: Assembly, path: Path, at: Position, shown: str | None = None) -> None:
     name = str(path)
-    raw = read_file(path, shown or name, whole.document.problems, at)
+    raw = read_file(path, shown or name, assembly.document.problems, at)
     inner = read(raw, name) if raw is not None else Document()
     if raw is not None and not inner.problems and not isinstance(inner.data, dict):
         inner.problems.append(Problem(name, 1, 1, "a network must be a mapping: driver, nodes, …"))
-    whole.document.problems.extend(inner.problems)
-    _graft(whole.document, ("network",), inner)
-    whole.document.keys.setdefault(("network",), at)
-    whole.folder = path.parent
-    whole.network_file = name
+    assembly.document.problems.extend(inner.problems)
+    _graft(assembly.document, ("network",), inner)
+    assembly.document.keys.setdefault(("network",), at)
+    assembly.folder = path.parent
+    assembly.network_file = name
     if not isinstance(inner.data, dict) or inner.problems:
-        whole.document.data.pop("network", None)
-        whole.document.data["network"] = None
+        assembly.document.data.pop("network", None)
+        assembly.document.data["network"] = None
 
 
 def _graft(document: Document, loc: Loc, inner: Document) -> None:
@@ -132,9 +139,9 @@ def _graft(document: Document, loc: Loc, inner: Document) -> None:
 def _forget(document: Document, loc: Loc) -> None:
     size = len(loc)
     all_places: tuple[dict[Loc, Any], ...] = (document.values, document.keys, document.words, document.cut)
-    for places in all_places:
-        for known in [k for k in places if k[:size] == loc]:
-            del places[known]
+    for positions in all_places:
+        for known in [k for k in positions if k[:size] == loc]:
+            del positions[known]
 
 
 def value_of(text: str, place: str) -> Document:
@@ -189,12 +196,12 @@ def _expand_path(data: Any, parts: list[str]) -> list[list[str]]:
     return [parts]
 
 
-def _resolve_path(whole: Assembly, parts: list[str], at: Position) -> Loc | None:
+def _resolve_path(assembly: Assembly, parts: list[str], at: Position) -> Loc | None:
     """Resolve an override path, creating mappings for missing keys.
 
     If the path is invalid, record a problem and return None.
     """
-    here: Any = whole.document.data
+    here: Any = assembly.document.data
     loc: Loc = ()
     for number, part in enumerate(parts):
         last = number == len(parts) - 1
@@ -202,7 +209,7 @@ def _resolve_path(whole: Assembly, parts: list[str], at: Position) -> Loc | None
         if isinstance(here, list):
             if not part.isdigit() or int(part) > len(here) or (int(part) == len(here) and not last):
                 have = f"0 to {len(here) - 1}" if here else "none"
-                whole.problem(at, f"'{shown}' is a list: '{part}' is not a valid index ({have})")
+                assembly.problem(at, f"'{shown}' is a list: '{part}' is not a valid index ({have})")
                 return None
             loc = (*loc, int(part))
             here = here[int(part)] if int(part) < len(here) else None
@@ -210,10 +217,10 @@ def _resolve_path(whole: Assembly, parts: list[str], at: Position) -> Loc | None
             loc = (*loc, part)
             if here.get(part) is None and not last:
                 here[part] = {}
-                whole.document.values[loc] = whole.document.keys[loc] = at
+                assembly.document.values[loc] = assembly.document.keys[loc] = at
             here = here.get(part)
         else:
-            whole.problem(at, f"'{shown}' is not a mapping or a list, so it has no '{part}'")
+            assembly.problem(at, f"'{shown}' is not a mapping or a list, so it has no '{part}'")
             return None
     return loc
 
@@ -225,18 +232,18 @@ def parameters_of(whole: Assembly, given: Mapping[str, Any]) -> tuple[dict[str, 
     values = dict(raw) if isinstance(raw, dict) else {}
     marks = {name: whole.document.where(("parameters", name)) for name in values}
     for name, text in given.items():
-        place = f"--param {name}"
+        position = f"--param {name}"
         if name not in values:
             whole.problem(
-                Position(place), f"the scenario has no parameter '{name}'{spelling_hint(name, values)}"
+                Position(position), f"the scenario has no parameter '{name}'{spelling_hint(name, values)}"
             )
             continue
         if isinstance(text, str):
-            inner = value_of(text, place)
+            inner = value_of(text, position)
             whole.document.problems.extend(inner.problems)
             if inner.data is None and not inner.problems:
-                whole.problem(Position(place), "no value: write NAME=VALUE")
+                whole.problem(Position(position), "no value: write NAME=VALUE")
             text = inner.data
         if text is not None:
-            values[name], marks[name] = text, Position(place)
+            values[name], marks[name] = text, Position(position)
     return values, marks

@@ -67,7 +67,7 @@ def _declared(file: str, text: str, taken: Sequence[str]) -> dict[str, str]:
         raise PluginError(f"{file}:{error.lineno or 1}: invalid Python: {error.msg}") from None
     except (ValueError, RecursionError, MemoryError) as error:
         raise PluginError(f"{file}: invalid Python: {error}") from None
-    found: dict[str, str] = {}
+    declared: dict[str, str] = {}
     for cls in (node for node in tree.body if isinstance(node, ast.ClassDef)):
         for value in (keyword.value for keyword in cls.keywords if keyword.arg == "name"):
             name = value.value if isinstance(value, ast.Constant) else None
@@ -75,12 +75,12 @@ def _declared(file: str, text: str, taken: Sequence[str]) -> dict[str, str]:
                 raise PluginError(
                     f'{file}:{cls.lineno}: the name must be a lowercase literal: name="my_check"'
                 )
-            if name in found or name in taken or name in catalogue().builtin:
+            if name in declared or name in taken or name in catalogue().builtin:
                 raise PluginError(f"{file}:{cls.lineno}: there is already a predicate '{name}': rename it")
-            found[name] = cls.name
-    if not found:
+            declared[name] = cls.name
+    if not declared:
         raise PluginError(f'{file} defines no predicate: add class MyCheck(NodeCheck, name="my_check")')
-    return found
+    return declared
 
 
 def _execute(file: str, text: str, names: Mapping[str, str]) -> dict[str, type[Predicate]]:

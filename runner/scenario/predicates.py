@@ -121,27 +121,33 @@ def _defined(name: str, loc: Loc, context: Context) -> That | None:
 def _bounded_definition(name: str, inner: That | None, context: Context) -> That | None:
     if inner is None:
         return None
-    made = All(inner.parts if isinstance(inner, All) and not inner.name else (inner,), name)
-    leaves, levels = _size(made, {})
+    definition = All(inner.parts if isinstance(inner, All) and not inner.name else (inner,), name)
+    leaves, levels = _size(definition, {})
     if leaves > MAX_LEAVES or levels > MAX_LEVELS:
-        how = (
+        excess = (
             f"more than {MAX_LEAVES} predicates" if leaves > MAX_LEAVES else f"more than {MAX_LEVELS} levels"
         )
         context.report.add(
-            ("define", name), f"the definition '{name}' is too large: it expands to {how}", key=True
+            ("define", name), f"the definition '{name}' is too large: it expands to {excess}", key=True
         )
         return None
-    return made
+    return definition
 
 
-def _size(that: That, known: dict[int, tuple[int, int]]) -> tuple[int, int]:
+def _size(expression: That, known: dict[int, tuple[int, int]]) -> tuple[int, int]:
     """Return an expression's expanded leaf count and depth, memoizing shared subexpressions."""
-    if id(that) not in known:
-        inner = that.parts if isinstance(that, All) else (that.inner,) if isinstance(that, Not) else ()
+    if id(expression) not in known:
+        inner = (
+            expression.parts
+            if isinstance(expression, All)
+            else (expression.inner,)
+            if isinstance(expression, Not)
+            else ()
+        )
         sizes = [_size(part, known) for part in inner]
         leaves = sum(size[0] for size in sizes) if inner else 1
-        known[id(that)] = leaves, 1 + max((size[1] for size in sizes), default=0)
-    return known[id(that)]
+        known[id(expression)] = leaves, 1 + max((size[1] for size in sizes), default=0)
+    return known[id(expression)]
 
 
 def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
@@ -224,25 +230,25 @@ def _named(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> Tha
         context.plugins.add(catalogue().plugin(name))
     if raw is None or not (isinstance(raw, dict) or cls.short):
         needed = [f.alias or n for n, f in cls.model_fields.items() if f.is_required()]
-        how = f": {{{', '.join(needed)}, …}}" if needed else f", or nothing: write '{name}' alone"
-        context.report.add(loc, f"'{name}' takes a mapping of fields{how}")
+        usage = f": {{{', '.join(needed)}, …}}" if needed else f", or nothing: write '{name}' alone"
+        context.report.add(loc, f"'{name}' takes a mapping of fields{usage}")
         return None
-    made = validate_model(cls, raw, loc, context.report, what=f"'{name}'")
-    if made is None:
+    validated = validate_model(cls, raw, loc, context.report, what=f"'{name}'")
+    if validated is None:
         return None
-    collect(made, raw, loc, context)
-    for fact in made.declared_facts():
+    collect(validated, raw, loc, context)
+    for fact in validated.declared_facts():
         context.mention("fact", fact, loc)
-    for probe in made.toolkit_probes().values():
+    for probe in validated.toolkit_probes().values():
         context.record_program("probe", probe, loc)
         text = f"probe: {probe['name']}"
-    if made.uses_workload:
+    if validated.uses_workload:
         position = (*loc, "load") if isinstance(raw, dict) and "load" in raw else loc
-        context.of_loads.append((cast("WorkloadPredicate", made), position))
-    if made.watched_patterns():
+        context.of_loads.append((cast("WorkloadPredicate", validated), position))
+    if validated.watched_patterns():
         context.free_text((*loc, "match") if isinstance(raw, dict) else loc)
         context.free_text((*loc, "text"))
-    return Named(made, text)
+    return Named(validated, text)
 
 
 def _as_written(name: str, raw: Any) -> str:

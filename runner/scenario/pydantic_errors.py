@@ -72,7 +72,7 @@ def _own_key(cls: type[BaseModel], raw: Any) -> str | None:
 
 
 def _report_errors(
-    cls: type[BaseModel], error: ValidationError, raw: Any, loc: Loc, report: Report, what: str
+    cls: type[BaseModel], error: ValidationError, raw: Any, loc: Loc, report: Report, subject: str
 ) -> set[str]:
     invalid_keys: set[str] = set()
     by_loc: dict[tuple[Loc, bool], list[str]] = {}
@@ -83,12 +83,12 @@ def _report_errors(
         path = _document_path(raw, e["loc"])
         key = False
         if e["type"] == "extra_forbidden":
-            message, key = _unknown_key(str(e["loc"][-1]), _allowed(cls, e["loc"][:-1]), what), True
+            message, key = _unknown_key(str(e["loc"][-1]), _allowed(cls, e["loc"][:-1]), subject), True
         elif e["type"] == "missing":
             parent = _at(raw, path)
             if isinstance(parent, dict) and misspelt(str(e["loc"][-1]), parent, _allowed(cls, e["loc"][:-1])):
                 continue
-            message = _missing(cls, e["loc"], what)
+            message = _missing(cls, e["loc"], subject)
             incomplete.add(loc + path)
         elif e["type"] == "union_tag_not_found":
             path, key, message = _untagged(cls, e["loc"], path, _at(raw, path))
@@ -106,23 +106,23 @@ def _report_errors(
     return invalid_keys
 
 
-def _unknown_key(name: str, known: list[str], what: str) -> str:
-    return f"unknown key '{name}'" + (f" in {what}" if what else "") + nearest_or_all(name, known)
+def _unknown_key(name: str, known: list[str], subject: str) -> str:
+    return f"unknown key '{name}'" + (f" in {subject}" if subject else "") + nearest_or_all(name, known)
 
 
-def _missing(cls: type[BaseModel], steps: tuple[Any, ...], what: str) -> str:
+def _missing(cls: type[BaseModel], steps: tuple[Any, ...], subject: str) -> str:
     """Format a missing-field error, including the field's description."""
     if isinstance(steps[-1], int):
-        lacking = f"the list is too short: item {steps[-1] + 1} is missing"
+        message = f"the list is too short: item {steps[-1] + 1} is missing"
     else:
-        lacking = f"'{steps[-1]}' is missing"
-    about = [
+        message = f"'{steps[-1]}' is missing"
+    descriptions = [
         field.description
         for model in _models_at(cls, steps[:-1])
         for name, field in model.model_fields.items()
         if steps[-1] in (name, field.alias) and field.description
     ]
-    return lacking + (f" in {what}" if what else "") + (f": {about[0]}" if about else "")
+    return message + (f" in {subject}" if subject else "") + (f": {descriptions[0]}" if descriptions else "")
 
 
 def _untagged(cls: type[BaseModel], steps: tuple[Any, ...], within: Loc, value: Any) -> tuple[Loc, bool, str]:
@@ -194,14 +194,14 @@ def _document_path(raw: Any, steps: tuple[Any, ...]) -> Loc:
 
     Union member names and the implicit fields of short forms are dropped.
     """
-    here, out = raw, []
+    here, path = raw, []
     for part in steps:
         if (isinstance(here, dict) and part in here) or (
             isinstance(here, list) and isinstance(part, int) and part < len(here)
         ):
-            out.append(part)
+            path.append(part)
             here = here[part]
-    return tuple(out)
+    return tuple(path)
 
 
 def _at(raw: Any, loc: Loc) -> Any:

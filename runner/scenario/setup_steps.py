@@ -15,7 +15,7 @@ from runner.scenario.verbatim_scalars import restore_source_text
 
 def read_setup(raw: Any, loc: Loc, context: Context) -> tuple[Setup, ...]:
     """Parse the setup steps at ``loc``, and add problems to the context's report."""
-    out = []
+    steps = []
     for index, one in enumerate(ensure_list(raw)):
         where = (*loc, index) if isinstance(raw, list) else loc
         if not isinstance(one, dict):
@@ -29,8 +29,8 @@ def read_setup(raw: Any, loc: Loc, context: Context) -> tuple[Setup, ...]:
             continue
         collect(step, words, where, context)
         _setup_form(step, one, where, context)
-        out.append(step)
-    return tuple(out)
+        steps.append(step)
+    return tuple(steps)
 
 
 def _setup_form(step: Setup, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:

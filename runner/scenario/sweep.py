@@ -32,7 +32,7 @@ def read_sweep(
             ("sweep",), "'sweep' must map parameters to lists of values, such as {lasting: [10s, 30s]}"
         )
         return {}
-    out = {}
+    values_by_name = {}
     for name, values in raw.items():
         if name not in parameters:
             known = nearest_or_all(name, parameters) if parameters else ": the scenario has none"
@@ -40,12 +40,12 @@ def read_sweep(
         elif not ensure_list(values):
             report.add(("sweep", name), f"'{name}' has no values to sweep: write a list such as [10s, 30s]")
         else:
-            out[name] = _values(name, values, words, report)
-    return out
+            values_by_name[name] = _values(name, values, words, report)
+    return values_by_name
 
 
 def _values(name: str, values: Any, words: Mapping[Loc, str], report: Report) -> tuple[str, ...]:
-    found: list[str] = []
+    texts: list[str] = []
     for index, value in enumerate(ensure_list(values)):
         loc: Loc = ("sweep", name, index) if isinstance(values, list) else ("sweep", name)
         text = words.get(loc) or format_scalar(value)
@@ -54,7 +54,7 @@ def _values(name: str, values: Any, words: Mapping[Loc, str], report: Report) ->
                 loc,
                 f"{format_value(value)} is not a valid parameter value: write a single value, such as 10s",
             )
-        elif text in found:
+        elif text in texts:
             report.add(loc, f"{format_value(value)} is listed twice")
-        found.append(text)
-    return tuple(found)
+        texts.append(text)
+    return tuple(texts)

@@ -26,15 +26,17 @@ def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Name
     if not read.complete or any(g.made is None for g in read.groups):
         return
     nodes = node_infos(read)
-    wrong = {m.step for m in context.mentions if m.kind == "target" and _refers_to_step(m.value, names)}
+    invalid_steps = {
+        m.step for m in context.mentions if m.kind == "target" and _refers_to_step(m.value, names)
+    }
     absent = frozenset(m for g in read.groups if g.made and g.made.waits for m in g.members)
     started = _any_start(drafts)
     seen: dict[tuple[str, str, float | None], str | None] = {}
     for parsed in drafts:
-        if parsed.step is None or parsed.index in wrong:
+        if parsed.step is None or parsed.index in invalid_steps:
             continue
-        lasting = _duration_s(parsed.step, names)
-        key = (parsed.kind, repr(parsed.step.fault), lasting)
+        duration_s = _duration_s(parsed.step, names)
+        key = (parsed.kind, repr(parsed.step.fault), duration_s)
         if key not in seen:
             pool = Pool(
                 nodes=nodes,
@@ -42,7 +44,7 @@ def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Name
                 quorum=read.quorum,
                 absent=frozenset() if started else absent,
                 units=names.units,
-                lasting_s=lasting,
+                lasting_s=duration_s,
             )
             seen[key] = _selection_error(parsed, pool)
         message = seen[key]

@@ -90,14 +90,14 @@ class _TimeResolver:
         """
         if step.lasting == "rest":
             return None, True
-        lasting = self.seconds(step.lasting if isinstance(step.lasting, Duration) else Duration(0))
+        duration_s = self.seconds(step.lasting if isinstance(step.lasting, Duration) else Duration(0))
         exact = step.until is None and step.roll is None and not step.fault.beside
-        length = (0.0 if step.until is not None else lasting or 0.0) + (
+        length = (0.0 if step.until is not None else duration_s or 0.0) + (
             (self.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
         )
         if step.repeat is not None:
             length += (step.repeat.times - 1) * (self.seconds(step.repeat.every) or 0.0)
-        return length, exact and lasting is not None
+        return length, exact and duration_s is not None
 
     def moment(self, moment: Moment, parsed: ParsedStep) -> tuple[float, bool] | None:
         """Return the earliest value of a scheduled time in seconds, and whether it is exact."""
@@ -157,13 +157,13 @@ def check_times(
 ) -> Mapping[str, Times | None]:
     """Report all timing problems, and return each step's start and end."""
     clock = _TimeResolver(names, context)
-    most = clock.seconds(limits.time)
+    limit_s = clock.seconds(limits.time)
     for parsed in drafts:
         times = clock.times(parsed)
         if parsed.step is None:
             continue
         _check_durations(parsed, parsed.step, clock)
-        if times is not None and most is not None and times.start >= most:
+        if times is not None and limit_s is not None and times.start >= limit_s:
             context.report.add(
                 (*parsed.loc, "at" if "at" in parsed.raw else "when"),
                 f"step '{parsed.name}' would begin at {times.start:g}s, and limits.time ends the run "
@@ -178,14 +178,18 @@ def _check_durations(parsed: ParsedStep, step: Step, clock: _TimeResolver) -> No
     def bad(key: str, message: str) -> None:
         clock.context.report.add((*parsed.loc, key), message)
 
-    lasting = clock.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
-    if lasting is not None and lasting <= 0:
+    duration_s = clock.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
+    if duration_s is not None and duration_s <= 0:
         bad("for", f"a fault must last longer than {step.lasting}")
         return
-    for key, over in (("within", step.within), ("repeat", step.repeat.every if step.repeat else None)):
-        if over is not None and clock.seconds(over) == 0:
-            bad(key, f"the duration in '{key}' must be longer than {over}")
-    if step.onset is not None and lasting is not None and (clock.seconds(step.onset.over) or 0) >= lasting:
+    for key, duration in (("within", step.within), ("repeat", step.repeat.every if step.repeat else None)):
+        if duration is not None and clock.seconds(duration) == 0:
+            bad(key, f"the duration in '{key}' must be longer than {duration}")
+    if (
+        step.onset is not None
+        and duration_s is not None
+        and (clock.seconds(step.onset.over) or 0) >= duration_s
+    ):
         bad(
             "onset",
             f"'onset' ({step.onset.over}) must be shorter than 'for' ({step.lasting}), or the first target "
@@ -199,12 +203,17 @@ def _check_durations(parsed: ParsedStep, step: Step, clock: _TimeResolver) -> No
                 f"'flap' is active for {step.flap.lasting} of every {step.flap.every}: its 'for' must be "
                 "above 0 and less than 'every'",
             )
-        elif every is not None and lasting is not None and every > lasting:
+        elif every is not None and duration_s is not None and every > duration_s:
             bad("flap", f"one flap takes {step.flap.every}, longer than the step ({step.lasting})")
-    if step.repeat is not None and lasting is not None:
+    if step.repeat is not None and duration_s is not None:
         heal = (clock.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
         every = clock.seconds(step.repeat.every)
-        if every is not None and step.repeat.times > 1 and 0 < every <= lasting + heal and step.until is None:
+        if (
+            every is not None
+            and step.repeat.times > 1
+            and 0 < every <= duration_s + heal
+            and step.until is None
+        ):
             bad(
                 "repeat",
                 f"repeating a {step.lasting} fault every {step.repeat.every} would overlap its occurrences: "
@@ -258,11 +267,11 @@ def _during(
     one: ParsedExpectation, parsed: ParsedStep, step: Step, clock: _TimeResolver, context: Context
 ) -> None:
     assert one.made is not None
-    lasting = clock.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
-    if lasting is None or step.roll is not None:
+    duration_s = clock.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
+    if duration_s is None or step.roll is not None:
         return
     within = clock.seconds(one.made.within) or 0.0
-    if within >= lasting:
+    if within >= duration_s:
         context.report.add(
             (*one.loc, "within"),
             f"'within: {one.made.within}' leaves no time to check '{parsed.name}', which lasts "

@@ -34,9 +34,11 @@ def _problems(step: Step, twins: Twins, network: Network) -> Iterator[str]:
         yield f"'twins' needs 'driver: local', not '{network.driver}'"
     elif any(g.name == twins.spares and not (g.waits and g.helper) for g in network.groups):
         yield f"group '{twins.spares}' cannot provide twins: add 'waits: true' and 'helper: true' to it"
-    lasting = step.lasting
-    short = isinstance(lasting, Duration) and not lasting.is_protocol and lasting.seconds() <= START_DELAY_S
-    if short or lasting == "rest" or step.until:
+    duration = step.lasting
+    short = (
+        isinstance(duration, Duration) and not duration.is_protocol and duration.seconds() <= START_DELAY_S
+    )
+    if short or duration == "rest" or step.until:
         yield f"'twins' needs a fixed duration: set 'for' to more than {START_DELAY_S:g}s, without 'until'"
     paths = [PurePosixPath(key) for key in twins.keys]
     if not paths or any(path.is_absolute() or ".." in path.parts for path in paths):

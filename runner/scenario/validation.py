@@ -188,8 +188,8 @@ class Checker:
         if not isinstance(raw, list):
             self.report.add((key,), f"'{key}' must be a list: begin each item with '- '")
             return []
-        made = (read(one, (key, i)) for i, one in enumerate(raw))
-        return [m for m in made if m is not None]
+        items = (read(one, (key, i)) for i, one in enumerate(raw))
+        return [m for m in items if m is not None]
 
     def _workload(self, variables: Collection[str]) -> tuple[Workload, ...]:
         if "workload" not in self.data:

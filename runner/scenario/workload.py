@@ -78,19 +78,19 @@ def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] =
         return ()
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'workload' is an empty list: add a workload, or remove 'workload'")
-    out: list[Workload] = []
+    workloads: list[Workload] = []
     for index, one in enumerate(ensure_list(raw)):
         where = (*loc, index) if isinstance(raw, list) else loc
-        made = _read_one(one, where, context, known)
-        if made is None:
+        workload = _read_one(one, where, context, known)
+        if workload is None:
             continue
-        if any(made.name == other.name for other in out):
+        if any(workload.name == other.name for other in workloads):
             if isinstance(one, dict) and "name" in one:
-                context.report.add((*where, "name"), f"there is already a workload named '{made.name}'")
+                context.report.add((*where, "name"), f"there is already a workload named '{workload.name}'")
                 continue
-            made = replace(made, name=f"{made.name}-{index + 1}")
-        out.append(made)
-    return tuple(out)
+            workload = replace(workload, name=f"{workload.name}-{index + 1}")
+        workloads.append(workload)
+    return tuple(workloads)
 
 
 def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> Workload | None:
@@ -120,13 +120,15 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> W
     register = preset.register if preset else None
     find = read = None
     if fields.register_ or register:
-        own = raw if isinstance(raw, dict) else {}
+        overrides = raw if isinstance(raw, dict) else {}
         if preset and not register:
             text = f"preset '{preset.name}' writes unique keys: use a register preset, or a request in 'send'"
             context.report.add((*loc, "register"), text, key=True)
             return None
         if send is not None:
-            register = parse_register(fields.register_ or RegisterFields(), own, send, register, loc, context)
+            register = parse_register(
+                fields.register_ or RegisterFields(), overrides, send, register, loc, context
+            )
     else:
         find = _lookup("find", fields.find, preset.find if preset else None, raw, loc, context)
         read = _lookup("read", fields.read, preset.read if preset else None, raw, loc, context)
@@ -176,10 +178,10 @@ def _preset(
         context.report.add(at, text)
     if isinstance(given, str):
         return preset
-    own = request_of(given)
+    template = request_of(given)
 
     def mine(request: RequestTemplate) -> RequestTemplate:
-        return replace(request, ask=apply_overrides(request.ask, (request.ask,), own))
+        return replace(request, ask=apply_overrides(request.ask, (request.ask,), template))
 
     if register:
         register = replace(register, read=mine(register.read), cas=register.cas and mine(register.cas))
@@ -215,24 +217,24 @@ def _lookup(
 
 
 def _own_lookup(key: str, fields: ReadFields, raw: Any, loc: Loc, context: Context) -> RequestTemplate | None:
-    made = parse_request(fields, raw[key], (*loc, key), context)
-    if made is not None and ("$hash" in request_text(made)) != (made.hash is not None):
+    request = parse_request(fields, raw[key], (*loc, key), context)
+    if request is not None and ("$hash" in request_text(request)) != (request.hash is not None):
         text = (
             "'$hash' and 'hash' must be used together: 'hash' names the RPC method that returns a block's "
             "hash, such as getblockhash"
         )
         context.report.add((*loc, key), text, key=True)
-    if made is not None and not made.program and "$key" not in request_text(made):
+    if request is not None and not request.program and "$key" not in request_text(request):
         if key == "read":
             context.report.add((*loc, key), "the 'read' request must contain '$key'", key=True)
-        elif not made.by_height:
+        elif not request.by_height:
             text = "the 'find' request must contain '$key', or '$height' to read blocks"
             context.report.add((*loc, key), text, key=True)
-    value = made.value if made is not None and made.by_height else None
+    value = request.value if request is not None and request.by_height else None
     if value is not None and (value.place or not re.match(r"\$key(?!_base64|_hex)", value.text)):
         text = "in blocks, 'value' is the transaction's text from its key on: write $key or $key=$number"
         context.report.add((*loc, key, "value"), text)
-    return made
+    return request
 
 
 def _parts(
@@ -242,19 +244,19 @@ def _parts(
 
     Returns the workload with its requests parsed, or None if a request is unusable.
     """
-    out = given
+    parts = given
     if requests is _REQUESTS and isinstance(given, dict) and isinstance(given.get("register"), dict):
         register = _parts(given["register"], (*loc, "register"), context, _REGISTER_REQUESTS)
         if register is None:
             return None
-        out = {**out, "register": register}
+        parts = {**parts, "register": register}
     for key, cls in requests.items():
         if isinstance(given, dict) and isinstance(given.get(key), dict):
-            made = validate_model(cls, given[key], (*loc, key), context.report, what=f"'{key}'")
-            if made is None:
+            validated = validate_model(cls, given[key], (*loc, key), context.report, what=f"'{key}'")
+            if validated is None:
                 return None
-            out = {**out, key: made}
-    return out
+            parts = {**parts, key: validated}
+    return parts
 
 
 def _restore_arguments(raw: Any, loc: Loc, context: Context) -> Any:
@@ -300,14 +302,16 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
     if not file.has("send", "register" if "register" in file.data else "find"):
         return None
     data = _restore_arguments(file.data, (), file.context)
-    made: dict[str, RequestTemplate | None] = {}
+    templates: dict[str, RequestTemplate | None] = {}
     for key, cls in _REQUESTS.items():
         fields = validate_model(cls, data[key], (key,), file.report) if key in data else None
         if isinstance(fields, ReadFields):
-            made[key] = _own_lookup(key, fields, data, (), file.context)
+            templates[key] = _own_lookup(key, fields, data, (), file.context)
         else:
-            made[key] = None if fields is None else parse_request(fields, data[key], (key,), file.context)
-    send, find = made["send"], made["find"]
+            templates[key] = (
+                None if fields is None else parse_request(fields, data[key], (key,), file.context)
+            )
+    send, find = templates["send"], templates["find"]
     register = _preset_register(file, data, send) if send and "register" in data else None
     if send is None or not (find or register):
         return None
@@ -319,7 +323,7 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
         file.tried,
         send,
         find,
-        made["read"],
+        templates["read"],
         file.text,
         file.ran_against,
         register,

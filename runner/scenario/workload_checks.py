@@ -65,10 +65,10 @@ def _unsupported_reason(predicate: WorkloadPredicate, loads: Sequence[Workload])
         if predicate.name in ("included", "nothing_twice") and not (
             load.find.by_height or (by_program and load.find.counts)
         ):
-            how = "which is read back by key: use a 'find' that reads blocks by their '$height'"
+            remedy = "which is read back by key: use a 'find' that reads blocks by their '$height'"
             if by_program:
-                how += ", or whose program reports 'KEY twice' ('counts: true')"
-            return f"'{predicate.name}' cannot be evaluated for workload '{load.name}', {how}"
+                remedy += ", or whose program reports 'KEY twice' ('counts: true')"
+            return f"'{predicate.name}' cannot be evaluated for workload '{load.name}', {remedy}"
     return ""
 
 
@@ -79,8 +79,8 @@ def check_waiting(
     context: Context,
 ) -> None:
     """Reject conditions that wait for a predicate which is only evaluated after the run."""
-    for loc, that in _awaited_conditions(drafts, expected, aborts):
-        if name := next((one.name for one in _predicates(that) if one.afterwards), None):
+    for loc, expression in _awaited_conditions(drafts, expected, aborts):
+        if name := next((one.name for one in _predicates(expression) if one.afterwards), None):
             text = (
                 f"'{name}' is evaluated only after the run, so it cannot be used in a trigger, an abort "
                 "condition or 'before'"
@@ -109,11 +109,11 @@ def _awaited_conditions(
         yield ("abort", index, "when"), abort.when
 
 
-def _predicates(that: That) -> Iterator[Predicate]:
-    if isinstance(that, All):
-        for part in that.parts:
+def _predicates(expression: That) -> Iterator[Predicate]:
+    if isinstance(expression, All):
+        for part in expression.parts:
             yield from _predicates(part)
-    elif isinstance(that, Not):
-        yield from _predicates(that.inner)
-    elif not isinstance(that, Is):
-        yield that.predicate
+    elif isinstance(expression, Not):
+        yield from _predicates(expression.inner)
+    elif not isinstance(expression, Is):
+        yield expression.predicate

@@ -28,7 +28,7 @@ def parse_register(
     context: Context,
 ) -> Register | None:
     """Return the register of the workload ``raw`` at ``loc``, or None after reporting its problems."""
-    found, at = len(context.report.found), (*loc, "register")
+    problems_before, at = len(context.report.found), (*loc, "register")
     for key in (key for key in ("find", "read") if raw.get(key) is not None):
         text = f"'{key}' needs unique keys, but a register overwrites its keys: use a second workload"
         context.report.add((*loc, key), text, key=True)
@@ -47,10 +47,10 @@ def parse_register(
     if fields.cas is not None:
         cas = _request("cas", fields.cas, raw, send, at, context) if fields.cas else None
         register = replace(register, cas=cas)
-    if not send.program and len(context.report.found) == found:
+    if not send.program and len(context.report.found) == problems_before:
         _check_variables("send", send, (*loc, "send"), context)
         _check_comparison(register, at, context)
-    return register if len(context.report.found) == found else None
+    return register if len(context.report.found) == problems_before else None
 
 
 def reject_register_variables(

@@ -72,9 +72,9 @@ def parse_request(
 def _to_request(fields: RequestFields) -> RequestTemplate:
     program = tuple(fields.program or ())
     lookup_fields = fields if isinstance(fields, LookupFields) else LookupFields()
-    found = lookup_fields.coded, lookup_fields.behind, lookup_fields.counts, lookup_fields.hash
+    lookup_options = lookup_fields.coded, lookup_fields.behind, lookup_fields.counts, lookup_fields.hash
     value = fields.value if isinstance(fields, ReadFields) else None
     errors = tuple(map(json_path, fields.errors or ()))
     return RequestTemplate(
-        request_of(fields), fields.method, fields.body, program, fields.ok, *found, value, errors
+        request_of(fields), fields.method, fields.body, program, fields.ok, *lookup_options, value, errors
     )

@@ -81,32 +81,32 @@ class _Frame:
 
 def read(text: str | bytes, file: str) -> Document:
     """Parse one YAML document. Errors are collected in the result's ``problems``."""
-    out = Document(values={(): Position(file, 1, 1)})
-    decoded = _decode(text, file, out)
+    document = Document(values={(): Position(file, 1, 1)})
+    decoded = _decode(text, file, document)
     if decoded is None:
-        return out
-    builder = _Builder(decoded, file, out)
+        return document
+    builder = _Builder(decoded, file, document)
     try:
         for event in yaml.parse(decoded, Loader=_Loader):
             builder.take(event)
     except _Stop:
-        out.data = None
+        document.data = None
     except yaml.YAMLError as error:
-        out.data = None
-        out.problems.append(_syntax(error, builder.lines, file))
-    return out
+        document.data = None
+        document.problems.append(_syntax(error, builder.lines, file))
+    return document
 
 
 def of_data(data: Any, file: str) -> Document:
     """Copy plain data into a document, with synthetic positions that are unique and ordered."""
-    out = Document(json.loads(json.dumps(data), parse_constant=str, parse_int=_parse_int))
+    document = Document(json.loads(json.dumps(data), parse_constant=str, parse_int=_parse_int))
     marks = (Position(file, 1, column) for column in itertools.count(1))
-    left: list[tuple[Loc, Any]] = [((), out.data)]
+    left: list[tuple[Loc, Any]] = [((), document.data)]
     while left:
         loc, value = left.pop()
         if loc and isinstance(loc[-1], str):
-            out.keys[loc] = next(marks)
-        out.values[loc] = next(marks)
+            document.keys[loc] = next(marks)
+        document.values[loc] = next(marks)
         if isinstance(value, dict | list) and len(loc) >= MAX_DEPTH:
             return Document(problems=[Problem(file, 1, 1, f"nested deeper than {MAX_DEPTH} levels")])
         if isinstance(value, dict):
@@ -114,8 +114,8 @@ def of_data(data: Any, file: str) -> Document:
         elif isinstance(value, list):
             left.extend(((*loc, i), value[i]) for i in reversed(range(len(value))))
         elif not isinstance(value, str):
-            out.words[loc] = json.dumps(value)
-    return out
+            document.words[loc] = json.dumps(value)
+    return document
 
 
 def _parse_int(digits: str) -> int | str:
@@ -123,26 +123,28 @@ def _parse_int(digits: str) -> int | str:
     return int(digits) if len(digits) <= MAX_DIGITS else digits
 
 
-def _decode(text: str | bytes, file: str, out: Document) -> str | None:
+def _decode(text: str | bytes, file: str, document: Document) -> str | None:
     raw = text.encode("utf-8", "surrogatepass") if isinstance(text, str) else text
     if len(raw) > MAX_BYTES:
-        out.problems.append(Problem(file, 1, 1, "the file exceeds the size limit of 1 MiB"))
+        document.problems.append(Problem(file, 1, 1, "the file exceeds the size limit of 1 MiB"))
         return None
     try:
         return raw.decode("utf-8-sig")
     except UnicodeDecodeError as error:
         before = raw[: error.start].decode("utf-8", "replace")
         lines = _BREAK.split(before)
-        out.problems.append(Problem(file, len(lines), len(lines[-1]) + 1, "not UTF-8 text: save it as UTF-8"))
+        document.problems.append(
+            Problem(file, len(lines), len(lines[-1]) + 1, "not UTF-8 text: save it as UTF-8")
+        )
         return None
 
 
 class _Builder:
-    def __init__(self, text: str, file: str, out: Document) -> None:
+    def __init__(self, text: str, file: str, document: Document) -> None:
         self.lines = _BREAK.split(text)
         self.comments = "#" in text
         self.file = file
-        self.out = out
+        self.out = document
         self.stack: list[_Frame] = []
         self.count = 0
         self.documents = 0
@@ -326,11 +328,11 @@ def _syntax(error: yaml.YAMLError, lines: list[str], file: str) -> Problem:
 
 def _unreadable(reason: str, lines: list[str], file: str) -> Problem:
     for number, line in enumerate(lines, 1):
-        if found := re.search("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\ud800-\udfff\ufffe\uffff]", line):
+        if match := re.search("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\ud800-\udfff\ufffe\uffff]", line):
             return Problem(
                 file,
                 number,
-                found.start() + 1,
-                f"the file contains a non-printable character (U+{ord(found[0]):04X})",
+                match.start() + 1,
+                f"the file contains a non-printable character (U+{ord(match[0]):04X})",
             )
     return Problem(file, 1, 1, f"the file is not valid text: {reason}")

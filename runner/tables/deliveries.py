@@ -24,18 +24,18 @@ def delivery_rows(scenario: Scenario, journal: Iterable[Event]) -> list[tuple[An
     for event in journal:
         history.feed(event)
     units = {**scenario.network.units, **(index.header.get("units") or {})}
-    found = spreads(scenario, index, history, units)
-    return [row for match, spread in found.items() for row in _rows(match, spread, index.start)]
+    all_spreads = spreads(scenario, index, history, units)
+    return [row for match, spread in all_spreads.items() for row in _rows(match, spread, index.start)]
 
 
 def _rows(match: str, spread: Spread, zero: float) -> Iterator[tuple[Any, ...]]:
     for message, phase, receivers in spread.messages:
         origin, start = message.first_sighting()
-        about = round(start - zero, 6), match, message.id, phase, origin
+        columns = round(start - zero, 6), match, message.id, phase, origin
         observed_ms = round(1000 * (spread.end - start), 3)
         for node in receivers:
             if (sighting := message.sightings.get(node)) is None:
-                yield *about, node, False, None, observed_ms, None
+                yield *columns, node, False, None, observed_ms, None
             else:
                 is_stamped = None not in (sighting.stamp, message.sightings[origin].stamp)
-                yield *about, node, True, round(1000 * (sighting.t - start), 3), observed_ms, is_stamped
+                yield *columns, node, True, round(1000 * (sighting.t - start), 3), observed_ms, is_stamped

@@ -94,15 +94,15 @@ def fact_table(
     return table
 
 
-def _columns(states: list[Mapping[str, Any]], wanted: Collection[str], owner: str) -> dict[str, list[Any]]:
+def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: str) -> dict[str, list[Any]]:
     """Return a column for each fact. A block becomes two: its height, and ``NAME_hash``."""
     names = sorted(
         n for n in set[str]().union(*states) if not is_peer_fact(n) and not n.startswith(ERROR_PREFIX)
     )
     derived = {"height": "head"} if "head" in names and "height" not in names else {}  # as in predicates
-    require_known("fact", wanted, [*names, *derived], owner)
+    require_known("fact", selected, [*names, *derived], owner)
     columns: dict[str, list[Any]] = {}
-    for name in wanted or [*names, *derived]:
+    for name in selected or [*names, *derived]:
         source = derived.get(name, name)
         values = [state.get(source) for state in states]
         column = f"fact:{name}" if name in (*KEY_COLUMNS, RESPONDS) else name

@@ -62,6 +62,6 @@ class Bitset:
 
     @staticmethod
     def _made(blocks: Iterable[tuple[int, int]]) -> Bitset:
-        made = Bitset()
-        made._blocks = {n: FULL if bits == FULL else bits for n, bits in blocks if bits}
-        return made
+        result = Bitset()
+        result._blocks = {n: FULL if bits == FULL else bits for n, bits in blocks if bits}
+        return result

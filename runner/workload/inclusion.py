@@ -41,10 +41,10 @@ def _add(load: WorkloadHistory, stream: Stream, within_s: float, columns: list[l
         if a >= b:
             continue
         unrecorded = stream.told.count(UNRECORDED, a, b)
-        acked, found = stream.told[a:b].translate(_ACKNOWLEDGED), found_ms[a:b]
+        acked, included_ms = stream.told[a:b].translate(_ACKNOWLEDGED), found_ms[a:b]
         limit_ms, interval_ms = (stream.due(a) - load.at + within_s) * 1000, stream.every * 1000
-        not_found = sum(compress(map((0).__eq__, found), acked))
-        certain = sum(compress(map(le, found, count(limit_ms, interval_ms)), acked)) - not_found
+        not_found = sum(compress(map((0).__eq__, included_ms), acked))
+        certain = sum(compress(map(le, included_ms, count(limit_ms, interval_ms)), acked)) - not_found
         possible = sum(compress(map(le, earliest_ms[a:b], count(limit_ms, interval_ms)), acked))
         if searched and stream.due(b - 1) + within_s + SEEN_S < until:
             possible -= not_found  # The read-back lasted long enough to have found these writes.

@@ -22,7 +22,7 @@ def missing(load: WorkloadHistory) -> MissingWrites:
 
 
 def _missing(load: WorkloadHistory) -> MissingWrites:
-    lost, coming, wrong = (dict[str, dict[int, Bitset]]() for _ in range(3))
+    lost, coming, wrong_values = (dict[str, dict[int, Bitset]]() for _ in range(3))
     unread, none = dict[str, str](), Bitset()
     for reader in load.running_readers:
         why = (load.sought or {}).get(reader, "its host did not report")
@@ -30,16 +30,16 @@ def _missing(load: WorkloadHistory) -> MissingWrites:
             unread[reader] = str(why or "not all writes could be read")
         reading = load.read.get(reader, NodeReadBack())
         for stream in load.streams.values():
-            lacks, late = stream.acknowledged - reading.found.get(stream.number, none), none
-            changed = lacks & reading.wrong.get(stream.number, none)
+            absent, late = stream.acknowledged - reading.found.get(stream.number, none), none
+            changed = absent & reading.wrong.get(stream.number, none)
             if reader in unread:
-                lacks &= reading.absent.get(stream.number, none)
-            elif load.walks and lacks:
-                late = _pending_writes(load, reading, stream, lacks - changed)
-            for kept, numbers in ((lost, lacks - late), (coming, late), (wrong, lacks & changed)):
+                absent &= reading.absent.get(stream.number, none)
+            elif load.walks and absent:
+                late = _pending_writes(load, reading, stream, absent - changed)
+            for kept, numbers in ((lost, absent - late), (coming, late), (wrong_values, absent & changed)):
                 if numbers:
                     kept.setdefault(reader, {})[stream.number] = numbers
-    return MissingWrites(lost, coming, unread, wrong)
+    return MissingWrites(lost, coming, unread, wrong_values)
 
 
 def _pending_writes(load: WorkloadHistory, reading: NodeReadBack, stream: Stream, missing: Bitset) -> Bitset:
@@ -75,24 +75,24 @@ def _delays_from_median(load: WorkloadHistory) -> Iterator[int]:
             yield heights
 
 
-def _too_late(lacks: Bitset, stream: Stream, passed: float, timeout: float) -> Bitset:
-    """Return the missing writes (``lacks``) that were acknowledged at or after the time ``passed``.
+def _too_late(absent: Bitset, stream: Stream, passed: float, timeout: float) -> Bitset:
+    """Return the missing writes (``absent``) that were acknowledged at or after the time ``passed``.
 
     No acknowledgement takes longer than ``timeout``.
     """
     first, due = (stream.from_(max(t, stream.first)) for t in (passed - timeout, passed))
-    close = lacks & Bitset([(first, due)])
+    close = absent & Bitset([(first, due)])
     late = Bitset((n, n) for n in close if stream.acknowledged_at(n) >= passed)
-    return late | lacks & Bitset([(due, max(due, stream.sent))])
+    return late | absent & Bitset([(due, max(due, stream.sent))])
 
 
 def union(of: Mapping[str, WritesByStream]) -> dict[int, Bitset]:
     """Return the union of all readers' request sets, by stream."""
-    found: dict[int, Bitset] = {}
-    for which in of.values():
-        for stream, numbers in which.items():
-            found[stream] = found.get(stream, Bitset()) | numbers
-    return found
+    merged: dict[int, Bitset] = {}
+    for by_stream in of.values():
+        for stream, numbers in by_stream.items():
+            merged[stream] = merged.get(stream, Bitset()) | numbers
+    return merged
 
 
 @dataclass(frozen=True)
@@ -121,16 +121,16 @@ def _acknowledged(stream: Stream, numbers: Bitset) -> Iterator[tuple[float, int,
 
 def duplicates(load: WorkloadHistory) -> Mapping[str, WritesByStream]:
     """Return the acknowledged writes that were found more than once, by reader."""
-    found: dict[str, WritesByStream] = {}
+    by_reader: dict[str, WritesByStream] = {}
     for reader, reading in load.read.items():
         if load.walks and load.audits and reading.audited_height is None:
             continue  # the two copies may have been on different forks
-        again = {
+        repeated = {
             s.number: reading.twice.get(s.number, Bitset()) & s.acknowledged for s in load.streams.values()
         }
-        if some := {stream: numbers for stream, numbers in again.items() if numbers}:
-            found[reader] = some
-    return found
+        if some := {stream: numbers for stream, numbers in repeated.items() if numbers}:
+            by_reader[reader] = some
+    return by_reader
 
 
 def count(of: Mapping[str, WritesByStream]) -> int:

@@ -87,10 +87,10 @@ class Mirror:
             os.waitpid(self.pid, 0)
 
 
-def close_other_fds(*wanted: int) -> None:
-    """Close all file descriptors except ``wanted``, stdin, stdout and stderr."""
+def close_other_fds(*keep_fd: int) -> None:
+    """Close all file descriptors except ``keep_fd``, stdin, stdout and stderr."""
     for name in os.listdir("/proc/self/fd"):
-        if int(name) > 2 and int(name) not in wanted:
+        if int(name) > 2 and int(name) not in keep_fd:
             with contextlib.suppress(OSError):
                 os.close(int(name))
 
@@ -163,10 +163,10 @@ _named: dict[tuple[int, int, int, int], bool] = {}  # cache by file identity; a 
 
 
 def _contains_vdso_symbol(path: str) -> bool:
-    found = os.stat(path)
-    key = (found.st_dev, found.st_ino, found.st_mtime_ns, found.st_size)
+    status = os.stat(path)
+    key = (status.st_dev, status.st_ino, status.st_mtime_ns, status.st_size)
     if key not in _named:
-        if not 0 < found.st_size < _LARGEST:
+        if not 0 < status.st_size < _LARGEST:
             return False
         with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
             _named[key] = data.find(current_architecture().functions[0].name.encode()) >= 0

@@ -171,12 +171,12 @@ class StoppedThreads:
 
         Raises Refusal if a thread cannot be stopped.
         """
-        found: dict[int, ThreadPosition] = {}
+        positions: dict[int, ThreadPosition] = {}
         for _ in range(50):
             fresh = [t for t in tasks(self.pid) if t not in self._held_stops and t not in self._finished]
-            asleep = {t: place for t in fresh if (place := blocked_position(t))}
+            asleep = {t: position for t in fresh if (position := blocked_position(t))}
             running = [t for t in fresh if t not in asleep]
-            found = asleep
+            positions = asleep
             if not running:
                 break
             awake = []
@@ -187,8 +187,8 @@ class StoppedThreads:
             for tid in awake:
                 self._await(tid)
         for tid in self._held_stops:
-            found[tid] = registers(tid).position
-        return found
+            positions[tid] = registers(tid).position
+        return positions
 
     def is_held(self, tid: int) -> bool:
         """Return whether the thread is in a ptrace stop, as opposed to blocked in a system call."""

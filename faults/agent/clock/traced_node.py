@@ -56,12 +56,12 @@ class TracedNode:
 
     def unpatched_pids(self) -> list[int]:
         """Return the pids that should be skewed but whose patch another process has removed."""
-        found = []
+        pids = []
         for pid, target in self.processes.items():
             with contextlib.suppress(ProcessGone, Refusal):  # Gone: an exec, after which it is patched again
                 if self.line and target and not (target.patched() and target.has_jumps()):
-                    found.append(pid)
-        return found
+                    pids.append(pid)
+        return pids
 
     def attach(self, pid: int) -> None:
         """Trace all threads of a process and apply the skew. Raises Refusal or ProcessGone."""
@@ -208,12 +208,12 @@ class TracedNode:
         """
         inside = {target.base + old: new for old, new in patch_plan().inside.items()}
         with StoppedThreads(pid, self.handle_status) as hold:
-            places = hold.positions()
-            for tid, place in places.items():
-                if any(frame.ip in inside for frame in signal_frames(target, place.sp)):
+            positions = hold.positions()
+            for tid, position in positions.items():
+                if any(frame.ip in inside for frame in signal_frames(target, position.sp)):
                     return False
-                if place.ip in inside:
-                    new = inside[place.ip]
+                if position.ip in inside:
+                    new = inside[position.ip]
                     if new is None or not hold.is_held(tid):
                         return False
                     hold.move(tid, target.base + new)
@@ -227,8 +227,8 @@ class TracedNode:
         """
         extent, size = target.extent(), len(patch_plan().image)
 
-        def inside(place: ThreadPosition) -> bool:
-            return in_blob(target, extent, size, place)
+        def inside(position: ThreadPosition) -> bool:
+            return in_blob(target, extent, size, position)
 
         if still:
             target.remove_jumps()
@@ -237,16 +237,16 @@ class TracedNode:
         cleared: set[int] = set()
         for attempt in self._attempts():
             with StoppedThreads(pid, self.handle_status) as hold:
-                places = hold.positions()
+                positions = hold.positions()
                 if attempt == 0:
                     target.remove_jumps()
-                for tid, place in places.items():
+                for tid, position in positions.items():
                     if tid not in cleared and (
-                        not inside(place)
+                        not inside(position)
                         or (hold.is_held(tid) and hold.paused(tid) and hold.step_out(tid, inside))
                     ):
                         cleared.add(tid)
-                if cleared >= places.keys():
+                if cleared >= positions.keys():
                     target.wipe()
                     return
         raise Refusal(

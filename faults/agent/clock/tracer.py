@@ -84,8 +84,8 @@ class TracerService:
             partial(_for_each_pid, follower.processes, partial(follower.update, line=line))
         )
         for attempt in range(_ROUNDS):
-            found = self._processes(known, lately=attempt == 0)
-            fresh = [p for p in found if p not in follower.processes and p not in problems]
+            processes = self._processes(known, lately=attempt == 0)
+            fresh = [p for p in processes if p not in follower.processes and p not in problems]
             if attempt and not fresh:
                 break
             for pid in fresh:
@@ -321,8 +321,8 @@ def run(requests: socket.socket, parent: int) -> None:
     for number in (signal.SIGINT, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
     # Each traced process needs a file descriptor.
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     wake, woken = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
     ending: list[int] = []
     signal.signal(signal.SIGTERM, lambda number, _: ending.append(number))

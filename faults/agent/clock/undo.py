@@ -78,7 +78,7 @@ def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
 
 def _patched_processes(inode: int) -> dict[int, int]:
     """Map each patched process in a network namespace to its tracer's pid, or 0 if untraced."""
-    found = {}
+    tracers = {}
     for name in filter(str.isdecimal, os.listdir("/proc")):
         with contextlib.suppress(OSError, ProcessGone, Refusal, ValueError):
             if os.stat(f"/proc/{name}/ns/net").st_ino != inode:
@@ -86,5 +86,5 @@ def _patched_processes(inode: int) -> dict[int, int]:
             with Target(int(name)) as target:
                 if target.patched():
                     tracer = int(status_field(int(name), "TracerPid"))
-                    found[int(name)] = int(status_field(tracer, "Tgid") or 0) if tracer else 0
-    return found
+                    tracers[int(name)] = int(status_field(tracer, "Tgid") or 0) if tracer else 0
+    return tracers

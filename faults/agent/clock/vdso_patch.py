@@ -61,14 +61,14 @@ def patch_plan() -> PatchPlan:
     for i, function in enumerate(machine.functions):
         if function.name not in facts.functions:
             raise Refusal(f"this kernel's vDSO has no {function.name}, so clock skew is unavailable")
-        stub, place = symbols[f"stub_{function.part}"], symbols[f"original_{function.part}"]
+        stub, original = symbols[f"stub_{function.part}"], symbols[f"original_{function.part}"]
         entry, size = facts.functions[function.name]
-        made = machine.enter(image, HookLayout(entry, size, cave + stub, cave + place, function.call))
-        inside.update(made.inside)
-        blob[place : place + len(made.trampoline)] = made.trampoline
-        blob[stub : stub + len(made.first)] = made.first
-        patches.append(made.patch)
-        _SAVED.pack_into(blob, symbols["saved"] + i * _SAVED.size, made.patch.at, 0, made.patch.original)
+        patch = machine.enter(image, HookLayout(entry, size, cave + stub, cave + original, function.call))
+        inside.update(patch.inside)
+        blob[original : original + len(patch.trampoline)] = patch.trampoline
+        blob[stub : stub + len(patch.first)] = patch.first
+        patches.append(patch.patch)
+        _SAVED.pack_into(blob, symbols["saved"] + i * _SAVED.size, patch.patch.at, 0, patch.patch.original)
     return PatchPlan(image, cave, bytes(blob), symbols, tuple(patches), inside)
 
 

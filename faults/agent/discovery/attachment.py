@@ -85,38 +85,38 @@ class AttachedNodes:
         A new process often starts in the host's namespace and enters its own shortly afterward. A move into
         the host's namespace is therefore accepted only after several consecutive polls.
         """
-        found = place.discover(self._foreign)
-        if found is None or place.inode in self._home:
-            return found
+        processes = place.discover(self._foreign)
+        if processes is None or place.inode in self._home:
+            return processes
         try:
-            at_home = os.stat(found.namespace).st_ino in self._home
+            at_home = os.stat(processes.namespace).st_ino in self._home
         except OSError:
             return None  # it has ended meanwhile
         place.doubts = place.doubts + 1 if at_home else 0
-        return None if 0 < place.doubts < _SCANS_TO_CONFIRM else found
+        return None if 0 < place.doubts < _SCANS_TO_CONFIRM else processes
 
     def renew(self, node: Node) -> None:
         """Update the log path after the node's container was recreated under the same name."""
-        place = _location(node)
-        former = os.path.basename(place.group or "").rpartition("-")[2].partition(".")[0]
+        location = _location(node)
+        former = os.path.basename(location.group or "").rpartition("-")[2].partition(".")[0]
         if former and former in (node.spec.log or ""):
             with contextlib.suppress(LookupError):
-                node.spec = node.spec._replace(log=look_up(place.what.value).log)
+                node.spec = node.spec._replace(log=look_up(location.what.value).log)
 
     def update_sharing(self) -> bool:
         """Recompute which nodes share a namespace and return whether that changed."""
         return self._share(self._nodes.all.values())
 
     def _share(self, nodes: Iterable[Node]) -> bool:
-        places = [_location(n) for n in nodes if n.place.found]
+        locations = [_location(n) for n in nodes if n.place.found]
         count: dict[int, int] = {}
-        for place in places:
-            count[place.inode] = count.get(place.inode, 0) + 1
+        for location in locations:
+            count[location.inode] = count.get(location.inode, 0) + 1
         changed = False
-        for place in places:
-            shared = place.inode in self._home or count[place.inode] > 1
-            changed = changed or (shared != place.shared and not place.away)
-            place.shared = shared and not place.away
+        for location in locations:
+            shared = location.inode in self._home or count[location.inode] > 1
+            changed = changed or (shared != location.shared and not location.away)
+            location.shared = shared and not location.away
         return changed
 
     def _read(self, raw: Mapping[str, Any], known: set[str]) -> Node:
@@ -134,43 +134,43 @@ class AttachedNodes:
         )
         if spec.name in known:
             raise ValueError(f"there are two nodes named {spec.name!r}")
-        place = NodeLocation(
+        location = NodeLocation(
             spec.name,
             read_description(raw["find"]),
             ports=spec.ports,
             addresses=[_address(spec.name, a) for a in raw.get("addresses") or ()],
         )
-        node = Node(spec, place)
+        node = Node(spec, location)
         node.absent, node.version = (
             spec.replaceable and bool(raw.get("absent")),
             (string_field(raw, "running") or spec.version) if spec.replaceable else None,
         )
-        node.begun, place.nothing = not node.absent, unknown
+        node.begun, location.nothing = not node.absent, unknown
         if node.absent:
-            place.addresses = (_placeholder_address(spec.name),)
+            location.addresses = (_placeholder_address(spec.name),)
         if bool(spec.run) + bool(spec.back) + spec.supervised > 1:
             raise ValueError(
                 f"{spec.name}: 'run', 'back' and 'supervised' are mutually exclusive; specify only one"
             )
         if spec.back:
-            node.revival = RestartRecord(self._undo, place, {"back": list(spec.back)})
+            node.revival = RestartRecord(self._undo, location, {"back": list(spec.back)})
         elif spec.run:
-            how = {"argv": list(spec.run), "env": dict(spec.env), "cwd": spec.cwd, "log": spec.log}
-            node.revival = RestartRecord(self._undo, place, how)
+            start_settings = {"argv": list(spec.run), "env": dict(spec.env), "cwd": spec.cwd, "log": spec.log}
+            node.revival = RestartRecord(self._undo, location, start_settings)
         return node
 
     def _settle(self, node: Node) -> None:
-        place = _location(node)
+        location = _location(node)
         try:
-            place.update(find(place.what, self._foreign))
+            location.update(find(location.what, self._foreign))
         except ValueError as problem:
             raise ValueError(f"{node.name}: {problem}") from None
         except FileNotFoundError:
             raise NotFound("its process exited during discovery") from None
         except OSError as problem:
-            raise ValueError(f"{node.name}: {problem.strerror or problem} ({place.what.value})") from None
-        place.refresh_addresses()
-        if not place.addresses:
+            raise ValueError(f"{node.name}: {problem.strerror or problem} ({location.what.value})") from None
+        location.refresh_addresses()
+        if not location.addresses:
             raise ValueError(
                 f"{node.name}: its network namespace has only loopback addresses; specify 'addresses'"
             )
@@ -179,13 +179,13 @@ class AttachedNodes:
         """Raise ValueError if two nodes have the same processes, or a node's cannot be identified."""
         owner: dict[Any, str] = {}
         for node in (node for node in nodes if not node.absent):
-            place = _location(node)
-            if place.shared and place.main is None:
+            location = _location(node)
+            if location.shared and location.main is None:
                 raise ValueError(
                     f"{node.name}: its network namespace is shared, so 'netns' does not identify its "
                     "processes; find it by pidfile, cgroup, unit or command"
                 )
-            key = place.group or (place.main.pid if place.main else place.inode)
+            key = location.group or (location.main.pid if location.main else location.inode)
             if key in owner:
                 raise ValueError(f"{owner[key]} and {node.name} are the same processes")
             owner[key] = node.name
@@ -211,13 +211,13 @@ def _container_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
     if not isinstance(name, str) or not is_name(name):
         return {}
     try:
-        found = look_up(name)
+        settings = look_up(name)
     except LookupError:
         return {}  # reported later, together with the other missing nodes
-    if found.passing:
+    if settings.passing:
         why = f"the container {name} is removed when it exits, so it cannot be restarted"
         raise ValueError(f"{raw['name']}: {why}: start it without --rm")
-    return {**stop_start_commands(found, name), "log": raw.get("log") or found.log}
+    return {**stop_start_commands(settings, name), "log": raw.get("log") or settings.log}
 
 
 def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -235,11 +235,11 @@ def _location(node: Node) -> NodeLocation:
 
 def _own_namespaces() -> set[int]:
     """Return the inodes of the agent's and the host's network namespaces, if accessible."""
-    found = set()
+    inodes = set()
     for path in ("/proc/self/ns/net", "/proc/1/ns/net"):
         with contextlib.suppress(OSError):
-            found.add(os.stat(path).st_ino)
-    return found
+            inodes.add(os.stat(path).st_ino)
+    return inodes
 
 
 def _placeholder_address(name: str) -> str:

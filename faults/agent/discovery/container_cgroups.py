@@ -63,11 +63,11 @@ def _tree() -> str:
 
 def container_processes(way: str, folder: str, foreign: ExcludedProcesses) -> ContainerProcesses:
     """List the processes in a container's or pod's cgroup, except the runtime's set-up processes."""
-    found = [m for pid in pids_in(folder) if (m := read(pid, foreign)) and not _is_runtime_init(m)]
-    found.sort(key=lambda m: (m.started, m.pid))
-    if way == POD and found and found[0].comm in _SANDBOX:
-        return ContainerProcesses(found[1:], found[0])
-    return ContainerProcesses(found, None)
+    members = [m for pid in pids_in(folder) if (m := read(pid, foreign)) and not _is_runtime_init(m)]
+    members.sort(key=lambda m: (m.started, m.pid))
+    if way == POD and members and members[0].comm in _SANDBOX:
+        return ContainerProcesses(members[1:], members[0])
+    return ContainerProcesses(members, None)
 
 
 def _is_runtime_init(member: Member) -> bool:

@@ -281,17 +281,17 @@ def host_addresses() -> tuple[str, ...]:
 
 def _addresses(links: Netlink) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return a namespace's distinct global addresses, IPv4 first, and its link-local IPv6 ones."""
-    found: dict[int, dict[str, None]] = {_SCOPE_GLOBAL: {}, _SCOPE_LINK: {}}
+    by_scope: dict[int, dict[str, None]] = {_SCOPE_GLOBAL: {}, _SCOPE_LINK: {}}
     for body in links.ask(_RTM_GETADDR, DUMP, struct.pack("=BBBBi", 0, 0, 0, 0, 0)):
         family, _, _, scope = struct.unpack_from("=BBBB", body)
         if family not in _SCOPES or scope not in _SCOPES[family]:
             continue
-        held = dict(each(body[8:]))
-        raw = held.get(_LOCAL) or held.get(_ADDRESS)
+        fields = dict(each(body[8:]))
+        raw = fields.get(_LOCAL) or fields.get(_ADDRESS)
         if raw:
-            found[scope][socket.inet_ntop(family, raw)] = None
-    in_order = sorted(found[_SCOPE_GLOBAL], key=lambda a: ":" in a)
-    return tuple(in_order), tuple(found[_SCOPE_LINK])
+            by_scope[scope][socket.inet_ntop(family, raw)] = None
+    in_order = sorted(by_scope[_SCOPE_GLOBAL], key=lambda a: ":" in a)
+    return tuple(in_order), tuple(by_scope[_SCOPE_LINK])
 
 
 def pack_address(address: str) -> bytes:
@@ -318,14 +318,14 @@ def namespace_of(inode: int) -> int | None:
 
 def _names_of(inode: int) -> list[str]:
     """List a network namespace's bind mounts, in this container or on the host. Raises OSError."""
-    found = []
+    paths = []
     for root in ("/proc/self/root", "/proc/1/root"):
         with open(f"{os.path.dirname(root)}/mountinfo") as file:
             for line in file:
                 fields = line.split()
                 if fields[3] == f"net:[{inode}]":
-                    found.append(root + _unescaped(fields[4]))
-    return found
+                    paths.append(root + _unescaped(fields[4]))
+    return paths
 
 
 def _unescaped(path: str) -> str:

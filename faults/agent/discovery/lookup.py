@@ -127,10 +127,10 @@ def _command(pattern: str, excluded: ExcludedProcesses) -> FoundProcesses:
 def _cpu_time_limit(seconds: float) -> Iterator[None]:
     """Raise TimeoutError in the block after ``seconds`` of CPU time. Main thread only."""
 
-    def over(*_: object) -> None:
+    def on_timeout(*_: object) -> None:
         raise TimeoutError
 
-    before = signal.signal(signal.SIGVTALRM, over)
+    before = signal.signal(signal.SIGVTALRM, on_timeout)
     signal.setitimer(signal.ITIMER_VIRTUAL, seconds)
     try:
         yield

@@ -40,8 +40,8 @@ class PodContainers:
         for member in members:
             if self._processes.get(member.pid, (None,))[0] != member.started:
                 self._processes.pop(member.pid, None)
-                if found := self._identify(member.pid):
-                    self._processes[member.pid] = member.started, found
+                if container := self._identify(member.pid):
+                    self._processes[member.pid] = member.started, container
 
     def is_in(self, pid: int, name: str) -> bool:
         """Check whether a process is in this container, or in one whose name is unknown."""
@@ -49,9 +49,9 @@ class PodContainers:
 
     def take_unreported(self, pids: Iterable[int]) -> set[PodContainer]:
         """Return the containers of these processes, each container only once."""
-        found = {self._processes[pid][1] for pid in pids if pid in self._processes} - self._reported
-        self._reported |= found
-        return found
+        containers = {self._processes[pid][1] for pid in pids if pid in self._processes} - self._reported
+        self._reported |= containers
+        return containers
 
     def _identify(self, pid: int) -> PodContainer | None:
         """Return a process's container, or None if the process is exiting."""
@@ -67,5 +67,5 @@ class PodContainers:
 
 def _first_match(pattern: re.Pattern[str], path: str) -> str:
     with open(path, encoding="utf-8", errors="replace") as file:
-        found = pattern.search(file.read())
-    return found[1] if found else ""
+        match = pattern.search(file.read())
+    return match[1] if match else ""

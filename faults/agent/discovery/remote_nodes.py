@@ -24,7 +24,7 @@ def read_peers(
 
     A node's ports may be a plain list of numbers. Raises ValueError.
     """
-    found = {}
+    peers = {}
     for name, given in addresses.items():
         if name in own:
             continue
@@ -36,8 +36,8 @@ def read_peers(
         declared = ports.get(name)
         if isinstance(declared, list):
             declared = {str(port): port for port in declared}
-        found[name] = peer(name, given, read_ports(name, declared))
-    return found
+        peers[name] = peer(name, given, read_ports(name, declared))
+    return peers
 
 
 def peer(name: str, addresses: Sequence[str], ports: Ports) -> NodeLocation:

@@ -47,7 +47,7 @@ def run_restart_command(
     """
     before, exit_count, deadline = SupervisorState(), 0, now() + _POLICY_S
 
-    def over(why: str, kind: type[str] = str) -> None:
+    def finish(why: str, kind: type[str] = str) -> None:
         if node.awaited is awaited:
             node.awaited = None
             awaited(None, kind(f"{node.name} was not restarted: {why}"))
@@ -56,7 +56,7 @@ def run_restart_command(
         timer.cancel()
         if node.restart_offset is not None:  # ``back`` has reset the counter; a pending restart may follow
             node.restart_offset = int(before.status != "exited") - exit_count
-        loop.after(_SEEN_WITHIN_S, partial(over, "none of its processes appeared"))
+        loop.after(_SEEN_WITHIN_S, partial(finish, "none of its processes appeared"))
         if node.spec.state and crashed:
             _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), _POLL_S)
 
@@ -65,7 +65,7 @@ def run_restart_command(
         if before.status and state.instance not in ("", before.instance):
             await_process()
         else:
-            over(why, CommandFailure)
+            finish(why, CommandFailure)
         return True
 
     def ended(why: str | None) -> None:
@@ -74,7 +74,7 @@ def run_restart_command(
         elif node.spec.state:
             _poll_state(loop, node, awaited, partial(after_failure, why), 0.0)
         else:
-            over(why, CommandFailure)
+            finish(why, CommandFailure)
 
     def start_if_stopped(state: SupervisorState) -> bool:
         """Leave the node to its restart policy, if any: ``back`` would kill the policy's instance."""
@@ -122,12 +122,12 @@ def read_state(
     loop: Loop,
     node: Node,
     received: Callable[[SupervisorState], None],
-    wanted: Callable[[], bool] = lambda: True,
+    is_wanted: Callable[[], bool] = lambda: True,
 ) -> None:
     """Queue the node's ``state`` command, and pass its result to ``received``."""
     output = [""]
     command = QueuedCommand(
-        node.spec.state, wanted, lambda _: received(parse_state(output[-1])), output.append
+        node.spec.state, is_wanted, lambda _: received(parse_state(output[-1])), output.append
     )
     _enqueue(loop, node, command)
 
@@ -152,13 +152,13 @@ def await_supervisor(loop: Loop, node: Node, seen: Awaited, otherwise: Callable[
     supervisor's last delay, up to ``_SEEN_WITHIN_S``.
     """
 
-    def over() -> None:
+    def finish() -> None:
         if node.awaited is seen:
             node.awaited = None
             otherwise()
 
     node.awaited = seen
-    loop.after(min(_SUPERVISOR_S + 2 * (node.supervisor_s or 0.0), _SEEN_WITHIN_S), over)
+    loop.after(min(_SUPERVISOR_S + 2 * (node.supervisor_s or 0.0), _SEEN_WITHIN_S), finish)
 
 
 def _enqueue(loop: Loop, node: Node, order: QueuedCommand) -> None:
@@ -183,21 +183,21 @@ def _run_next(loop: Loop, node: Node) -> None:
             why = f"{' '.join(order.argv)}: it timed out after {_DONE_WITHIN_S:g} s"
         if why is None and order.printed:
             order.printed(running.last_line)
-        over(why)
+        finish(why)
 
-    def over(why: str | None) -> None:
+    def finish(why: str | None) -> None:
         order.ended(why)  # first, so that a command that it queues does not start twice
         node.orders.pop(0)
         _run_next(loop, node)
 
     if order.delegate:  # the runner limits its time
-        node.delegated, node.is_start_interrupted = over, False
+        node.delegated, node.is_start_interrupted = finish, False
         order.delegate()
         return
     try:
         running = CommandRun(order.argv)
     except OSError as problem:
-        over(str(problem.strerror))
+        finish(str(problem.strerror))
         return
     deadline = now() + _DONE_WITHIN_S
     late = loop.at(deadline, running.end)

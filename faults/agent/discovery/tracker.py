@@ -85,23 +85,23 @@ class NodeTracker:
         """
         left = []
         for name, what in wanted.items():
-            node, place = self._nodes[name], _location(self._nodes[name])
-            if what == (None if place.nothing else place.what):
+            node, location = self._nodes[name], _location(self._nodes[name])
+            if what == (None if location.nothing else location.what):
                 continue
             self._clocks.leave(node)
             self._nodes.leave(node)
-            left += [] if place.away else [node]
-            place.reset(what)
+            left += [] if location.away else [node]
+            location.reset(what)
             node.known = {}
             self._checked_at.pop(name, None)
             if node.revival:
                 node.revival.follow()
         self.poll()
-        gone = [node for node in left if node.place.away]
-        if gone:
+        absent = [node for node in left if node.place.away]
+        if absent:
             self._timeline.follow_locations()
             self.moved()
-        for node in gone:
+        for node in absent:
             self._apply(node, [], "it is gone", moved=True, held=False)
 
     def leave(self, names: Sequence[str], done: Callable[[list[str]], None]) -> None:
@@ -118,11 +118,11 @@ class NodeTracker:
 
         def left(problems: list[str]) -> None:
             for node in nodes:
-                place = _location(node)
+                location = _location(node)
                 self._nodes.leave(node)
                 del self._nodes.all[node.name]
-                self._nodes.peers[node.name] = peer(node.name, place.addresses, place.ports)
-                place.leave()
+                self._nodes.peers[node.name] = peer(node.name, location.addresses, location.ports)
+                location.leave()
             self._timeline.follow_peers()
             self.moved()
             done(problems)
@@ -137,9 +137,9 @@ class NodeTracker:
             return
         before = time.thread_time()  # CPU time, so that other load does not lengthen the interval
         self.poll()
-        took = time.thread_time() - before
+        elapsed_s = time.thread_time() - before
         every = _WHILE_DOWN_S if self._any_down() else _EVERY_S
-        self._loop.after(min(max(every, took / _SHARE), _LEAST_OFTEN_S), self._tick)
+        self._loop.after(min(max(every, elapsed_s / _SHARE), _LEAST_OFTEN_S), self._tick)
 
     def _any_down(self) -> bool:
         """Return whether any node must stay down, in which case its supervisor may restart it."""
@@ -154,10 +154,10 @@ class NodeTracker:
         if self._ground.update_sharing() or any(change.moved for change in changes.values()):
             self._timeline.follow_locations()
             self.moved()
-        found = self._nodes.members(nodes)
+        members = self._nodes.members(nodes)
         mixed = self._shared_namespace_members(nodes)
         for node in nodes:
-            self._check_processes(node, found[node.name], changes.get(node.name))
+            self._check_processes(node, members[node.name], changes.get(node.name))
             self._checked_at[node.name] = now()
         if self._shared_namespace_members(nodes) != mixed:
             self.moved()
@@ -171,41 +171,43 @@ class NodeTracker:
 
     def _check_location(self, node: Node) -> _Change | None:
         """Refresh the node's location and return the change, or None."""
-        place = _location(node)
-        before = place.main
+        location = _location(node)
+        before = location.main
         if node.starting:
             return None  # the agent is starting it, and it may not be in its namespace yet
         try:
-            found = self._ground.rediscover(place)
-            if found and found.group != place.group and place.named:
+            processes = self._ground.rediscover(location)
+            if processes and processes.group != location.group and location.named:
                 self._ground.renew(node)
-            moved = place.update(found) if found else self._release_namespace(node)
+            moved = location.update(processes) if processes else self._release_namespace(node)
         except (FileNotFoundError, ProcessLookupError):
             return None  # its process exited during the poll
         except (ValueError, OSError) as problem:
             self._report_problem(node, str(problem))
             return None
         self._reported_problems.pop(node.name, None)
-        readdressed = place.refresh_addresses()
+        readdressed = location.refresh_addresses()
         if moved:
-            why = "it has left its network namespace" if place.away else "it is in another network namespace"
+            why = (
+                "it has left its network namespace" if location.away else "it is in another network namespace"
+            )
             return _Change(why, moved=True)
         if readdressed:
             return _Change("its addresses have changed", moved=True)
-        if place.main and (
-            not before or (before.pid, before.started) != (place.main.pid, place.main.started)
+        if location.main and (
+            not before or (before.pid, before.started) != (location.main.pid, location.main.started)
         ):
             return _Change("its process was replaced by another process", moved=False)
         return None
 
     def _release_namespace(self, node: Node) -> bool:
         """Release a vanished node's namespace if only the agent keeps it alive; return True if so."""
-        place = _location(node)
-        if place.away or node.forked or self._nodes.members([node])[node.name]:
+        location = _location(node)
+        if location.away or node.forked or self._nodes.members([node])[node.name]:
             return False
-        if self._ground.in_host_namespace(place) or place.is_bind_mounted():
+        if self._ground.in_host_namespace(location) or location.is_bind_mounted():
             return False
-        place.leave()
+        location.leave()
         return True
 
     def _report_problem(self, node: Node, text: str) -> None:
@@ -286,16 +288,16 @@ class NodeTracker:
         done()
 
     def _emit_location(self, node: Node, why: str, leaked_s: float) -> None:
-        place = _location(node)
+        location = _location(node)
         pids = sorted(m.pid for m in self._nodes.members([node])[node.name])
         if pids:
             node.ended_at = None
         self._emit(
             "place",
             node=node.name,
-            addresses=list(place.addresses),
+            addresses=list(location.addresses),
             pids=pids,
-            netns=place.inode,
+            netns=location.inode,
             why=why,
             leaked_s=round(leaked_s, 6),
             **_log(node),
@@ -304,15 +306,15 @@ class NodeTracker:
 
 def describe(nodes: Nodes, chosen: list[Node]) -> Mapping[str, object]:
     """Return the nodes' locations and processes for the reply to ``attach``."""
-    found = nodes.members(chosen)
+    members = nodes.members(chosen)
     return {
         n.name: {
             "addresses": list(n.place.addresses),
-            "pids": sorted(m.pid for m in found[n.name]),
+            "pids": sorted(m.pid for m in members[n.name]),
             "netns": n.place.inode,
             **_log(n),
             "shared": n.place.shared,
-            "since": min((round(start_time(m), 6) for m in found[n.name]), default=None),
+            "since": min((round(start_time(m), 6) for m in members[n.name]), default=None),
         }
         for n in chosen
     }
@@ -334,9 +336,9 @@ def _location(node: Node) -> NodeLocation:
 
 def _main(node: Node, members: list[Member], candidate: Member | None) -> Member | None:
     """Return the node's main process: ``candidate``, unless that is in another container of the pod."""
-    place, container = _location(node), node.spec.container
-    if candidate and place.is_sidecar(candidate.pid, container):
-        return _first([m for m in members if not place.is_sidecar(m.pid, container)])
+    location, container = _location(node), node.spec.container
+    if candidate and location.is_sidecar(candidate.pid, container):
+        return _first([m for m in members if not location.is_sidecar(m.pid, container)])
     return candidate
 
 

@@ -8,11 +8,12 @@ _NEEDED = {"CAP_KILL": 5, "CAP_NET_ADMIN": 12, "CAP_SYS_PTRACE": 19, "CAP_SYS_AD
 def missing() -> str:
     """Return a one-line message with the missing capabilities and the remedy; empty if none."""
     with open("/proc/self/status") as file:
-        held = next(int(row.split()[1], 16) for row in file if row.startswith("CapEff:"))
-    lacking = [name for name, bit in _NEEDED.items() if not held >> bit & 1]
-    if not lacking:
+        effective = next(int(row.split()[1], 16) for row in file if row.startswith("CapEff:"))
+    missing_names = [name for name, bit in _NEEDED.items() if not effective >> bit & 1]
+    if not missing_names:
         return ""
     return (
-        f"the agent needs {', '.join(lacking)} to control existing nodes: run it as root, and in a container"
+        f"the agent needs {', '.join(missing_names)} to control existing nodes: run it as root, "
+        "and in a container"
         " use --privileged --pid host"
     )

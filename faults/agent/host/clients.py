@@ -123,10 +123,10 @@ class SocketChannel:
             if self._client:
                 self._client.send(numbered)
             return
-        found = _ID.match(line)
-        if self._client and found and int(found[1]) >> _SHIFT == self._count:
-            number = int(found[1]) & ((1 << _SHIFT) - 1)
-            self._client.send(b'{"id": %d%s' % (number, line[found.end() :]))
+        match = _ID.match(line)
+        if self._client and match and int(match[1]) >> _SHIFT == self._count:
+            number = int(match[1]) & ((1 << _SHIFT) - 1)
+            self._client.send(b'{"id": %d%s' % (number, line[match.end() :]))
 
     def drain(self) -> None:
         """Block until all output has been sent to the client."""
@@ -160,14 +160,14 @@ class SocketChannel:
             return
         try:
             request = json.loads(line)
-            number, do = int(request["id"]), str(request["do"])
+            number, action = int(request["id"]), str(request["do"])
             run, seen = str(request.get("run", "")), int(request.get("seen") or 0)
         except (ValueError, KeyError, TypeError):
             guest.close()
             return
-        if do == "holder":
+        if action == "holder":
             guest.send(encode({"id": number, "ok": self._describe()}))
-        elif do != "hello":
+        elif action != "hello":
             _refuse(guest, number, "the first request must be 'hello', with the run ID", "refused")
         elif run != self._run and self.gives_way():
             return  # the next daemon replies, after this one has healed and exited
@@ -200,13 +200,13 @@ class SocketChannel:
     def _request(self, line: bytes) -> None:
         if b'"ack"' in line and self._acknowledged(line):
             return
-        found = _ID.match(line)
-        if found is None or int(found[1]) >> _SHIFT:
+        match = _ID.match(line)
+        if match is None or int(match[1]) >> _SHIFT:
             line = _with_id_first(line)
-            found = _ID.match(line)
-        if found and not int(found[1]) >> _SHIFT:
-            number = int(found[1]) | self._count << _SHIFT
-            line = b'{"id": %d%s' % (number, line[found.end() :])
+            match = _ID.match(line)
+        if match and not int(match[1]) >> _SHIFT:
+            number = int(match[1]) | self._count << _SHIFT
+            line = b'{"id": %d%s' % (number, line[match.end() :])
         self._line(line)
 
     def _acknowledged(self, line: bytes) -> bool:

@@ -166,14 +166,14 @@ class Daemon:
 
     def describe(self) -> dict[str, Any]:
         """Return the owning run and the status of its client, faults and lease."""
-        alone = 0.0 if self._channel.connected else self._channel.gone_at + _ALONE_S - now()
+        idle_left_s = 0.0 if self._channel.connected else self._channel.gone_at + _ALONE_S - now()
         return {
             **self._holder,
             "pid": os.getpid(),
             "started": start_ticks(os.getpid()),
             "client": self._channel.connected,
             "holds": self._server.has_conditions,
-            "ends_in_s": round(max(self._server.lease_left, alone, 0.0), 3),
+            "ends_in_s": round(max(self._server.lease_left, idle_left_s, 0.0), 3),
         }
 
     # --- start-up and handshake
@@ -238,8 +238,8 @@ class Daemon:
         with contextlib.suppress(OSError):
             if os.fstat(2).st_size > _MOST_LOG:
                 os.ftruncate(2, 0)
-        alone = not self._channel.connected and now() - self._channel.gone_at > _ALONE_S
-        if alone and not self._server.has_conditions and not self._server.lease_left:
+        is_idle = not self._channel.connected and now() - self._channel.gone_at > _ALONE_S
+        if is_idle and not self._server.has_conditions and not self._server.lease_left:
             self._end("no runner is connected")
 
     def _install_signal_handlers(self) -> None:

@@ -68,14 +68,14 @@ class Claims:
                     yield holder
 
 
-def _row(place: NodeLocation) -> Row:
-    main = place.main
+def _row(location: NodeLocation) -> Row:
+    main = location.main
     return {
-        "name": place.name,
-        "netns": place.inode,
-        "shared": place.shared,
+        "name": location.name,
+        "netns": location.inode,
+        "shared": location.shared,
         "process": [main.pid, main.started] if main else None,
-        "group": place.group,
+        "group": location.group,
     }
 
 

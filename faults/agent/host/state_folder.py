@@ -80,13 +80,13 @@ class StateFolder:
         return os.open(self.name, flags)
 
     def _claim(self) -> None:
-        found = os.fstat(self.fd)
-        if found.st_uid != os.geteuid():
+        status = os.fstat(self.fd)
+        if status.st_uid != os.geteuid():
             raise FolderError(
-                f"{self.name} belongs to user {found.st_uid}, but the agent runs as user {os.geteuid()}; run"
+                f"{self.name} belongs to user {status.st_uid}, but the agent runs as user {os.geteuid()}; run"
                 " as the owner, or use another --state"
             )
-        if stat.S_IMODE(found.st_mode) != 0o700:
+        if stat.S_IMODE(status.st_mode) != 0o700:
             os.fchmod(self.fd, 0o700)
 
     @property
@@ -119,13 +119,13 @@ class StateFolder:
                 lines = file.read().split(b"\n")[:-1]
         except OSError:
             return []
-        found = []
+        rows = []
         for line in lines:
             with contextlib.suppress(ValueError):
                 row = json.loads(line)
                 if isinstance(row, dict):
-                    found.append(row)
-        return found
+                    rows.append(row)
+        return rows
 
     def remove(self, name: str) -> None:
         """Remove a file, ignoring errors."""
@@ -152,9 +152,9 @@ class StateFolder:
         except (BlockingIOError, FileNotFoundError):
             os.close(fd)
             raise FolderLocked from None
-        held = Lock(self, fd)
-        held.write_holder(holder)
-        return held
+        lock = Lock(self, fd)
+        lock.write_holder(holder)
+        return lock
 
     @property
     def removed(self) -> bool:
@@ -214,8 +214,8 @@ def owner_label(user: str, pid: int, host: str, run_folder: str) -> str:
 
 def is_owned_within(owner: object, folder: str) -> bool:
     """Return whether an ``owner_label`` names a run folder that is ``folder`` or lies in it."""
-    found = re.search(r"\(pid \d+ on [^,]*, (/.*)\)\Z", str(owner), re.DOTALL)
-    return found is not None and f"{found[1]}/".startswith(f"{folder.rstrip('/')}/")
+    match = re.search(r"\(pid \d+ on [^,]*, (/.*)\)\Z", str(owner), re.DOTALL)
+    return match is not None and f"{match[1]}/".startswith(f"{folder.rstrip('/')}/")
 
 
 def utc_timestamp() -> str:

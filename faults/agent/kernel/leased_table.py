@@ -39,7 +39,7 @@ class LeasedTable:
         self.where = f"the network namespace of {node}"
         self.damaged: str | None = None
         """The external modification that the last check found, if any."""
-        self._name, self._note, self._about, self._kept = name, note, rules, kept
+        self._name, self._note, self._expressions, self._kept = name, note, rules, kept
         with in_namespace(place.namespace):
             self.nft = nft.Nft()
         self._rules: list[bytes] = []
@@ -91,7 +91,7 @@ class LeasedTable:
         if not self.nft.has_table(self._name, family=FAMILY):
             return f"the nftables table {self._name} is gone from {self.where}"
         if self.nft.rules(self._name, family=FAMILY) != self._rules:
-            return f"the nftables rules {self._about} were changed by another program in {self.where}"
+            return f"the nftables rules {self._expressions} were changed by another program in {self.where}"
         try:
             if changed := self._changed():
                 return changed

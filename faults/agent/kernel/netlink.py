@@ -128,21 +128,21 @@ class Netlink:
         """Send a request and return the response bodies (all parts, if ``flags`` has ``DUMP``)."""
         self._sequence += 1
         self.socket.send(message(kind, REQUEST | flags, body, self._sequence))
-        found: list[bytes] = []
+        replies: list[bytes] = []
         while True:
             for answer, _, sequence, data in split(self.socket.recv(1 << 18)):
                 if sequence != self._sequence:
                     continue  # left over from an interrupted exchange
                 if answer == NLMSG_DONE:
-                    return found
+                    return replies
                 if answer == NLMSG_ERROR:
                     problem = error_of(data)
                     if problem:
                         raise problem
-                    return found
-                found.append(data)
+                    return replies
+                replies.append(data)
                 if flags & DUMP != DUMP:
-                    return found
+                    return replies
 
 
 def split(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
@@ -262,11 +262,11 @@ class Qdisc(NamedTuple):
 
 def list_qdiscs(socket_: Netlink, link: int = 0) -> list[Qdisc]:
     """List the qdiscs of the socket's namespace, or of one link."""
-    found = []
+    qdiscs = []
     for body in socket_.ask(RTM_GETQDISC, DUMP, _traffic_header(0, 0, 0)):
         index, handle, parent = struct.unpack_from("=iII", body, 4)
         if link in (0, index):
-            held = attributes(body[20:])
-            kind = held.get(1, b"").rstrip(b"\0").decode()
-            found.append(Qdisc(index, handle, parent, kind, held.get(2, b"")))
-    return found
+            fields = attributes(body[20:])
+            kind = fields.get(1, b"").rstrip(b"\0").decode()
+            qdiscs.append(Qdisc(index, handle, parent, kind, fields.get(2, b"")))
+    return qdiscs

@@ -337,13 +337,13 @@ class Nft(Netlink):
 
     def contents(self, of: str, name: str, *, family: int = NFPROTO_IPV4) -> dict[bytes, bytes]:
         """Return a set's keys and values (empty unless it is a map). Raises FileNotFoundError."""
-        found: dict[bytes, bytes] = {}
+        elements: dict[bytes, bytes] = {}
         for part in self.dump_set(of, name, family=family):
             for _, one in each(attributes(part[4:]).get(3, b"")):
-                held = attributes(one)
-                data = attributes(held[2]).get(1, b"") if 2 in held else b""
-                found[attributes(held[1])[1]] = data
-        return found
+                fields = attributes(one)
+                data = attributes(fields[2]).get(1, b"") if 2 in fields else b""
+                elements[attributes(fields[1])[1]] = data
+        return elements
 
 
 def _of(answer: bytes) -> str:

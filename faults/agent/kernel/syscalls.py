@@ -25,10 +25,10 @@ _AT_FDCWD, _FSPICK_CLOEXEC, _RECONFIGURE = -100, 1, 7
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def _check(result: int, what: str) -> None:
+def _check(result: int, operation: str) -> None:
     if result < 0:
         code = ctypes.get_errno()
-        raise OSError(code, f"{what}: {os.strerror(code)}")
+        raise OSError(code, f"{operation}: {os.strerror(code)}")
 
 
 def unshare(flags: int) -> None:

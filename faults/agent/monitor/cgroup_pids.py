@@ -12,12 +12,12 @@ RUNTIME_INIT_PREFIX = "runc:["
 
 def pids_in(folder: str) -> list[int]:
     """Return the PIDs in a cgroup and its descendants. A missing cgroup has none."""
-    found: list[int] = []
+    pids: list[int] = []
     for inside, _, files in os.walk(folder):
         if "cgroup.procs" in files and _MONITOR not in os.path.basename(inside):
             try:
                 with open(os.path.join(inside, "cgroup.procs")) as file:
-                    found += [int(line) for line in file]
+                    pids += [int(line) for line in file]
             except OSError:
                 continue
-    return found
+    return pids

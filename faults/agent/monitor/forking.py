@@ -50,9 +50,9 @@ def _init_child(kept: set[int], comm_name: str) -> None:
         if int(name) > 2 and int(name) not in kept:
             with contextlib.suppress(OSError):  # listdir's own descriptor is already closed
                 os.close(int(name))
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     with contextlib.suppress(OSError, ValueError):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     scheduling_priority.raise_priority()
     with contextlib.suppress(OSError), open("/proc/self/comm", "w") as comm:
         comm.write(comm_name)

@@ -183,7 +183,7 @@ class Monitor:
             yield from self._udp.read()
             seen["datagrams"] = self._udp.datagrams(pairs)
             if ports:
-                seen = {what: at_ports(found, ports, self._nodes.ports) for what, found in seen.items()}
+                seen = {kind: at_ports(streams, ports, self._nodes.ports) for kind, streams in seen.items()}
             blocked = {n for (_, b), cut in ports.items() for n in numbers(self._nodes.ports_of(b), cut)}
             seen["unidentified"] = unidentified_connections(table, blocked if ports else None)
             closed = yield from self._sockets.closed_connections(names)
@@ -278,10 +278,10 @@ class Monitor:
         start = request.fields.get("from") or {}
 
         def scan() -> Task[dict[str, Any]]:
-            found = {}
+            results = {}
             for node, path in files.items():
-                found[node] = yield from search_log(str(path), text, int(start.get(node) or 0))
-            return {"nodes": found}
+                results[node] = yield from search_log(str(path), text, int(start.get(node) or 0))
+            return {"nodes": results}
 
         self._loop.task(scan(), request.ok, request.failed)
 

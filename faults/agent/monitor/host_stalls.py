@@ -160,6 +160,6 @@ class HostStallDetector:
 
     def _read(self) -> Reading:
         nodes = {name: self._kernel.node(pids) for name, pids in self._sampled.items()}
-        host, own = self._kernel.host(), self._kernel.thread(str(os.getpid()))
+        host, own_thread = self._kernel.host(), self._kernel.thread(str(os.getpid()))
         self._kernel.close_unused()
-        return Reading(monotonic(), host, nodes, own.waited_s)
+        return Reading(monotonic(), host, nodes, own_thread.waited_s)

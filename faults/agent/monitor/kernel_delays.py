@@ -103,8 +103,8 @@ class KernelDelays:
         self._files.close_unused()
 
     def _throttled_s(self, cgroup: str) -> float:
-        found = _THROTTLED.search(self._files.read(cgroup + "/cpu.stat"))
-        return int(found[2]) / (1e6 if found[1] == b"usec" else 1e9) if found else 0.0
+        match = _THROTTLED.search(self._files.read(cgroup + "/cpu.stat"))
+        return int(match[2]) / (1e6 if match[1] == b"usec" else 1e9) if match else 0.0
 
     def _cached_cgroups(self, pid: int) -> list[str]:
         membership = self._files.read(f"/proc/{pid}/cgroup")
@@ -141,5 +141,5 @@ def _steal_s(stat: bytes) -> float:
 
 def _pressure_s(pressure: bytes) -> float:
     """Return the time in which all tasks that were not idle waited for a resource (PSI ``full``)."""
-    found = _FULL.search(pressure)
-    return int(found[1]) / 1e6 if found else 0.0
+    match = _FULL.search(pressure)
+    return int(match[1]) / 1e6 if match else 0.0

@@ -225,8 +225,8 @@ class WatchedNodes:
 
     def select(self, names: Iterable[str] | None) -> list[WatchedNode]:
         """Return the named nodes (None: all) in network order. Raises Refused for an unknown name."""
-        found = list(self) if names is None else [self.get(n) for n in dict.fromkeys(names)]
-        return sorted(found, key=lambda n: n.index)
+        selected = list(self) if names is None else [self.get(n) for n in dict.fromkeys(names)]
+        return sorted(selected, key=lambda n: n.index)
 
     @contextmanager
     def inside(self, node: WatchedNode) -> Iterator[None]:

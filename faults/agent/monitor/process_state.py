@@ -73,21 +73,21 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
     nodes = list(nodes)
     inodes = {n.name: n.identity[1] for n in nodes}
     shared = {i for i, count in collections.Counter(inodes.values()).items() if count > 1} | {home}
-    found = {n.identity[1]: _NO_PROCESSES for n in nodes if not n.group and n.identity[1] not in shared}
-    all_pids = [name for name in os.listdir("/proc") if name.isdecimal()] if found else []
+    summaries = {n.identity[1]: _NO_PROCESSES for n in nodes if not n.group and n.identity[1] not in shared}
+    all_pids = [name for name in os.listdir("/proc") if name.isdecimal()] if summaries else []
     now = time.monotonic()
     for name in all_pids:
         try:
             if (kept := _kept.get(name)) is not None:
-                if now < kept.until and kept.inode in found:
+                if now < kept.until and kept.inode in summaries:
                     with contextlib.suppress(ProcessLookupError):  # the PID was reused
                         stat = os.pread(kept.file, _MOST_STAT, 0)
-                        found[kept.inode], _ = _add_stat(found[kept.inode], stat)
+                        summaries[kept.inode], _ = _add_stat(summaries[kept.inode], stat)
                         continue
                 _close_cached(name)
             inode = os.stat(f"/proc/{name}/ns/net").st_ino
-            if inode in found:
-                found[inode] = _add_process(found[inode], name)
+            if inode in summaries:
+                summaries[inode] = _add_process(summaries[inode], name)
                 if name in _ordinary:
                     _kept[name] = _CachedStat(os.open(f"/proc/{name}/stat", _READ), inode, now + _PLACED_S)
         except OSError:
@@ -97,7 +97,9 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
     if len(_ordinary) > 2 * len(all_pids) + 1000:  # most of them have ended
         _ordinary.clear()
     grouped = {n.name: _in_group(n) if n.group else _of_listed(n) for n in nodes if n.group or n.shared}
-    return {name: found[i] for name, i in inodes.items() if i in found and name not in grouped} | grouped
+    return {
+        name: summaries[i] for name, i in inodes.items() if i in summaries and name not in grouped
+    } | grouped
 
 
 def known_processes(nodes: Iterable[WatchedNode]) -> dict[str, list[int]]:
@@ -105,15 +107,15 @@ def known_processes(nodes: Iterable[WatchedNode]) -> dict[str, list[int]]:
     by_namespace: dict[int, list[int]] = {}
     for pid, kept in _kept.items():
         by_namespace.setdefault(kept.inode, []).append(int(pid))
-    found = {}
+    pids_by_node = {}
     for node in nodes:
         if node.group:
             pids = [pid for pid in pids_in(node.group) if pid != node.sandbox]
         else:
             pids = list(_listed.get(node.name, ()) if node.shared else by_namespace.get(node.identity[1], ()))
         if pids:
-            found[node.name] = sorted(pids)
-    return found
+            pids_by_node[node.name] = sorted(pids)
+    return pids_by_node
 
 
 def _of_listed(node: WatchedNode) -> ProcessSummary:

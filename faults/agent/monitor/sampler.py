@@ -176,30 +176,30 @@ class RoundObserver:
             target.entry = entry
 
     def _begin(self, due: float) -> None:
-        wanted = self._config
-        if wanted is None:
+        desired = self._config
+        if desired is None:
             return
         self._round += 1
         this = self._round
         self._began = now = monotonic()
-        following = due + wanted.every
+        following = due + desired.every
         if following < now:  # skip missed rounds
-            following += ((now - following) // wanted.every + 1) * wanted.every
+            following += ((now - following) // desired.every + 1) * desired.every
         self._timers = [
             self._loop.at(following, lambda: self._begin(following)),
             self._loop.at(now + _CLOSE * (following - now), lambda: self._close(this)),
         ]
-        self._seen = summarize_processes(self._nodes, self._nodes.home) if wanted.processes else {}
+        self._seen = summarize_processes(self._nodes, self._nodes.home) if desired.processes else {}
         self._table = None
         self._left = 1
         self._due = due
         is_scan_due = not self.is_quiet or now - self._scanned_at > QUIET_SCAN_S
-        if wanted.sweep and is_scan_due and len(self._nodes) <= SCANNED_NODES and not self._nodes.far:
+        if desired.sweep and is_scan_due and len(self._nodes) <= SCANNED_NODES and not self._nodes.far:
             self._scanned_at = now
             self._sweep(this)
         is_calm = now - self._last_activity > CALM_S and len(self._nodes) > SCANNED_NODES
         self._skips = is_calm and not self._skips
-        if wanted.sockets:
+        if desired.sockets:
             # Read the socket tables first: reading blocks the loop and would delay response timestamps.
             self._loop.task(
                 self._read_connections(),
@@ -275,14 +275,14 @@ class RoundObserver:
 
     def _close(self, this: int) -> None:
         """Emit the changes of this round. Under backpressure, keep responses for a later sample."""
-        wanted = self._config
-        if this != self._round or wanted is None:
+        desired = self._config
+        if this != self._round or desired is None:
             return
         self._timers[-1].cancel()
         self._left = 0
         now = monotonic()
         for target in self._targets:
-            timeout = target.entry.timeout or wanted.timeout
+            timeout = target.entry.timeout or desired.timeout
             if target.exchange is not None and now - target.exchange.asked >= timeout:
                 target.exchange.expire()
         if self._behind():

@@ -125,8 +125,8 @@ class CrashWatch:
             return
         before = time.thread_time()
         self._scan()
-        took = time.thread_time() - before
-        self._loop.after_about(min(max(_SCAN_S, took / _CPU_SHARE), _SLOWEST_SCAN_S), self._tick)
+        elapsed_s = time.thread_time() - before
+        self._loop.after_about(min(max(_SCAN_S, elapsed_s / _CPU_SHARE), _SLOWEST_SCAN_S), self._tick)
 
     def _scan(self) -> None:
         for node, pid in self._candidates():
@@ -155,11 +155,11 @@ class CrashWatch:
         """Yield the known processes of attached nodes, and the new processes of local nodes."""
         local = {}
         for node in self._nodes.values():
-            place = node.place
-            if isinstance(place, NodeLocation):
-                yield from ((node, p) for p in node.known if not place.is_sidecar(p, node.spec.container))
+            location = node.place
+            if isinstance(location, NodeLocation):
+                yield from ((node, p) for p in node.known if not location.is_sidecar(p, node.spec.container))
             else:
-                local[place.inode] = node
+                local[location.inode] = node
         for pid in self._new_processes.since_last_call() if local else ():
             with contextlib.suppress(OSError, KeyError):
                 yield local[os.stat(f"/proc/{pid}/ns/net").st_ino], pid

@@ -61,8 +61,8 @@ def identify(loop: Loop, pids: Mapping[str, Collection[int]], done: Callable[[An
 
     def work() -> Iterator[bool]:
         known: dict[tuple[int, int], str] = {}
-        for node, own in pids.items():
-            for name, path, child in of_processes(own):
+        for node, node_pids in pids.items():
+            for name, path, child in of_processes(node_pids):
                 with contextlib.suppress(OSError):  # the process has exited
                     sha256 = yield from _sha256(path, known)
                     rows.append({"node": node, "program": name, "sha256": sha256, "child": child})

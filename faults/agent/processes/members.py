@@ -69,7 +69,7 @@ def is_alive(pid: int) -> bool:
 
 def members(inodes: Collection[int], foreign: ExcludedProcesses) -> dict[int, list[Member]]:
     """Return the live processes of each network namespace (by inode), from one scan of /proc."""
-    found: dict[int, list[Member]] = {inode: [] for inode in inodes}
+    by_inode: dict[int, list[Member]] = {inode: [] for inode in inodes}
     for name in os.listdir("/proc"):
         if not name.isdecimal():
             continue
@@ -77,9 +77,9 @@ def members(inodes: Collection[int], foreign: ExcludedProcesses) -> dict[int, li
             inode = os.stat(f"/proc/{name}/ns/net").st_ino  # fails for zombies
         except OSError:
             continue
-        if inode in found and (member := read(int(name), foreign)):
-            found[inode].append(member)
-    return found
+        if inode in by_inode and (member := read(int(name), foreign)):
+            by_inode[inode].append(member)
+    return by_inode
 
 
 def all_processes(foreign: ExcludedProcesses) -> dict[int, Member]:

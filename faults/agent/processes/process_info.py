@@ -40,17 +40,17 @@ def exit_code(pid: int, pidfd: int) -> int | None:
 
 def listens(pid: int, parent: int) -> bool:
     """Check whether a process has a TCP or UDP server socket that it did not inherit from its parent."""
-    own = _sockets(pid)
-    if own and parent != os.getpid():
-        own -= _sockets(parent)
-    for table in ("udp", "udp6", "tcp", "tcp6") if own else ():
+    socket_inodes = _sockets(pid)
+    if socket_inodes and parent != os.getpid():
+        socket_inodes -= _sockets(parent)
+    for table in ("udp", "udp6", "tcp", "tcp6") if socket_inodes else ():
         with contextlib.suppress(OSError), open(f"/proc/{pid}/net/{table}") as file:
             file.readline()
             for fields in map(str.split, file):
                 if table.startswith("tcp") and fields[3] != _TCP_LISTEN:
                     break  # listening sockets come first
                 bound = fields[3] == _UDP_UNCONNECTED and int(fields[1][-4:], 16) < _FIRST_EPHEMERAL_PORT
-                if fields[9] in own and (bound or fields[3] == _TCP_LISTEN):
+                if fields[9] in socket_inodes and (bound or fields[3] == _TCP_LISTEN):
                     return True
     return False
 

@@ -93,12 +93,14 @@ class Nodes:
     def members(self, nodes: Iterable[Node]) -> dict[str, list[Member]]:
         """Return the live processes of each node, sharing the scan of /proc between nodes."""
         chosen = list(nodes)
-        apart = {n.name: place for n in chosen if (place := _shared_location(n))}
+        apart = {n.name: location for n in chosen if (location := _shared_location(n))}
         inodes = [n.place.inode for n in chosen if n.name not in apart]
-        found = members(inodes, self._foreign) if inodes else {}
+        members_by_node = members(inodes, self._foreign) if inodes else {}
         known = cache(partial(all_processes, self._foreign))
-        listed = {name: place.members(self._foreign, known) for name, place in apart.items()}
-        return {n.name: listed[n.name] if n.name in listed else found[n.place.inode] for n in chosen}
+        listed = {name: location.members(self._foreign, known) for name, location in apart.items()}
+        return {
+            n.name: listed[n.name] if n.name in listed else members_by_node[n.place.inode] for n in chosen
+        }
 
     def listed_pids(self, node: Node) -> list[int] | None:
         """Return a node's PIDs, or None if its network namespace suffices to identify them."""
@@ -132,7 +134,7 @@ class Nodes:
             )
         elif node.spec.back:
             seen, crashed = (
-                partial(then, why, callback, node) for then in (self._ready, self._exited_unseen)
+                partial(on_result, why, callback, node) for on_result in (self._ready, self._exited_unseen)
             )
             self._emit("awaited", node=name, why=why)  # first, because the command may fail at once
             delegate = start_delegate(self._emit, node)  # its hooks may rightly take minutes
@@ -304,8 +306,8 @@ class Nodes:
             if node.spec.replaceable and (new.version or node.spec.version) == node.version:
                 continue  # the node was upgraded before it moved to this host
             if new.version != old.version and old.status != DOWN and node.begun and not node.unwanted:
-                gone = partial(self._gone_for, "upgrade", node, False)
-                self._begin(node, TerminateTask(since, gone, signal.SIGTERM, now() + _ESCALATE_S))
+                on_stopped = partial(self._gone_for, "upgrade", node, False)
+                self._begin(node, TerminateTask(since, on_stopped, signal.SIGTERM, now() + _ESCALATE_S))
         return changed
 
     def suspend(self, node: Node) -> None:
@@ -397,8 +399,8 @@ class Nodes:
 
         Attached nodes outlive the agent, so it must leave them in their desired state.
         """
-        found = [n for n in self.all.values() if n.place.found]
-        busy = any(n.task or n.starting or (n.awaited and n.startable) for n in found)
+        located = [n for n in self.all.values() if n.place.found]
+        busy = any(n.task or n.starting or (n.awaited and n.startable) for n in located)
         if busy and patience_s > 0:
             self._loop.after(_LAST_LOOK_S, partial(self.when_quiet, then, patience_s - _LAST_LOOK_S))
         else:
@@ -428,9 +430,9 @@ class Nodes:
         for name in names:
             node = self.all[name]
             if node.begun and not isinstance(node.task, TerminateTask):
-                gone = partial(self._gone_for, "restart", node, wipes)
+                on_stopped = partial(self._gone_for, "restart", node, wipes)
                 latest = None if node.forked else _ticks()
-                self._begin(node, TerminateTask(since, gone, number, now() + _ESCALATE_S, latest))
+                self._begin(node, TerminateTask(since, on_stopped, number, now() + _ESCALATE_S, latest))
             elif node.begun and wipes:
                 why = "not wiped, because an earlier step was still stopping the node"
                 self._emit("wiped", node=name, gone=None, why=why)
@@ -442,8 +444,8 @@ class Nodes:
             if node.place.found and self.members([node])[node.name]:
                 # The supervisor restarted the node before the wipe finished. Kill that process too: it may
                 # have read the old data or lost files while running.
-                again = partial(self._gone_for, why, node, wipes)
-                self._begin(node, TerminateTask(task.since, again, signal.SIGKILL, now()))
+                retry = partial(self._gone_for, why, node, wipes)
+                self._begin(node, TerminateTask(task.since, retry, signal.SIGKILL, now()))
                 return
         self._bring_up(node, why)
 
@@ -458,8 +460,8 @@ class Nodes:
         for name in sorted(left):
             node = self.all[name]
             node.begun = False
-            gone = partial(_gone_for_good, name, left, done)
-            self._begin(node, TerminateTask(now(), gone, number, now() + within))
+            on_stopped = partial(_gone_for_good, name, left, done)
+            self._begin(node, TerminateTask(now(), on_stopped, number, now() + within))
 
     # --- polling until tasks complete
 
@@ -505,13 +507,13 @@ class Nodes:
     def _step(self) -> None:
         self._check_timer = None
         busy = [n for n in self.all.values() if n.task]
-        found = self.members(busy)
+        members_by_node = self.members(busy)
         instant = now()
         for node in busy:
             task = node.task
             if task is None:
                 continue
-            is_done = task.step(found[node.name], instant)
+            is_done = task.step(members_by_node[node.name], instant)
             if isinstance(task, TerminateTask) and isinstance(node.place, NodeLocation):
                 self._report_containers(node.name, node.place, task)
             if not is_done:
@@ -531,16 +533,18 @@ class Nodes:
             self._check_timer = self._loop.after(self._pause, self._step)
             self._pause = min(self._pause * 1.5, _LAST_LOOK_S)
 
-    def _report_containers(self, name: str, place: NodeLocation, task: Task) -> None:
+    def _report_containers(self, name: str, location: NodeLocation, task: Task) -> None:
         """Report the containers of a pod that a fault is stopping, so that their exits are no failures."""
-        for one in sorted(place.containers.take_unreported(task.pids)):
-            self._emit("signalled", node=name, pod=place.what.value, container=one.name, id=one.id)
+        for one in sorted(location.containers.take_unreported(task.pids)):
+            self._emit("signalled", node=name, pod=location.what.value, container=one.name, id=one.id)
 
 
 def _shared_location(node: Node) -> NodeLocation | None:
     """Return the node's location if other processes may share its network namespace."""
-    place = node.place
-    return place if isinstance(place, NodeLocation) and (place.shared or place.contained) else None
+    location = node.place
+    return (
+        location if isinstance(location, NodeLocation) and (location.shared or location.contained) else None
+    )
 
 
 def _ticks() -> int:

@@ -102,11 +102,11 @@ def _exec_child(
     intercept: Callable[[], None] | None,
     result_fd: int,
 ) -> NoReturn:
-    what = "start"
+    stage = "start"
     try:
         os.setsid()
         if host is not None:
-            what = "enter the host's namespaces for"
+            stage = "enter the host's namespaces for"
             _enter(host)
         if namespace is not None:
             setns(namespace)
@@ -114,30 +114,30 @@ def _exec_child(
         resource.setrlimit(resource.RLIMIT_NOFILE, OriginalLimits.files)
         if OriginalLimits.nice is not None:
             os.setpriority(os.PRIO_PROCESS, 0, OriginalLimits.nice)
-        what = "open the files of"
+        stage = "open the files of"
         _open(stdio)
         if cwd:
-            what = f"enter {cwd} for"
+            stage = f"enter {cwd} for"
             os.chdir(cwd)
         if keep is not None:
             os.set_inheritable(keep, True)
         if first is not None:
-            what = "repeat the set-up of"
+            stage = "repeat the set-up of"
             first()
         if intercept is not None:
-            what = "intercept the system calls of"
+            stage = "intercept the system calls of"
             intercept()
         if identity is not None:
-            what = "set the user and cgroups of"
+            stage = "set the user and cgroups of"
             _assume_identity(identity)
         if waits is not None and not os.read(waits, 1):
             os._exit(0)
-        what = "run"
+        stage = "run"
         os.execvpe(argv[0], list(argv), dict(env))
     except BaseException as problem:
         reason = getattr(problem, "strerror", None) or str(problem)
         with contextlib.suppress(Exception):
-            os.write(result_fd, f"cannot {what} {argv[0]}: {reason}".encode(errors="replace")[:4000])
+            os.write(result_fd, f"cannot {stage} {argv[0]}: {reason}".encode(errors="replace")[:4000])
     finally:
         os._exit(127)  # never return: the child would continue as a second agent
 

@@ -70,8 +70,12 @@ class StartAudit:
 
     def attached(self, node: Node) -> None:
         """Read the initial value of a node's restart counter, if it has one."""
-        place = node.place
-        if isinstance(place, NodeLocation) and node.spec.state and (place.named or place.what.way == "unit"):
+        location = node.place
+        if (
+            isinstance(location, NodeLocation)
+            and node.spec.state
+            and (location.named or location.what.way == "unit")
+        ):
             read_state(self._loop, node, partial(_rebase, node, node.pid))
 
     def stopping(self, node: Node) -> None:
@@ -183,14 +187,14 @@ class StartAudit:
 
 def _lineage(pid: int | None) -> list[int]:
     """Return a process and its ancestors; nothing if it has ended."""
-    found: list[int] = []
+    ancestors: list[int] = []
     with contextlib.suppress(OSError, IndexError):
-        while pid and pid not in found:
+        while pid and pid not in ancestors:
             with open(f"/proc/{pid}/stat", "rb") as file:
                 parent = int(file.read().rpartition(b")")[2].split()[1])
-            found.append(pid)
+            ancestors.append(pid)
             pid = parent
-    return found
+    return ancestors
 
 
 def _may_be_node(child: _Child) -> bool:

@@ -175,15 +175,15 @@ class Starter:
 
     # --- the gate
 
-    def _pass(self, node: Node, pid: int, gate: int | None, then: Callable[[], None]) -> None:
+    def _pass(self, node: Node, pid: int, gate: int | None, callback: Callable[[], None]) -> None:
         if gate is None:
-            then()
+            callback()
         elif not node.unwanted and not self._is_inside(node, pid):
-            self._loop.after(_START_SPACING_S, partial(self._pass, node, pid, gate, then))
+            self._loop.after(_START_SPACING_S, partial(self._pass, node, pid, gate, callback))
         elif not node.unwanted and self._holder.holds(node.name):
-            self._holder.adopt(node.name, pid, partial(self._open, node, pid, gate, then))
+            self._holder.adopt(node.name, pid, partial(self._open, node, pid, gate, callback))
         else:
-            self._open(node, pid, gate, then)
+            self._open(node, pid, gate, callback)
 
     def _is_inside(self, node: Node, pid: int) -> bool:
         """Return whether the process has exited or entered its namespace, which makes it a member."""
@@ -192,7 +192,7 @@ class Starter:
         except OSError:
             return True
 
-    def _open(self, node: Node, pid: int, gate: int, then: Callable[[], None]) -> None:
+    def _open(self, node: Node, pid: int, gate: int, callback: Callable[[], None]) -> None:
         """Release a forked process that waits before exec, after sending SIGSTOP if the node is paused.
 
         If the start was cancelled, only close the pipe, which makes the process exit.
@@ -203,7 +203,7 @@ class Starter:
             with contextlib.suppress(BrokenPipeError):
                 os.write(gate, b"g")
         os.close(gate)
-        then()
+        callback()
 
     def _stop(self, node: Node, pidfd: int) -> None:
         assert node.pid is not None

@@ -99,11 +99,11 @@ def _regular_files(data: str) -> Iterator[tuple[str, os.stat_result]]:
 
 
 def _digests(data: str) -> dict[str, bytes]:
-    found = {}
+    digests = {}
     for path, _ in _regular_files(data):
         digest = hashlib.sha256()
         with open(path, "rb") as file:
             while block := file.read(_BLOCK):
                 digest.update(block)
-        found[os.path.relpath(path, data)] = digest.digest()
-    return found
+        digests[os.path.relpath(path, data)] = digest.digest()
+    return digests

@@ -97,20 +97,20 @@ class DiskOperations:
     def _execute(self, node: Node, operation: Operation) -> dict[str, Any]:
         if not node.started_at:
             return {"verified": None, "why": "the node has never been started"}
-        what, data = operation["do"], str(node.spec.data)
+        action, data = operation["do"], str(node.spec.data)
         if os.path.islink(data):
             return {"verified": False, "why": "the data folder is a link to data that the run did not create"}
-        if what == POWER_LOSS:
+        if action == POWER_LOSS:
             return cut_power(self._volumes[node.name])
         from faults.agent.storage import damage  # imported lazily to speed up the agent's start
 
-        if what == "backup":
+        if action == "backup":
             return damage.back_up(data)
-        if what == "restore":
+        if action == "restore":
             outcome = damage.restore(data)
             self._volumes.sync(node.name)
             return outcome
-        return damage.damage_file(data, what, operation["files"], operation["count"], operation["seed"])
+        return damage.damage_file(data, action, operation["files"], operation["count"], operation["seed"])
 
     def _finish(self, name: str) -> None:
         job = self._jobs.pop(name)
@@ -124,8 +124,8 @@ class DiskOperations:
         if outcome["verified"] and job.doubt:
             outcome["verified"], outcome["why"] = job.doubt
         self._emit("storage", node=name, what=job.what, **outcome)
-        for then in job.waiting:
-            self.when_idle(name, then)
+        for callback in job.waiting:
+            self.when_idle(name, callback)
 
 
 def _in_child(work: Callable[[], dict[str, Any]]) -> tuple[int, int]:

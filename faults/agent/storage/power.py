@@ -57,8 +57,12 @@ def cut_power(volume: Volume) -> dict[str, Any]:
 def require_own_device(file: os.stat_result, device: int | None) -> None:
     """Raise OSError unless a file is on the loop device that the agent holds open as ``device``."""
     if device is not None:
-        own = os.fstat(device)
-        if stat.S_ISBLK(own.st_mode) and os.major(own.st_rdev) == _LOOP_MAJOR and file.st_dev == own.st_rdev:
+        status = os.fstat(device)
+        if (
+            stat.S_ISBLK(status.st_mode)
+            and os.major(status.st_rdev) == _LOOP_MAJOR
+            and file.st_dev == status.st_rdev
+        ):
             return
     raise OSError(errno.EXDEV, "the data folder is not on a loop device that this run created")
 

@@ -79,9 +79,9 @@ class BlockSource:
             self._request(self._hash, height, self._hash_judge, by_hash)
 
     def _request(
-        self, entry: Entry, about: int | str, classifier: ResponseClassifier, done: Callable[[Reply], None]
+        self, entry: Entry, subject: int | str, classifier: ResponseClassifier, done: Callable[[Reply], None]
     ) -> None:
-        query, sent_at = entry.of(about), monotonic()
+        query, sent_at = entry.of(subject), monotonic()
         if isinstance(query, HttpQuery):
             query = replace(query, most=_MOST_BYTES)
 

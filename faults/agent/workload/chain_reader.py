@@ -114,13 +114,13 @@ class ChainReader:
     def step(self, reply: Reply | None = None) -> None:
         """Resume reading blocks from the node."""
         try:
-            wanted = self._steps.send(reply)
+            request = self._steps.send(reply)
         except StopIteration:
             return
-        if isinstance(wanted, _Pause):
-            self._timer = self._loop.at(monotonic() + wanted.seconds, self.step)
+        if isinstance(request, _Pause):
+            self._timer = self._loop.at(monotonic() + request.seconds, self.step)
         else:
-            self._source.fetch(wanted, self.step)
+            self._source.fetch(request, self.step)
 
     def audit(self, wanted: Mapping[int, Sequence[range]], within: float) -> None:
         """Start the final re-read of the chain, waiting up to ``within`` seconds for the written keys."""
@@ -160,14 +160,14 @@ class ChainReader:
 
     def _run(self) -> Steps[None]:
         while self._result is None:
-            wanted, expired = self._wanted, monotonic() >= self._deadline
+            request, expired = self._wanted, monotonic() >= self._deadline
             try:
                 yield from self._control()
                 yield from self._follow(thorough=expired)
-                if wanted is not None:
-                    is_ready = not self._audits and self._finds.has(wanted)
+                if request is not None:
+                    is_ready = not self._audits and self._finds.has(request)
                     if is_ready or expired or monotonic() >= self._retry_at:
-                        yield from self._try_audit(wanted, last=expired)
+                        yield from self._try_audit(request, last=expired)
             except _Unreadable as error:
                 if expired:
                     self._result = str(error)
@@ -204,14 +204,14 @@ class ChainReader:
             problem = f"the node returned no block at or above height {self._first}, where read-back starts"
             raise _Unreadable(problem + (self._failure and f": {self._failure}"))
 
-    def _try_audit(self, wanted: Mapping[int, Sequence[range]], *, last: bool) -> Steps[None]:
+    def _try_audit(self, request: Mapping[int, Sequence[range]], *, last: bool) -> Steps[None]:
         """Read the chain again; keep the result if it has every key or the deadline has passed."""
         began, self._audits = monotonic(), self._audits + 1
         self._retry_at = began + _POLL_S
         audit = yield from self._read_again()
         if audit.finds.has_duplicates:  # a reorg during the pass may have moved a key ahead of it
             audit = yield from self._read_again()
-        complete = audit.finds.has(wanted)
+        complete = audit.finds.has(request)
         if not complete:
             self._retry_at = monotonic() + _POLL_S + 4 * (monotonic() - began)
             if audit.lowest is not None and audit.lowest > min(*self._sightings, self._first + _PRUNED):

@@ -39,9 +39,9 @@ class CommandTransport:
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
         """Queue the command for this request."""
-        was, word = self._command, self._argv.of(*asked)
-        words = tuple(substitute(text, key, asked[1], word) for text in was.words)
-        self._waiting.append((asked, NodeCommand(was.node, words, was.env, was.cwd), until))
+        previous, word = self._command, self._argv.of(*asked)
+        words = tuple(substitute(text, key, asked[1], word) for text in previous.words)
+        self._waiting.append((asked, NodeCommand(previous.node, words, previous.env, previous.cwd), until))
         self._start()
 
     def _start(self) -> None:

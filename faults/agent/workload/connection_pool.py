@@ -211,18 +211,18 @@ class Pool:
             or self._pause
         ):
             return
-        place = self._endpoint
+        endpoint = self._endpoint
         try:
-            node = self._nodes.get(place.node)
-            family = socket.AF_INET6 if ":" in place.host else socket.AF_INET
+            node = self._nodes.get(endpoint.node)
+            family = socket.AF_INET6 if ":" in endpoint.host else socket.AF_INET
             sock = self._nodes.open(node, family, socket.SOCK_STREAM)
         except (Refused, OSError) as error:
             self._give_up("unreachable" if isinstance(error, Refused) else str(error.strerror))
             return
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        secured = place.tls.wrap(sock, place.host) if place.tls else None
+        secured = endpoint.tls.wrap(sock, endpoint.host) if endpoint.tls else None
         sock = secured or sock
-        code = sock.connect_ex((place.host, place.port))
+        code = sock.connect_ex((endpoint.host, endpoint.port))
         if code not in (0, errno.EINPROGRESS):
             sock.close()
             self._give_up(REASONS.get(code, "unreachable"))

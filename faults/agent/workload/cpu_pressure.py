@@ -19,10 +19,10 @@ class CpuPressure:
     def _read(self) -> float | None:
         try:
             with open(self._path) as file:
-                found = _TOTAL.match(file.readline())
+                match = _TOTAL.match(file.readline())
         except OSError:  # PSI is not compiled in or is disabled
             return None
-        return int(found[1]) / 1e6 if found else None
+        return int(match[1]) / 1e6 if match else None
 
     def fraction(self) -> float | None:
         """Return the pressure since the last call, from 0 to 1, or None if it is unavailable."""

@@ -28,11 +28,11 @@ class FoundKeys:
         """Record a key as found; ``twice`` means that the node itself reported a duplicate."""
         stream, number = key
         page = self._pages.setdefault((stream, number // _PAGE), bytearray(_PAGE))
-        place = number % _PAGE
-        if page[place] or twice:
+        offset = number % _PAGE
+        if page[offset] or twice:
             self.note("twice", key)
-        if not page[place]:
-            page[place] = 1
+        if not page[offset]:
+            page[offset] = 1
             self._new.setdefault(stream, array("I")).append(number)
 
     def note(self, result: str, key: Key) -> None:

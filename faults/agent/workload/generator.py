@@ -139,9 +139,9 @@ class Workload:
 
     def relayed(self, keys: Mapping[str, Sequence[int]]) -> None:
         """Look up the keys (writer → stream and number) that were acknowledged on other hosts."""
-        own = {stream.node for stream in self._streams if stream.sent < stream.end}
+        sending_nodes = {stream.node for stream in self._streams if stream.sent < stream.end}
         for writer, (stream, number) in keys.items():
-            if writer not in own:
+            if writer not in sending_nodes:
                 self._look_up((int(stream), int(number)), writer, MAX_FANOUT)
 
     def _clients(self) -> list[Stream | KeyReadBack | Reader | Control]:
@@ -149,16 +149,16 @@ class Workload:
 
     def _every(self, seconds: float, call: Callable[[], None]) -> None:
         """Call ``call`` at this interval until the workload is closed."""
-        place = len(self._timers)
+        position = len(self._timers)
         due = monotonic() + seconds
 
-        def again() -> None:
+        def repeat() -> None:
             nonlocal due
             due = max(due + seconds, monotonic())
-            self._timers[place] = self._loop.at(due, again)
+            self._timers[position] = self._loop.at(due, repeat)
             call()
 
-        self._timers.append(self._loop.at(due, again))
+        self._timers.append(self._loop.at(due, repeat))
 
     def _poll(self) -> None:
         now = monotonic()
@@ -197,11 +197,11 @@ class Workload:
             if read := reader.report():
                 self._emit({"event": "read", "at": at, "load": self.name, **read})
         for found_keys in self._finds:
-            if found := found_keys.report():
-                self._emit({"event": "found", "at": at, "load": self.name, **found})
+            if report := found_keys.report():
+                self._emit({"event": "found", "at": at, "load": self.name, **report})
         for walk in self._walks:
-            for found in walk.report(at):
-                self._emit({"event": "found", "at": at, "load": self.name, **found})
+            for report in walk.report(at):
+                self._emit({"event": "found", "at": at, "load": self.name, **report})
 
     def hand_over(self, of: Mapping[str, Any]) -> None:
         """Hand these nodes (node → first request number) over to another host's load generator.
@@ -264,11 +264,11 @@ class Workload:
             node = str(described["node"])
             finds = FoundKeys(node)
 
-            def found(result: bool | str, node: str = node) -> None:
+            def on_result(result: bool | str, node: str = node) -> None:
                 results[node] = result
 
             search = KeyReadBack(
-                self._loop, self._prefix, of, finds, until=until, timeout=self._timeout, done=found
+                self._loop, self._prefix, of, finds, until=until, timeout=self._timeout, done=on_result
             )
             search.way = self._find.open_transport(described, search.settled)
             searches.append(search)

@@ -52,8 +52,10 @@ class WorkloadServer:
             raise Refused(f"the workload {name!r} already exists")
         streams = len(request.fields.get("streams") or ()) + len(request.fields.get("reads") or ()) + 1
         files = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 2
-        most = max(4, min(_MOST_CONNECTIONS, files // streams))
-        self._loads[name] = Workload(self._loop, self._nodes, self._turns, self._link.send, request, most)
+        max_connections = max(4, min(_MOST_CONNECTIONS, files // streams))
+        self._loads[name] = Workload(
+            self._loop, self._nodes, self._turns, self._link.send, request, max_connections
+        )
         request.ok({})
 
     def _moved(self, names: frozenset[str]) -> None:

@@ -67,8 +67,8 @@ class KeyFinder:
             start = f"{prefix}s".encode().hex().encode()
             self._hex = re.compile(rb"(?i:%b)((?:3[0-9]){4})6[eE]((?:3[0-9]){9})" % start)
         elif coded == "base64":
-            least = (len(prefix) + 15) * 4 // 3
-            self._packed = re.compile(rb'"([A-Za-z0-9+/_-]{%d,}=*)"' % least)
+            min_length = (len(prefix) + 15) * 4 // 3
+            self._packed = re.compile(rb'"([A-Za-z0-9+/_-]{%d,}=*)"' % min_length)
 
     def transactions(self, block: bytes) -> Iterator[tuple[Key, bool]]:
         """Yield each transaction's key, and whether its payload is intact.

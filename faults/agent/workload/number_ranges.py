@@ -39,10 +39,10 @@ def by_stream(keys: Iterable[tuple[int, int]]) -> dict[str, str]:
 
 def read(text: str) -> list[range]:
     """Parse a list of ranges, preserving their order. Raises Refused."""
-    found = []
+    ranges = []
     for part in text.split(",") if text else ():
         match = _RANGE.fullmatch(part)
         if match is None or int(match[2] or match[1]) < int(match[1]):
             raise Refused(f"{part!r:.50} is not a range of numbers")
-        found.append(range(int(match[1]), int(match[2] or match[1]) + 1))
-    return found
+        ranges.append(range(int(match[1]), int(match[2] or match[1]) + 1))
+    return ranges

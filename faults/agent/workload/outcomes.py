@@ -87,7 +87,7 @@ class Value:
 
     def compare(self, body: bytes, fill: Fill) -> Outcome:
         """Compare the value at the JSON path, or the whole body if there is no path."""
-        wanted, found = fill(self.text), body.decode(errors="replace").strip()
+        expected, actual = fill(self.text), body.decode(errors="replace").strip()
         if self._json_path:
             try:
                 value = value_at(json.loads(body), self._json_path)
@@ -95,10 +95,10 @@ class Value:
                 return UNKNOWN, "the response is not JSON"
             if value is None:
                 return REFUSED, f"{_dotted(self._json_path)} is null"
-            found = value if isinstance(value, str) else json.dumps(value)
-        if found in (wanted, f'"{wanted}"'):
+            actual = value if isinstance(value, str) else json.dumps(value)
+        if actual in (expected, f'"{expected}"'):
             return DONE
-        return WRONG, f"the value is '{excerpt(found, _LONGEST)}', not '{wanted}'"
+        return WRONG, f"the value is '{excerpt(actual, _LONGEST)}', not '{expected}'"
 
 
 def value_of(described: Mapping[str, Any]) -> Value | None:
@@ -113,27 +113,27 @@ class ResponseCondition:
     """
 
     def __init__(self, described: Mapping[str, Any]) -> None:
-        place, op = described.get("place"), described.get("op")
-        if not isinstance(place, list) or any(not isinstance(step, (str, int)) for step in place):
-            raise Refused(f"'ok' needs a 'place', a list of keys and indexes, not {place!r:.50}")
+        json_path, op = described.get("place"), described.get("op")
+        if not isinstance(json_path, list) or any(not isinstance(step, (str, int)) for step in json_path):
+            raise Refused(f"'ok' needs a 'place', a list of keys and indexes, not {json_path!r:.50}")
         if op not in _OPS:
             raise Refused(f"'ok' needs an 'op', one of {' '.join(_OPS)}, not {op!r:.50}")
-        self._json_path, self._op, self._value = tuple(place), str(op), _number(described.get("value"))
-        self.is_about_errors = place[:1] in (["error"], ["errors"])
+        self._json_path, self._op, self._value = tuple(json_path), str(op), _number(described.get("value"))
+        self.is_about_errors = json_path[:1] in (["error"], ["errors"])
 
     def mismatch(self, answer: Any, fill: Fill) -> str:
         """Describe the actual value if the condition fails; otherwise return ""."""
-        found = value_at(answer, self._json_path)
-        value, wanted = _number(found), self._value
-        if isinstance(wanted, str) and "$" in wanted:
-            wanted = _number(fill(wanted))
+        actual = value_at(answer, self._json_path)
+        value, expected = _number(actual), self._value
+        if isinstance(expected, str) and "$" in expected:
+            expected = _number(fill(expected))
         if self._op in ("==", "!="):
-            holds = _OPS[self._op](value, wanted)
+            holds = _OPS[self._op](value, expected)
         else:
-            kinds = {float if isinstance(v, (int, float)) else type(v) for v in (value, wanted)}
-            holds = kinds in ({float}, {str}) and _OPS[self._op](value, wanted)
+            kinds = {float if isinstance(v, (int, float)) else type(v) for v in (value, expected)}
+            holds = kinds in ({float}, {str}) and _OPS[self._op](value, expected)
         where = _dotted(self._json_path) or "the response"
-        return "" if holds else f"{where} is {excerpt(json.dumps(found), _LONGEST)}"
+        return "" if holds else f"{where} is {excerpt(json.dumps(actual), _LONGEST)}"
 
 
 class ResponseClassifier:
@@ -166,9 +166,9 @@ class ResponseClassifier:
             return REFUSED if is_definite else UNKNOWN, ErrorResponse(
                 why
             ) if status in _SERVER_ERRORS else why
-        for place in self._errors:
-            if error := _number(value_at(answer, place)):
-                why = f"{_dotted(place)} is {excerpt(json.dumps(error), _LONGEST)}"
+        for json_path in self._errors:
+            if error := _number(value_at(answer, json_path)):
+                why = f"{_dotted(json_path)} is {excerpt(json.dumps(error), _LONGEST)}"
                 return (UNKNOWN, f"error: {why}") if self._finding else (REFUSED, why)
         if self._success_condition is not None and (why := self._success_condition.mismatch(answer, fill)):
             return REFUSED, why
@@ -204,13 +204,13 @@ class ResponseClassifier:
         return (REFUSED, why) if is_definite else (UNKNOWN, error_reason(why))
 
 
-def _dotted(place: Sequence[str | int]) -> str:
-    return ".".join(map(str, place))
+def _dotted(json_path: Sequence[str | int]) -> str:
+    return ".".join(map(str, json_path))
 
 
-def value_at(answer: Any, place: Sequence[str | int]) -> Any:
+def value_at(answer: Any, json_path: Sequence[str | int]) -> Any:
     """Return the value at a JSON path, or None."""
-    for step in place:
+    for step in json_path:
         if isinstance(answer, Mapping):
             answer = answer.get(str(step))
         elif isinstance(answer, list) and str(step).lstrip("-").isdecimal():

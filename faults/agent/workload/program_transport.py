@@ -117,8 +117,8 @@ class ProgramTransport:
             line = b"send %b %d %b\n" % (key, asked[1], self._argv.of(*asked))
         self._submit(asked, key, line, until)
 
-    def _submit(self, asked: Key, key: bytes, line: bytes, until: float) -> None:
-        self._waiting.append((asked, key, line, until))
+    def _submit(self, request_key: Key, key: bytes, line: bytes, until: float) -> None:
+        self._waiting.append((request_key, key, line, until))
         if self._child is not None and len(self._waiting) == 1 and self._child.returncode is None:
             self._write_requests(0)
 
@@ -180,10 +180,10 @@ class ProgramTransport:
             return
         self._done(request_key, now, self._outcome(request_key, response))
 
-    def _outcome(self, asked: Key, reply: bytes) -> Outcome:
+    def _outcome(self, key: Key, reply: bytes) -> Outcome:
         word, _, why = reply.strip().partition(b" ")
         if word == self._yes:
-            return self._compare(asked, why) if self._compare else DONE
+            return self._compare(key, why) if self._compare else DONE
         kind = self._no.get(word)
         text = (why if kind else b"it said: " + reply).decode(errors="replace").strip()
         text = excerpt(text, _LONGEST) or word.decode(errors="replace")

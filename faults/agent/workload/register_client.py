@@ -70,11 +70,11 @@ class RegisterClient:
         self._pending[asked] = call, self._index, monotonic()
         self._transport.call(asked, key, call, until)
 
-    def _next_call(self, asked: Key) -> Call:
-        if sum(asked) % 2 == 0:  # adjacent streams read and write at the same time
+    def _next_call(self, request_key: Key) -> Call:
+        if sum(request_key) % 2 == 0:  # adjacent streams read and write at the same time
             self._index = self._random.randrange(self._keys)
             return Call(READ, register_key(self._prefix, self._index))
-        key, value = register_key(self._prefix, self._index), written_value(*asked)
+        key, value = register_key(self._prefix, self._index), written_value(*request_key)
         if self._has_cas and self._random.random() < 0.5:
             if self._needs_control:
                 return Call(CAS, key, value, NEVER_WRITTEN, NO_REVISION)
@@ -82,8 +82,8 @@ class RegisterClient:
                 return Call(CAS, key, value, *self._last_read[self._index])
         return Call(WRITE, key, value)
 
-    def _responded(self, asked: Key, at: float, response: Response) -> None:
-        call, index, start = self._pending.pop(asked)
+    def _responded(self, key: Key, at: float, response: Response) -> None:
+        call, index, start = self._pending.pop(key)
         outcome, value = _OUTCOMES.get(response.outcome[0], UNKNOWN), None
         if call.kind == READ and response.value is not None:
             value = excerpt(response.value, _LONGEST)
@@ -92,8 +92,8 @@ class RegisterClient:
         elif call.expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
             self._needs_control = False
         times = int(start * 1e6), ceil(at * 1e6)
-        self._finished.append([asked[1], call.kind, index, *times, outcome, value or call.expected or None])
-        self._done(asked, at, outcomes.DONE if outcome in (OK, CONFLICT) else response.outcome)
+        self._finished.append([key[1], call.kind, index, *times, outcome, value or call.expected or None])
+        self._done(key, at, outcomes.DONE if outcome in (OK, CONFLICT) else response.outcome)
 
     def report(self) -> list[list[Any]]:
         """Return the operations that have finished since the last report, for a ``load`` event."""

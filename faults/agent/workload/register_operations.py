@@ -30,5 +30,5 @@ def written_value(stream: int, number: int) -> str:
 
 def origin(value: str) -> tuple[int, int] | None:
     """Return the stream and the number of the request that writes a value; None for any other text."""
-    found = _VALUE.fullmatch(value)
-    return (int(found[1]), int(found[2])) if found else None
+    match = _VALUE.fullmatch(value)
+    return (int(match[1]), int(match[2])) if match else None

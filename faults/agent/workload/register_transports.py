@@ -45,11 +45,11 @@ class Call(NamedTuple):
         """Substitute the arguments for their variables."""
         return _VARIABLE.sub(self._variable, text)
 
-    def _variable(self, found: re.Match[str]) -> str:
-        text: str = getattr(self, found[1] or "revision")
-        if found[2] == "_base64":
+    def _variable(self, match: re.Match[str]) -> str:
+        text: str = getattr(self, match[1] or "revision")
+        if match[2] == "_base64":
             return binascii.b2a_base64(text.encode(), newline=False).decode()
-        return text.encode().hex() if found[2] else text
+        return text.encode().hex() if match[2] else text
 
 
 class Response(NamedTuple):
@@ -82,14 +82,16 @@ class HttpRegisters:
             if request:
                 template = Template(str(described["node"]), request, 0, factory.words)
                 answered = partial(self._on_response, ResponseClassifier(request, finding=kind == READ))
-                most = max(2, factory.most // 3)
-                pool = Pool(factory.loop, factory.nodes, template.question, most, answered, self._failed)
+                max_connections = max(2, factory.most // 3)
+                pool = Pool(
+                    factory.loop, factory.nodes, template.question, max_connections, answered, self._failed
+                )
                 self._routes[kind] = template, pool
 
-    def call(self, asked: Key, key: bytes, call: Call, until: float) -> None:
+    def call(self, request_key: Key, key: bytes, call: Call, until: float) -> None:
         """Send an operation; it times out at ``until``."""
         template, pool = self._routes[call.kind]
-        pool.ask((asked, call), template.filled(call.fill), until)
+        pool.ask((request_key, call), template.filled(call.fill), until)
 
     def _failed(self, token: tuple[Key, Call], begun: bool, why: str) -> None:
         self._responded(token[0], monotonic(), Response((UNKNOWN if begun else UNSENT, why)))
@@ -97,7 +99,7 @@ class HttpRegisters:
     def _on_response(
         self, classifier: ResponseClassifier, token: tuple[Key, Call], at: float, status: int, body: bytes
     ) -> None:
-        asked, call = token
+        key, call = token
         response = Response(classifier.judge(status, body, call.fill))
         is_refused = response.outcome[0] == REFUSED
         if call.kind == READ and response.outcome is DONE:
@@ -106,7 +108,7 @@ class HttpRegisters:
             response = Response(DONE)
         elif call.kind == CAS and is_refused and (status // 100 == 2 or status in _CONFLICT_STATUSES):
             response = Response((CONFLICT, ""))
-        self._responded(asked, at, response)
+        self._responded(key, at, response)
 
     def look(self, now: float) -> None:
         """Expire overdue operations."""
@@ -162,25 +164,25 @@ class ProgramRegisters(ProgramTransport):
     def __init__(self, factory: TransportFactory, described: Mapping[str, Any], responded: Responded) -> None:
         self._kinds: dict[Key, str] = {}
 
-        def done(asked: Key, at: float, outcome: Outcome) -> None:
-            del self._kinds[asked]
+        def done(key: Key, at: float, outcome: Outcome) -> None:
+            del self._kinds[key]
             is_served = outcome[0] == ACKED
-            responded(asked, at, Response(DONE, outcome[1] or None) if is_served else Response(outcome))
+            responded(key, at, Response(DONE, outcome[1] or None) if is_served else Response(outcome))
 
         super().__init__(factory.loop, factory.nodes, factory.words, described, done, None)
 
-    def call(self, asked: Key, key: bytes, call: Call, until: float) -> None:
+    def call(self, request_key: Key, key: bytes, call: Call, until: float) -> None:
         """Send an operation whose ID is ``key``; it times out at ``until``."""
-        self._kinds[asked] = call.kind
+        self._kinds[request_key] = call.kind
         words = filter(None, (call.kind, key.decode(), call.key, call.expected, call.value))
-        self._submit(asked, key, " ".join(words).encode() + b"\n", until)
+        self._submit(request_key, key, " ".join(words).encode() + b"\n", until)
 
-    def _outcome(self, asked: Key, reply: bytes) -> Outcome:
-        kind, (word, _, value) = self._kinds[asked], reply.strip().partition(b" ")
+    def _outcome(self, key: Key, reply: bytes) -> Outcome:
+        kind, (word, _, value) = self._kinds[key], reply.strip().partition(b" ")
         if kind == READ and word == b"missing":
             return DONE
         if kind == READ and word == b"found" and value:
             return ACKED, value.strip().decode(errors="replace")
         if kind == READ and word == b"ok":
             return UNKNOWN, "a read needs the reply 'found VALUE' or 'missing'"
-        return (CONFLICT, "") if (kind, word) == (CAS, b"conflict") else super()._outcome(asked, reply)
+        return (CONFLICT, "") if (kind, word) == (CAS, b"conflict") else super()._outcome(key, reply)

@@ -60,13 +60,13 @@ class Stream:
 
     def send(self, now: float) -> float:
         """Send the requests that are due, and return the scheduled time of the next one."""
-        place, key, ask = self._node_index, self._key_prefix, self.way.ask
+        node_index, key, ask = self._node_index, self._key_prefix, self.way.ask
         number, until = self.sent, now + self._timeout
         due = self.first + number * self._every
         last = min(number + _AT_ONCE, self.end)
         while due <= now and number < last:
             self.sent = number + 1
-            ask((place, number), key + b"%09d" % number, until)
+            ask((node_index, number), key + b"%09d" % number, until)
             number += 1
             due = self.first + number * self._every
         return due if number < self.end else inf

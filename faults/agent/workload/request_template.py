@@ -38,9 +38,9 @@ class RandomWords:
 
 def substitute(text: str, key: bytes, number: int, word: bytes) -> str:
     """Substitute the placeholders in a text."""
-    made = {"key": key, "word": word, "number": b"%d" % number}
-    made |= {"key_base64": _packed(key), "key_hex": binascii.b2a_hex(key)}
-    return _PLACEHOLDER.sub(lambda place: made[place[1]].decode(), text).replace(DOLLAR, "$")
+    values = {"key": key, "word": word, "number": b"%d" % number}
+    values |= {"key_base64": _packed(key), "key_hex": binascii.b2a_hex(key)}
+    return _PLACEHOLDER.sub(lambda match: values[match[1]].decode(), text).replace(DOLLAR, "$")
 
 
 class Template:
@@ -75,8 +75,8 @@ class Template:
             length[name] for name in _PLACEHOLDER.findall(body)
         )
         head = _LENGTH.sub(rb"\g<1>%d" % size, data[: self._head], count=1)
-        whole = (head + body.encode()).replace(b"%", b"%%").decode()
-        self._format = _PLACEHOLDER.sub("%b", whole).replace(DOLLAR, "$").encode()
+        template = (head + body.encode()).replace(b"%", b"%%").decode()
+        self._format = _PLACEHOLDER.sub("%b", template).replace(DOLLAR, "$").encode()
         self._keys = len(self._placeholders) if set(self._placeholders) <= {"key"} else 0
         self._next_power_of_ten = 10**digits if "number" in self._placeholders else 1 << 62
 
@@ -96,19 +96,19 @@ class Template:
             number * 10 < self._next_power_of_ten and "number" in self._placeholders
         ):
             self._fill(len(str(number)))
-        made = []
+        parts = []
         for name in self._placeholders:
             if name == "key":
-                made.append(key)
+                parts.append(key)
             elif name == "key_base64":
-                made.append(_packed(key))
+                parts.append(_packed(key))
             elif name == "key_hex":
-                made.append(binascii.b2a_hex(key))
+                parts.append(binascii.b2a_hex(key))
             elif name == "word":
-                made.append(self._words.of(stream, number))
+                parts.append(self._words.of(stream, number))
             else:
-                made.append(b"%d" % number)
-        return self._format % tuple(made)
+                parts.append(b"%d" % number)
+        return self._format % tuple(parts)
 
 
 def _packed(key: bytes) -> bytes:

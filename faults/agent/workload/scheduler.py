@@ -86,8 +86,8 @@ class RequestScheduler:
             return
         self._armed = at = min(max(self._heap[0][0], now + TURN_S), now + _PULSE_S)
         timer = self._timer
-        timer.at_s = whole = int(at)
-        timer.at_ns = int((at - whole) * 1e9)
+        timer.at_s = whole_s = int(at)
+        timer.at_ns = int((at - whole_s) * 1e9)
         _libc.timerfd_settime(self._fd, _ABSOLUTE, ctypes.byref(timer), None)
 
     def close(self) -> None:

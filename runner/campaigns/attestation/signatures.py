@@ -57,12 +57,12 @@ def check(data: bytes, signature: bytes, signers: Path | None = None) -> Signer:
         file.flush()
         by = ["-s", file.name]
         valid = _run_ssh_keygen("check-novalidate", *by, data=data)
-        found = re.search(rb"with (\S+ key \S+)", valid.stdout)
-        if valid.returncode or found is None:
+        match = re.search(rb"with (\S+ key \S+)", valid.stdout)
+        if valid.returncode or match is None:
             raise InvalidSignature(
                 f"the signature does not match: {_last_line(valid.stderr or valid.stdout)}"
             )
-        signer = Signer(found[1].decode())
+        signer = Signer(match[1].decode())
         if signers is None:
             return signer
         names = (
@@ -76,7 +76,7 @@ def check(data: bytes, signature: bytes, signers: Path | None = None) -> Signer:
     raise InvalidSignature(f"it was signed with {signer.key}, which {signers} does not allow")
 
 
-def _run_ssh_keygen(do: str, *words: str, data: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+def _run_ssh_keygen(action: str, *words: str, data: bytes = b"") -> subprocess.CompletedProcess[bytes]:
     """Run ``ssh-keygen -Y`` without passphrase prompts, because gates run unattended."""
     program = shutil.which("ssh-keygen")
     if program is None:
@@ -85,7 +85,7 @@ def _run_ssh_keygen(do: str, *words: str, data: bytes = b"") -> subprocess.Compl
         )
     try:
         return subprocess.run(
-            [program, "-Y", do, *([] if do == "find-principals" else ["-n", NAMESPACE]), *words],
+            [program, "-Y", action, *([] if action == "find-principals" else ["-n", NAMESPACE]), *words],
             input=data,
             capture_output=True,
             timeout=TIMEOUT_S,

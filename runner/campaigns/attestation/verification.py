@@ -47,21 +47,21 @@ class Finding:
         return f"{self.file}: {self.text}"
 
 
-def omitted_files(evidence: Manifest, found: FolderContent) -> set[str]:
+def omitted_files(evidence: Manifest, content: FolderContent) -> set[str]:
     """Return the listed files that a copy without secrets lacks, and on which no result depends.
 
     These are a run's whole ``logs`` folder, and the files that other programs wrote into its folder.
     """
-    runs = set(found.runs)
+    runs = set(content.runs)
 
     def is_optional(name: str) -> bool:
         run = _run_of(name) or "."
         first, _, rest = name.removeprefix(f"{run}/").partition("/")
         if first == "logs":
-            return run in runs and not os.path.lexists(found.path / run / first)
+            return run in runs and not os.path.lexists(content.path / run / first)
         return run in runs and not rest and first not in _RESULTS
 
-    return set(filter(is_optional, evidence.files.keys() - found.files.keys()))
+    return set(filter(is_optional, evidence.files.keys() - content.files.keys()))
 
 
 def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]:
@@ -166,21 +166,21 @@ def _format_result(answer: Any) -> str:
     return f"(injection {words[first]}, healing {words[second]})"
 
 
-def _verify_gate(found: FolderContent, *, allow_exec: bool) -> Iterator[Finding]:
+def _verify_gate(content: FolderContent, *, allow_exec: bool) -> Iterator[Finding]:
     """Compare ``gate.json`` with the state that the definition and the trial folders give."""
     try:
-        stored, derived = gates.read(found.path), state.load(found.path)
+        stored, derived = gates.read(content.path), state.load(content.path)
     except gates.GateFolderError as error:
         yield Finding(gates.FILE, "untrue", str(error))
         return
     results = {r.run: r for r in derived.history.results}
     for result in (r for r in stored.results if r.run):
-        run, again = f"{gates.TRIALS}/{result.run}", results.pop(result.run, None)
-        if again is None:
+        run, recomputed = f"{gates.TRIALS}/{result.run}", results.pop(result.run, None)
+        if recomputed is None:
             yield Finding(gates.FILE, "untrue", f"{result.trial} refers to missing run '{result.run}'")
-        elif _comparable_fields(again) != _comparable_fields(result):
+        elif _comparable_fields(recomputed) != _comparable_fields(result):
             text = (
-                f"{result.trial} is {again.outcome} in {run}, "
+                f"{result.trial} is {recomputed.outcome} in {run}, "
                 f"which does not match its entry ({result.outcome})"
             )
             yield Finding(gates.FILE, "untrue", text)
@@ -191,7 +191,7 @@ def _verify_gate(found: FolderContent, *, allow_exec: bool) -> Iterator[Finding]
     if stored.gate.rules != derived.gate.rules:
         yield Finding(gates.FILE, "untrue", f"its rules differ from those in {state.DEFINITION}")
     for result in derived.history.results:
-        yield from _verify_coverage(found.path, result, derived.gate.rules.covers, allow_exec=allow_exec)
+        yield from _verify_coverage(content.path, result, derived.gate.rules.covers, allow_exec=allow_exec)
     decision = derived.decision
     if decision.answer != stored.answer:
         text = f"the decision recomputed from the trials is '{decision.answer}', not '{stored.answer}'"

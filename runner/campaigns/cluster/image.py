@@ -27,7 +27,7 @@ EXCLUDED = {"numpy"}
 
 def distributions() -> dict[str, metadata.Distribution]:
     """Return the installed transitive dependencies of ``seatrial[kubernetes]``."""
-    found: dict[str, metadata.Distribution] = {}
+    distributions: dict[str, metadata.Distribution] = {}
     waiting = [r for r in metadata.requires("seatrial") or () if "extra ==" not in r or f"'{EXTRA}'" in r]
     while waiting:
         name = re.split(r"[^\w.-]", waiting.pop())[0]
@@ -35,31 +35,31 @@ def distributions() -> dict[str, metadata.Distribution]:
             one = metadata.distribution(name)
         except metadata.PackageNotFoundError:
             continue  # required only on another platform or Python version
-        if one.name not in found and one.name not in EXCLUDED:
-            found[one.name] = one
+        if one.name not in distributions and one.name not in EXCLUDED:
+            distributions[one.name] = one
             waiting += [r for r in one.requires or () if "extra ==" not in r]
-    return found
+    return distributions
 
 
 def contents(programs: Sequence[str] = ()) -> dict[str, Path]:
     """Map each path in the container image to the local file that provides it."""
     code = Path(runner.__file__).resolve().parents[1]
-    own = [
+    source_files = [
         p
         for part in ("runner", "faults", "seatrial")
         for p in sorted((code / part).rglob("*"))
         if p.is_file()
     ]
-    files = {str(p.relative_to(code)): p for p in own if p.suffix != ".pyc"}
+    files = {str(p.relative_to(code)): p for p in source_files if p.suffix != ".pyc"}
     for one in distributions().values():
         for file in one.files or ():
             if ".." not in file.parts and file.suffix != ".pyc":
                 files[str(file)] = Path(str(file.locate()))
-    found = {f"{image.CODE}/{place}": path for place, path in files.items() if path.is_file()}
+    entries = {f"{image.CODE}/{archive_path}": path for archive_path, path in files.items() if path.is_file()}
     tools = {f"/usr/local/bin/{Path(name).name}": Path(shutil.which(name) or name) for name in programs}
     tools["/bin/sh"] = Path("/bin/sh")
-    shared = image.linked([*tools.values(), *(p for p in found.values() if ".so" in p.suffixes)])
-    return found | tools | {str(p): p for p in shared}
+    shared = image.linked([*tools.values(), *(p for p in entries.values() if ".so" in p.suffixes)])
+    return entries | tools | {str(p): p for p in shared}
 
 
 def write_layer(file: IO[bytes], programs: Sequence[str] = ()) -> None:
@@ -68,9 +68,9 @@ def write_layer(file: IO[bytes], programs: Sequence[str] = ()) -> None:
     file.seek(0)
     with tarfile.open(fileobj=file, mode="a", format=tarfile.GNU_FORMAT) as tar:
         existing = set(tar.getnames())
-        for place, path in contents(programs).items():
-            if place.lstrip("/") not in existing:
-                tar.add(path.resolve(), place.lstrip("/"))
+        for archive_path, path in contents(programs).items():
+            if archive_path.lstrip("/") not in existing:
+                tar.add(path.resolve(), archive_path.lstrip("/"))
     file.seek(0, 2)
 
 

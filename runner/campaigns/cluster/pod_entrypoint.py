@@ -204,11 +204,11 @@ def _scenario() -> None:
 
 def _follow(seen: str = "0") -> None:
     """Stream the journal after line ``seen`` until the trial ends."""
-    while not (found := list(RUNS.glob("*/journal.jsonl"))) and not CODE.exists():
+    while not (journals := list(RUNS.glob("*/journal.jsonl"))) and not CODE.exists():
         time.sleep(POLL_S)
-    for path in found:
+    for path in journals:
         with open(path, "rb") as journal:
-            number, rest, over = 0, b"", False
+            number, rest, has_ended = 0, b"", False
             while True:
                 line = journal.readline()
                 rest += line
@@ -217,12 +217,12 @@ def _follow(seen: str = "0") -> None:
                     if number > int(seen):
                         sys.stdout.buffer.write(rest)
                     rest = b""
-                elif over:
+                elif has_ended:
                     break
                 else:
                     sys.stdout.buffer.flush()
-                    over = CODE.exists()  # read once more to drain the journal
-                    time.sleep(0 if over else POLL_S)
+                    has_ended = CODE.exists()  # read once more to drain the journal
+                    time.sleep(0 if has_ended else POLL_S)
 
 
 def _write_archive() -> None:

@@ -95,35 +95,41 @@ def pod_settings(
     options: PodOptions = DEFAULT_OPTIONS,
 ) -> PodSettings:
     """Derive the pod settings. Raises SetupError if the gate cannot run in a cluster, or NetworkError."""
-    places = []
+    settings = []
     for scenario in scenarios.values():
         network = scenario.network
         if network.driver == "kubernetes":
-            places.append(network.place)
+            settings.append(network.place)
         elif not drivers.driver_keys(network.driver).starts_nodes:
             raise SetupError(
                 f"--in-cluster: pods cannot reach the network of '{scenario.name}' ({network.driver})"
             )
         uploads.select(scenario)
-    found = {(str(p.get("context", "")), agent_namespace(p)) for p in places}
-    if len(found) > 1 or (context and any(c != context for c, _ in found)):
+    clusters = {(str(p.get("context", "")), agent_namespace(p)) for p in settings}
+    if len(clusters) > 1 or (context and any(c != context for c, _ in clusters)):
         raise SetupError(
             "--in-cluster: all networks must be in one cluster, with their agents in one namespace"
         )
-    if not found and not (context and image):
+    if not clusters and not (context and image):
         raise SetupError("--in-cluster: no scenario names a cluster: pass --context and --image")
-    pod_context, namespace = next(iter(found), (context, agent_namespace({})))
-    own = any(not s.shares for s in gate.series)
-    most = gate.trials() if own else len({s.shares for s in gate.series})
+    pod_context, namespace = next(iter(clusters), (context, agent_namespace({})))
+    has_own_networks = any(not s.shares for s in gate.series)
+    max_parallel = gate.trials() if has_own_networks else len({s.shares for s in gate.series})
     cluster, deploy = (
         Cluster(pod_context),
         next(filter(None, map(namespace_deployment, scenarios.values())), None),
     )
     if deploy:
         require_for_deployment(cluster, namespace)
-    privileged = len(places) < len(scenarios)  # the other networks run inside the pod
+    privileged = len(settings) < len(scenarios)  # the other networks run inside the pod
     return PodSettings(
-        cluster, namespace, image or image_of(places[0]), min(parallel, most), privileged, options, deploy
+        cluster,
+        namespace,
+        image or image_of(settings[0]),
+        min(parallel, max_parallel),
+        privileged,
+        options,
+        deploy,
     )
 
 
@@ -159,24 +165,24 @@ class PodPool(TrialProcesses):
 
     def __enter__(self) -> Self:
         """Create the Job and wait for its first pod. Raises NetworkError."""
-        place = self._place
+        settings = self._place
         job = RunnerJob.send(
-            place.cluster,
-            place.namespace,
-            image=place.image,
+            settings.cluster,
+            settings.namespace,
+            image=settings.image,
             account=ACCOUNT,
             argv=[*ENTRYPOINT, "serve"],
             environment=SERVICE_ACCOUNT_ONLY,
-            pods=place.count,
-            privileged=place.privileged,
-            options=place.options,
+            pods=settings.count,
+            privileged=settings.privileged,
+            options=settings.options,
         )
         self._job = job.name
         try:
             job.wait()
-            if deploy := place.deploy:
+            if deploy := settings.deploy:
                 undo = removal.undo_record(
-                    place.cluster, place.namespace, deploy.within.seconds(), is_job=True
+                    settings.cluster, settings.namespace, deploy.within.seconds(), is_job=True
                 )
                 self._record = DeploymentRecord(
                     job.name, deploy.kind, undo, run="'gate --in-cluster'", owner_folder=self._folder
@@ -185,7 +191,7 @@ class PodPool(TrialProcesses):
             job.delete()
             raise
         super().__enter__()
-        for index in range(place.count):
+        for index in range(settings.count):
             self._threads.append(
                 threading.Thread(target=self._serve, args=(index,), name=f"pod {index}", daemon=True)
             )

@@ -27,15 +27,15 @@ def select(scenario: Scenario) -> list[str]:
     """
     roots = {_project_of(Path(os.path.abspath(folder))) for folder in (scenario.folder, scenario.home)}
     named = [*(reference.path for reference in references(scenario)), *_credential_files(scenario)]
-    own = [path for path in named if any(_belongs_to(root, Path(path)) for root in roots)]
-    sizes = {file: os.path.getsize(file) for path in own for file in members(path)}
+    project_files = [path for path in named if any(_belongs_to(root, Path(path)) for root in roots)]
+    sizes = {file: os.path.getsize(file) for path in project_files for file in members(path)}
     if sum(sizes.values()) > MAX_DATA_BYTES:
         raise SetupError(
             f"--in-cluster: the files of '{scenario.name}' exceed the upload limit of "
             f"{size_text(MAX_DATA_BYTES)}; the largest is {max(sizes, key=sizes.__getitem__)}: "
             "install it in the image, outside the project's folder"
         )
-    return sorted({*sizes, *filter(os.path.isdir, own)})
+    return sorted({*sizes, *filter(os.path.isdir, project_files)})
 
 
 def pack(scenario: Scenario) -> bytes:

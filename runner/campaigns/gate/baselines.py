@@ -38,16 +38,16 @@ def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
         if but is not None and path.samefile(but):
             continue
         try:
-            found = state.load(path)
+            stored = state.load(path)
         except GateFolderError as error:
             if own_name.fullmatch(path.name):
                 raise GateFolderError(f"{error}; remove that gate, or name the baseline") from None
             continue
-        answer, cache = found.decision.answer, found.cache
+        answer, cache = stored.decision.answer, stored.cache
         # A launch whose trials have been deleted is still the last launch; ``read`` decides if it is usable.
-        if cache and cache.answer == "launch" and cache.is_over and found.history.problems:
+        if cache and cache.answer == "launch" and cache.is_over and stored.history.problems:
             answer = "launch"
-        if found.gate.name == name and answer == "launch" and (cache is None or cache.is_over):
+        if stored.gate.name == name and answer == "launch" and (cache is None or cache.is_over):
             return path
     return None
 
@@ -96,7 +96,7 @@ def warnings(gate: Gate, baseline: Baseline | None) -> list[str]:
         return []
     if baseline is None:
         return ["there is no baseline, so 'slower' will not be applied; name one with --baseline"]
-    found = []
+    warnings = []
     for series in gate.series:
         scenario = scenario_of(series)
         now = trial_identity.of_scenario(scenario) if scenario else trial_identity.Identity()
@@ -105,8 +105,8 @@ def warnings(gate: Gate, baseline: Baseline | None) -> list[str]:
         if not why and min(sizes, default=MIN_TRIALS) < MIN_TRIALS:
             why = f"the baseline has {min(sizes)} trials, and a comparison needs {MIN_TRIALS}"
         if why:
-            found.append(
+            warnings.append(
                 f"'slower' cannot be evaluated for {series.name}: {why}; the gate cannot launch. "
                 f"Run the previous release with --baseline {NONE} to make a new baseline"
             )
-    return found
+    return warnings

@@ -21,17 +21,17 @@ def _held(results: Iterable[Result]) -> list[Result]:
 
 def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     """Check that every held trial of every series would have caught a defect, at any node and time."""
-    rule, held = Rule(f"covers {defect}"), _held(results)
-    spots = [spot for spot in blind_spots(held) if spot["defect"] == defect]
+    rule, held_results = Rule(f"covers {defect}"), _held(results)
+    spots = [spot for spot in blind_spots(held_results) if spot["defect"] == defect]
     for name in dict.fromkeys(spot["scenario"] for spot in spots):
-        own = [spot for spot in spots if spot["scenario"] == name]
-        rule.failures += [f"{name} would miss {text}" for text in not_checked(own)]
-    if unknown := [str(r.trial) for r in held if defect not in r.covered]:
+        own_spots = [spot for spot in spots if spot["scenario"] == name]
+        rule.failures += [f"{name} would miss {text}" for text in not_checked(own_spots)]
+    if unknown := [str(r.trial) for r in held_results if defect not in r.covered]:
         rule.gaps.append(f"the blind spots of {short_list(unknown)} were not analysed")
-    with_held = {r.trial.series for r in held}
+    with_held = {r.trial.series for r in held_results}
     rule.gaps += [f"{t.series.name}: no trial held" for t in tallies if t.series.name not in with_held]
-    if held:
-        rule.support.append(f"would have been caught in {count(len(held), 'held trial')}")
+    if held_results:
+        rule.support.append(f"would have been caught in {count(len(held_results), 'held trial')}")
     return rule
 
 
@@ -43,8 +43,8 @@ def blind_spots(results: Iterable[Result]) -> list[dict[str, Any]]:
             new = {"scenario": result.trial.series, **asdict(spot), "nodes": list(spot.nodes)}
             old = merged.setdefault((result.trial.series, spot.defect, spot.period), new)
             old["nodes"] = sorted({*old["nodes"], *spot.nodes}) if old["nodes"] and spot.nodes else []
-    whole = {key[:2] for key, spot in merged.items() if spot["period"] == ALWAYS and not spot["nodes"]}
-    return [spot for key, spot in merged.items() if spot["period"] == ALWAYS or key[:2] not in whole]
+    always_blind = {key[:2] for key, spot in merged.items() if spot["period"] == ALWAYS and not spot["nodes"]}
+    return [spot for key, spot in merged.items() if spot["period"] == ALWAYS or key[:2] not in always_blind]
 
 
 def to_json(results: Sequence[Result]) -> dict[str, Any]:

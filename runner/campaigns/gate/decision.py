@@ -45,12 +45,12 @@ def decide(
     interrupted: Sequence[Result] = (),
 ) -> Decision:
     """Evaluate every rule. ``problems`` describe started trials that are not accounted for."""
-    own = defaultdict[str, list[Result]](list)
+    by_series = defaultdict[str, list[Result]](list)
     for result in results:
-        own[result.trial.series].append(result)
-    tallies = tuple(tally(gate, series, own[series.name], baseline) for series in gate.series)
+        by_series[result.trial.series].append(result)
+    tallies = tuple(tally(gate, series, by_series[series.name], baseline) for series in gate.series)
     inexcusable = (rules.containers(results, interrupted), rules.journals([*results, *interrupted]))
-    found = (
+    checked_rules = (
         *(rule for rule in inexcusable if rule.gaps),
         rules.inconclusive(gate, results),
         *(rules.never(name, tallies, [*results, *interrupted]) for name in gate.rules.never),
@@ -61,18 +61,22 @@ def decide(
         rules.inputs(tallies, results),
         rules.records(gate, results, problems),
     )
-    answer, reasons = _conclude(gate, tallies, found)
+    answer, reasons = _conclude(gate, tallies, checked_rules)
     unique = tuple(dict.fromkeys(reasons))
-    return Decision(answer, unique, tallies, answer != "cannot tell", found, tuple(interrupted))
+    return Decision(answer, unique, tallies, answer != "cannot tell", checked_rules, tuple(interrupted))
 
 
-def _conclude(gate: Gate, tallies: Sequence[Tally], found: Sequence[Rule]) -> tuple[GateOutcome, list[str]]:
-    statuses = {rule.status for rule in found}
+def _conclude(
+    gate: Gate, tallies: Sequence[Tally], checked_rules: Sequence[Rule]
+) -> tuple[GateOutcome, list[str]]:
+    statuses = {rule.status for rule in checked_rules}
     if "failed" in statuses:
-        return "do not launch", [text for rule in found for text in rule.failures]
+        return "do not launch", [text for rule in checked_rules for text in rule.failures]
     if "not evaluated" in statuses:
-        return "cannot tell", [text for rule in found for text in rule.gaps] or ["no conclusive trial"]
+        return "cannot tell", [text for rule in checked_rules for text in rule.gaps] or [
+            "no conclusive trial"
+        ]
     held, conclusive = sum(t.held for t in tallies), sum(t.held + t.violated for t in tallies)
     never = f"; never violated: {', '.join(gate.rules.never)}" if gate.rules.never else ""
-    caveats = [text for rule in found for text in rule.caveats]
+    caveats = [text for rule in checked_rules for text in rule.caveats]
     return "launch", [f"{held} of {conclusive} trials held{never}", *caveats]

@@ -205,18 +205,18 @@ def _tally(tally: Tally) -> dict[str, Any]:
 
 def _recovery(name: str, tally: Tally) -> dict[str, Any]:
     """Return an expectation's recovery statistics; None means a missed deadline."""
-    times, found = tally.recoveries[name], tally.comparisons.get(name)
-    out = {
+    times, comparison = tally.recoveries[name], tally.comparisons.get(name)
+    entry = {
         "trials": len(times),
         "median_s": _finite(median_of(times)),
         "most_s": _finite(quantile(times, 0.9)),
         "slowest_s": _finite(max(times)),
         "never": sum(map(math.isinf, times)),
     }
-    if found is None:
-        return out
-    before = {"before_s": _finite(found.before_s), "before_trials": found.trials[1]}
-    return {**out, **before, "chance": round(found.chance, 4), "slower": found.is_slower}
+    if comparison is None:
+        return entry
+    before = {"before_s": _finite(comparison.before_s), "before_trials": comparison.trials[1]}
+    return {**entry, **before, "chance": round(comparison.chance, 4), "slower": comparison.is_slower}
 
 
 def _finite(seconds: float) -> float | None:

@@ -47,9 +47,9 @@ MAX_GATE_TRIALS = MAX_TRIALS
 def _parse_held(value: Any) -> Fraction:
     text = str(value)
     if m := re.fullmatch(r"(\d+) of (\d+)", text):
-        part, whole = int(m[1]), int(m[2])
-        if 0 < part <= whole:
-            return Fraction(part, whole)
+        part, total = int(m[1]), int(m[2])
+        if 0 < part <= total:
+            return Fraction(part, total)
     if (m := re.fullmatch(rf"({NUMBER})%", text)) and 0 < float(m[1]) <= 100:
         return Fraction(m[1]) / 100
     raise problem(
@@ -152,12 +152,12 @@ class SeriesFields(Values):
 def _command(value: Any) -> Any:
     """Convert a command to an argument list; a plain string must be a single word."""
     if isinstance(value, str) and (words := value.split())[1:]:
-        wanted = f"sh, -c, '{value}'" if re.search(r"[&|;<>$`*]", value) else ", ".join(words)
+        suggestion = f"sh, -c, '{value}'" if re.search(r"[&|;<>$`*]", value) else ", ".join(words)
         raise problem(
             "command",
             "command {v} must be an argument list: write [{wanted}]",
             v=format_value(value),
-            wanted=wanted,
+            wanted=suggestion,
         )
     return as_list(value)
 
@@ -293,8 +293,8 @@ def _path(folder: Path, name: str) -> str:
 
 def _baseline(folder: Path, name: str) -> str:
     """Resolve a baseline's path. ``last`` is a keyword unless such a path exists."""
-    place = _path(folder, name)
-    return LAST if name.lower() == LAST and not os.path.exists(place) else place
+    path = _path(folder, name)
+    return LAST if name.lower() == LAST and not os.path.exists(path) else path
 
 
 def _reset(fields: ResetFields) -> Reset:
@@ -323,14 +323,14 @@ class _Reader:
 
     def series(self) -> list[Series]:
         """Return all series, with sweeps expanded in the order of their values."""
-        out: list[Series] = []
+        expanded: list[Series] = []
         total = 0
         for index, item in enumerate(self._fields.scenarios):
             loc: Loc = ("scenarios", index)
-            made = self._load_series(item, loc)
-            if made is None:
+            loaded_series = self._load_series(item, loc)
+            if loaded_series is None:
                 continue
-            scenario, plain_series = made
+            scenario, plain_series = loaded_series
             if item.sweep and not scenario.sweep:
                 self._report.add(
                     (*loc, "sweep"),
@@ -351,8 +351,8 @@ class _Reader:
                     self._report.add(loc, text)
                     break
                 self.scenarios[cell.name] = scenario
-                out.append(cell)
-        return out
+                expanded.append(cell)
+        return expanded
 
     def _load_series(self, item: SeriesFields, loc: Loc) -> tuple[Scenario, Series] | None:
         file = _path(self._folder, item.file)
@@ -377,11 +377,11 @@ class _Reader:
         if loaded.problems and words and load(Path(file), network=network_path or None, file=file).scenario:
             self._report.add((*loc, "set"), f"{item.file}: {loaded.problems[0].message}")
             return None
-        for found in loaded.problems:
-            if found.line:
-                self._report.found.append(found)
+        for load_problem in loaded.problems:
+            if load_problem.line:
+                self._report.found.append(load_problem)
             else:
-                self._report.add((*loc, "file"), f"{found.file}: {found.message}")
+                self._report.add((*loc, "file"), f"{load_problem.file}: {load_problem.message}")
         if loaded.scenario is None:
             return None
         scenario = loaded.scenario
@@ -410,12 +410,12 @@ class _Reader:
 
 def expand_sweep(series: Series, sweep: Mapping[str, Sequence[str]]) -> list[Series]:
     """Return one series per combination of sweep values."""
-    out = []
+    expanded = []
     for chosen in itertools.product(*sweep.values()):
         values = dict(zip(sweep, chosen, strict=True))
         name = " ".join([series.name, *(f"{n}={v}" for n, v in values.items())])
-        out.append(replace(series, name=name, params={**series.params, **values}, values=values))
-    return out
+        expanded.append(replace(series, name=name, params={**series.params, **values}, values=values))
+    return expanded
 
 
 def scenario_of(series: Series) -> Scenario | None:

@@ -45,10 +45,10 @@ def _always(scenario: Scenario) -> set[str]:
 
 def _as_invariants(scenario: Scenario) -> Iterator[tuple[str, Expectation]]:
     """Yield an ``always`` expectation for each invariant that the scenario checks only in a window."""
-    wanted = _INVARIANTS - _always(scenario)
+    missing = _INVARIANTS - _always(scenario)
     for e in scenario.expect:
         for member in filter(is_irreversible, _members(e.that)):
-            for name in {part.predicate.name for part in parts_of(member)} & wanted:
+            for name in {part.predicate.name for part in parts_of(member)} & missing:
                 yield name, Expectation(name, "always", member, missing=e.missing)
 
 
@@ -65,11 +65,11 @@ def examine(
     vouches = verdict.verdict == "held" and not run.inputs.exists()
     complete = complete or verdict.verdict == "held"
     try:
-        found = set(_results(stored_scenario(read_bytes(run.scenario)), run, verdict, never))
+        results = set(_results(stored_scenario(read_bytes(run.scenario)), run, verdict, never))
     except (OSError, ValueError, JournalError):
         return (), () if vouches else tuple(never)
-    broken = {name for name, result in found if result == "violated"}
-    unchecked = {name for name, result in found if result != "held" or not complete} - broken
+    broken = {name for name, result in results if result == "violated"}
+    unchecked = {name for name, result in results if result != "held" or not complete} - broken
     return tuple(sorted(broken)), () if vouches else tuple(sorted(unchecked))
 
 
@@ -120,6 +120,10 @@ def _expectation_results(verdict: Verdict, name: str, names: set[str]) -> set[st
     } or {"unknown"}
 
 
-def _members(that: That) -> list[That]:
+def _members(expression: That) -> list[That]:
     """Flatten a list. A negation stays whole: ``not: {log: …}`` is violated when the line appears."""
-    return [m for part in that.parts for m in _members(part)] if isinstance(that, All) else [that]
+    return (
+        [m for part in expression.parts for m in _members(part)]
+        if isinstance(expression, All)
+        else [expression]
+    )

@@ -51,12 +51,12 @@ def choose_baseline(
             named = stored.gate.baseline
     named = named or ("" if stored else gate.baseline)
     try:
-        place = baselines.locate(named, gate, own.absolute().parent if own else out, own)
-        found = baselines.read(place) if place else None
+        path = baselines.locate(named, gate, own.absolute().parent if own else out, own)
+        baseline = baselines.read(path) if path else None
     except GateFolderError as error:
         raise SetupError(str(error)) from error
-    if place is None and named.lower() == LAST:
+    if path is None and named.lower() == LAST:
         note(f"{out}: no baseline: gate '{gate.name}' has no earlier 'launch' decision")
-    for warning in baselines.warnings(gate, found):
+    for warning in baselines.warnings(gate, baseline):
         note(f"warning: {warning}")
-    return replace(gate, baseline=str(place.absolute()) if place else ""), found
+    return replace(gate, baseline=str(path.absolute()) if path else ""), baseline

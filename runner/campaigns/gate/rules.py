@@ -114,12 +114,15 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
 
 def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
     """Check that few trials were inconclusive. More are a lack of evidence, not a defect of the release."""
-    found = [r for r in results if not r.counts and not r.unwell]
+    inconclusive_results = [r for r in results if not r.counts and not r.unwell]
     may = gate.rules.allowed_inconclusive(gate.trials())
-    text = f"{count(len(found), 'trial was', 'trials were')} inconclusive, {may} allowed"
-    if len(found) <= may:
+    text = f"{count(len(inconclusive_results), 'trial was', 'trials were')} inconclusive, {may} allowed"
+    if len(inconclusive_results) <= may:
         return Rule("inconclusive", support=[text])
-    return Rule("inconclusive", gaps=[f"{text}; {found[0].trial}: {'; '.join(found[0].reasons[:1])}"])
+    return Rule(
+        "inconclusive",
+        gaps=[f"{text}; {inconclusive_results[0].trial}: {'; '.join(inconclusive_results[0].reasons[:1])}"],
+    )
 
 
 def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule:
@@ -128,11 +131,11 @@ def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule
     A task has not failed if the gate itself stopped the trial between two of its attempts, or if an aborted
     trial could not wait for its result.
     """
-    found = [
+    failures = [
         (r, one) for r in results for one in r.containers if not (one.may_retry and one.cause == "unfinished")
     ]
-    found += [(r, one) for r in interrupted for one in r.containers if not one.may_retry]
-    return Rule("containers", gaps=[f"{r.trial}: {one.text}" for r, one in found])
+    failures += [(r, one) for r in interrupted for one in r.containers if not one.may_retry]
+    return Rule("containers", gaps=[f"{r.trial}: {one.text}" for r, one in failures])
 
 
 def journals(results: Sequence[Result]) -> Rule:
@@ -176,23 +179,25 @@ def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) ->
 def _compare(t: Tally, baseline: Baseline, rule: Rule) -> None:
     before = baseline.recoveries[t.series.name]
     for name in {**t.recoveries, **before}:
-        found, label = t.comparisons.get(name), f"{t.series.name}: {name}"
-        if found is None or not found.has_enough_trials:
+        comparison, label = t.comparisons.get(name), f"{t.series.name}: {name}"
+        if comparison is None or not comparison.has_enough_trials:
             sizes = f"{len(t.recoveries.get(name, ()))} now, {len(before.get(name, ()))} in the baseline"
             rule.gaps.append(f"{label}: too few trials to compare ({sizes}; each side needs {MIN_TRIALS})")
-        elif math.isinf(found.before_s):
+        elif math.isinf(comparison.before_s):
             rule.gaps.append(f"{label}: the baseline has no median, because it usually missed the deadline")
         else:
-            (rule.failures if found.is_slower else rule.support).append(f"{label}: {_effect(found)}")
+            (rule.failures if comparison.is_slower else rule.support).append(
+                f"{label}: {_effect(comparison)}"
+            )
 
 
-def _effect(found: Comparison) -> str:
-    now = "misses the deadline" if math.isinf(found.now_s) else f"recovers in {found.now_s:.1f} s"
-    size = f"{found.now_s - found.before_s:+.1f} s, " if math.isfinite(found.now_s) else ""
-    size += f"{found.ratio - 1:+.0%}, " if math.isfinite(found.ratio) else ""
+def _effect(comparison: Comparison) -> str:
+    now = "misses the deadline" if math.isinf(comparison.now_s) else f"recovers in {comparison.now_s:.1f} s"
+    size = f"{comparison.now_s - comparison.before_s:+.1f} s, " if math.isfinite(comparison.now_s) else ""
+    size += f"{comparison.ratio - 1:+.0%}, " if math.isfinite(comparison.ratio) else ""
     return (
-        f"{now}, baseline {found.before_s:.1f} s ({size}p = {found.chance:.2g}, "
-        f"medians of {found.trials[0]} and {found.trials[1]} trials)"
+        f"{now}, baseline {comparison.before_s:.1f} s ({size}p = {comparison.chance:.2g}, "
+        f"medians of {comparison.trials[0]} and {comparison.trials[1]} trials)"
     )
 
 
@@ -202,21 +207,21 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     reference = {t.series.name: t.identity for t in tallies}
     counted = [r for r in results if r.counts and r.trial.series in reference]
     for r in counted:
-        expected, own = reference[r.trial.series], r.identity
-        if r.failed_start and set(own.programs) <= set(expected.programs):
-            own = replace(own, programs=())  # some nodes never ran
-        if found := differences(expected, own):
+        expected, actual = reference[r.trial.series], r.identity
+        if r.failed_start and set(actual.programs) <= set(expected.programs):
+            actual = replace(actual, programs=())  # some nodes never ran
+        if changes := differences(expected, actual):
             rule.gaps.append(
-                f"{r.trial} ran with other inputs than the scenario's other trials: {short_list(found)}"
+                f"{r.trial} ran with other inputs than the scenario's other trials: {short_list(changes)}"
             )
-        if found := [name for name, file in (r.identity.files or {}).items() if file.replaced]:
-            rule.gaps.append(f"{short_list(found)} changed while {r.trial} ran")
+        if changes := [name for name, file in (r.identity.files or {}).items() if file.replaced]:
+            rule.gaps.append(f"{short_list(changes)} changed while {r.trial} ran")
     # The cells of a sweep mostly have equal files and programs; one of each kind is enough.
     kinds = {(t.series.shares, t.identity.contents()): t for t in tallies}
     for one, other in combinations(kinds.values(), 2):
-        if one.series.shares == other.series.shares and (found := conflicts(one.identity, other.identity)):
+        if one.series.shares == other.series.shares and (changes := conflicts(one.identity, other.identity)):
             names = f"{one.series.name} and {other.series.name}"
-            rule.gaps.append(f"{names} ran with different inputs: {short_list(found)}")
+            rule.gaps.append(f"{names} ran with different inputs: {short_list(changes)}")
     unknown = [r for r in counted if r.held and not r.identity.programs]
     if missing := [str(r.trial) for r in unknown if r.identity.files is not None]:
         rule.gaps.append(f"the node programs of {short_list(missing)} could not be identified")

@@ -88,8 +88,10 @@ def _baseline_json(baseline: Baseline) -> dict[str, Any]:
         "name": baseline.name,
         "problem": baseline.problem,
         "recoveries": {
-            series: {name: [None if math.isinf(t) else t for t in times] for name, times in own.items()}
-            for series, own in baseline.recoveries.items()
+            series: {
+                name: [None if math.isinf(t) else t for t in times] for name, times in recoveries.items()
+            }
+            for series, recoveries in baseline.recoveries.items()
         },
         "inputs": {series: identity.to_json() for series, identity in baseline.identities.items()},
     }

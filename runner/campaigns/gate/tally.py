@@ -83,17 +83,17 @@ def recoveries_of(results: Sequence[Result]) -> dict[str, list[float]]:
 
     Inconclusive trials are left out: a fault that had no effect looks like an instant recovery.
     """
-    out: dict[str, list[float]] = {}
+    recoveries: dict[str, list[float]] = {}
     for result in (r for r in results if r.counts and not r.trial.undisturbed):
         for name, recovery in result.recoveries.items():
-            out.setdefault(name, []).append(math.inf if recovery.seconds is None else recovery.seconds)
-    return out
+            recoveries.setdefault(name, []).append(math.inf if recovery.seconds is None else recovery.seconds)
+    return recoveries
 
 
 def identity_of(results: Sequence[Result]) -> Identity:
     """Return the most completely recorded inputs (scenario, files, programs) of a conclusive trial."""
-    found = [r.identity for r in results if r.counts and not r.failed_start]
-    first = max(found, key=lambda i: (bool(i.programs), i.files is not None), default=Identity())
+    identities = [r.identity for r in results if r.counts and not r.failed_start]
+    first = max(identities, key=lambda i: (bool(i.programs), i.files is not None), default=Identity())
     return with_outputs(first, [r.identity for r in results if r.counts or r.began])
 
 
@@ -103,8 +103,8 @@ def incomparable(baseline: Baseline, series: str, identity: Identity) -> str:
         return baseline.problem
     if series not in baseline.recoveries:
         return "the baseline has no scenario of this name"
-    found = differences(baseline.identities.get(series, Identity()), identity, ignore_release=True)
-    return f"the baseline differs in more than the release: {short_list(found)}" if found else ""
+    changes = differences(baseline.identities.get(series, Identity()), identity, ignore_release=True)
+    return f"the baseline differs in more than the release: {short_list(changes)}" if changes else ""
 
 
 def short_list(items: Sequence[str]) -> str:

@@ -24,13 +24,13 @@ class ErrorBudget:
         since = now - timedelta(seconds=self.window_s)
         window = format_time(self.window_s)
         if self.violated is not None:
-            found = [p.result for p in past if p.ended > since and p.result.outcome == "violated"]
-            if len(found) >= self.violated:
-                last = found[-1]
+            failed = [p.result for p in past if p.ended > since and p.result.outcome == "violated"]
+            if len(failed) >= self.violated:
+                last = failed[-1]
                 why = f": {last.reasons[0]}" if last.reasons else ""
                 if any(p.changes and p.ended > since for p in past):
                     window += " (inputs changed in that time)"
-                return f"{len(found)} violated in {window}, most recently trial {last.trial}{why}"
+                return f"{len(failed)} violated in {window}, most recently trial {last.trial}{why}"
         if self.unwell_s is not None and (lost := unhealthy_seconds(past, since)) >= self.unwell_s:
             return f"the network was unhealthy for {format_time(round(lost))} in {window}"
         return ""

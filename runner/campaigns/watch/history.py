@@ -94,17 +94,17 @@ class History:
     def _read(self) -> list[HistoryEntry]:
         self._lines.seek(0)
         text = self._lines.read()
-        whole = text.rfind(b"\n") + 1
-        self._lines.truncate(whole)  # drop a partial line left by a crash
-        out = []
-        for number, line in enumerate(text[:whole].splitlines(), 1):
+        valid_length = text.rfind(b"\n") + 1
+        self._lines.truncate(valid_length)  # drop a partial line left by a crash
+        entries = []
+        for number, line in enumerate(text[:valid_length].splitlines(), 1):
             try:
                 data = json.loads(line)
-                out.append(_from_json(data))
+                entries.append(_from_json(data))
                 network = str(data["network"])
             except (ValueError, KeyError, TypeError, AttributeError) as error:
                 raise HistoryError(f"{self.file}:{number}: invalid trial record ({error})") from None
             if network != self.network:
                 text_ = f"{self.path} has the trials of another network ({network}): choose another folder"
                 raise HistoryError(text_)
-        return out
+        return entries

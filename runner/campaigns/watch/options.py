@@ -26,8 +26,8 @@ DAY_S = 86400.0
 
 def parse_seconds(text: str) -> float:
     """Parse a duration (``90s``, ``30m``, ``12h``, ``7d``) into seconds."""
-    if found := re.fullmatch(rf"({NUMBER}) ?d(?:ays?)?", text):
-        seconds = float(found[1]) * DAY_S
+    if match := re.fullmatch(rf"({NUMBER}) ?d(?:ays?)?", text):
+        seconds = float(match[1]) * DAY_S
     else:
         try:
             duration = parse_duration(text)
@@ -41,9 +41,9 @@ def parse_seconds(text: str) -> float:
 
 def hours(text: str) -> tuple[int, int]:
     """Parse ``22:00-06:00`` into minutes of the day."""
-    found = re.fullmatch(r"(\d\d?):(\d\d) ?[-–] ?(\d\d?):(\d\d)", text)
-    if found:
-        a, b, c, d = map(int, found.groups())
+    match = re.fullmatch(r"(\d\d?):(\d\d) ?[-–] ?(\d\d?):(\d\d)", text)
+    if match:
+        a, b, c, d = map(int, match.groups())
         if max(a, c) <= 24 and max(b, d) < 60 and max(a * 60 + b, c * 60 + d) <= 1440:
             begins, ends = (a * 60 + b) % 1440, c * 60 + d
             if begins != ends % 1440:
@@ -53,14 +53,14 @@ def hours(text: str) -> tuple[int, int]:
 
 def days(text: str) -> frozenset[int]:
     """Parse ``mon-fri`` or ``sat,sun`` into weekday numbers; 0 is Monday."""
-    out: set[int] = set()
+    weekdays: set[int] = set()
     for part in text.lower().split(","):
         first, dash, last = (p.strip()[:3] for p in part.partition("-"))
         if first not in DAYS or (dash and last not in DAYS):
             raise ValueError(f"invalid weekdays '{text}': expected a range (mon-fri) or a list (mon,wed,sat)")
         begins, ends = DAYS.index(first), DAYS.index(last if dash else first)
-        out |= {(begins + n) % 7 for n in range((ends - begins) % 7 + 1)}
-    return frozenset(out)
+        weekdays |= {(begins + n) % 7 for n in range((ends - begins) % 7 + 1)}
+    return frozenset(weekdays)
 
 
 def zone(name: str) -> tuple[tzinfo, str]:
@@ -72,8 +72,8 @@ def zone(name: str) -> tuple[tzinfo, str]:
         if name:
             return ZoneInfo(name), name
         with LOCAL.open("rb") as file:
-            found = LOCAL.resolve().as_posix().partition("zoneinfo/")[2]
-            return ZoneInfo.from_file(file, found or None), found or "this machine"
+            zone_name = LOCAL.resolve().as_posix().partition("zoneinfo/")[2]
+            return ZoneInfo.from_file(file, zone_name or None), zone_name or "this machine"
     except (OSError, ValueError, KeyError):
         text = f"unknown time zone '{name or LOCAL}': expected a name such as Europe/Berlin or UTC"
         raise ValueError(text) from None
@@ -81,22 +81,22 @@ def zone(name: str) -> tuple[tzinfo, str]:
 
 def error_budget(text: str) -> ErrorBudget:
     """Parse ``3 in 24h`` (violated trials) or ``2h in 7d`` (unhealthy time)."""
-    much, word, window = (part.strip() for part in text.partition(" in "))
-    if not word or not much:
+    amount, word, window = (part.strip() for part in text.partition(" in "))
+    if not word or not amount:
         raise ValueError(
             f"invalid error budget '{text}': "
             "expected violated trials ('3 in 24h') or unhealthy time ('2h in 7d')"
         )
     window_s = parse_seconds(window)
-    if much.isdecimal():
-        if not int(much):
+    if amount.isdecimal():
+        if not int(amount):
             raise ValueError(
                 f"error budget '{text}' is exhausted before the first trial: write '1 in {window}'"
             )
-        return ErrorBudget(window_s, violated=int(much))
-    unhealthy_s = parse_seconds(much)
+        return ErrorBudget(window_s, violated=int(amount))
+    unhealthy_s = parse_seconds(amount)
     if unhealthy_s > window_s:
-        raise ValueError(f"error budget '{text}' can never be exhausted: {window} is shorter than {much}")
+        raise ValueError(f"error budget '{text}' can never be exhausted: {window} is shorter than {amount}")
     return ErrorBudget(window_s, unwell_s=unhealthy_s)
 
 
@@ -104,9 +104,9 @@ def retention(texts: Sequence[str]) -> Retention:
     """Parse a size limit (``10GB``), an age limit (``14d``), or both."""
     most_bytes, most_s = None, None
     for text in texts:
-        if found := re.fullmatch(rf"({NUMBER}) ?({'|'.join(BYTES)})", text, re.IGNORECASE):
-            unit = next(u for u in BYTES if u.lower() == found[2].lower())
-            most_bytes = float(found[1]) * BYTES[unit]
+        if match := re.fullmatch(rf"({NUMBER}) ?({'|'.join(BYTES)})", text, re.IGNORECASE):
+            unit = next(u for u in BYTES if u.lower() == match[2].lower())
+            most_bytes = float(match[1]) * BYTES[unit]
         else:
             try:
                 most_s = parse_seconds(text)

@@ -48,8 +48,8 @@ class Retention:
 
         ``free`` is the free disk space in bytes, which must fit one more trial.
         """
-        most = float("inf") if self.most_bytes is None else self.most_bytes
-        if sum(s.size for s in stored) <= most and free >= required_bytes(stored):
+        limit = float("inf") if self.most_bytes is None else self.most_bytes
+        if sum(s.size for s in stored) <= limit and free >= required_bytes(stored):
             return ""
         return min((s.run for s in stored if s.size and not s.is_packed), default="")
 
@@ -62,10 +62,10 @@ class Retention:
         full = [s for s in stored if s.size]
         dropped = [s for s in full if oldest and s.ended < oldest]
         left = sorted((s for s in full if s not in dropped), key=lambda s: (not s.is_idle, s.run))
-        room = sum(s.size for s in left)
-        while left and self.most_bytes is not None and room > self.most_bytes:
+        used_bytes = sum(s.size for s in left)
+        while left and self.most_bytes is not None and used_bytes > self.most_bytes:
             dropped.append(left.pop(0))
-            room -= dropped[-1].size
+            used_bytes -= dropped[-1].size
         return [s.run for s in dropped]
 
 
@@ -85,14 +85,14 @@ def is_full(trials: Path, past: Collection[HistoryEntry]) -> bool:
 def stored(trials: Path, past: Collection[HistoryEntry]) -> list[StoredRun]:
     """List the run folders, including those of interrupted trials."""
     known = {p.result.run: p for p in past if p.result.run}
-    out = []
+    runs = []
     for folder in sorted(p for p in trials.iterdir() if p.is_dir()):
         one = known.get(folder.name)
         ended = one.ended if one else datetime.fromtimestamp(folder.stat().st_mtime, UTC)
         is_idle = one is not None and one.result.unwell
         size, is_packed = _droppable_size(folder), not RunDirectory(folder).journal.is_file()
-        out.append(StoredRun(folder.name, size, ended, is_idle, is_packed))
-    return out
+        runs.append(StoredRun(folder.name, size, ended, is_idle, is_packed))
+    return runs
 
 
 def apply_retention(trials: Path, past: Collection[HistoryEntry], kept: Retention, now: datetime) -> None:

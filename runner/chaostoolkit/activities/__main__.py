@@ -97,7 +97,7 @@ class ActivityServer:
         poll = select.poll()
         for descriptor in (self._request_fd, *self._pending, *(c.tells for c in self._copies.values())):
             poll.register(descriptor, select.POLLIN)
-        ready = {found for found, _ in poll.poll(1000 * WAKE_S if self._pending or self._copies else None)}
+        ready = {fd for fd, _ in poll.poll(1000 * WAKE_S if self._pending or self._copies else None)}
         for pid in self._supervisor_pids():
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGCONT)
@@ -122,15 +122,15 @@ class ActivityServer:
             one.ask(message)
 
     def _open(self, message: Message) -> None:
-        def over(answer: Mapping[str, Any]) -> None:
-            held, self._queued = self._queued or [], None
+        def on_result(answer: Mapping[str, Any]) -> None:
+            queued, self._queued = self._queued or [], None
             self._respond(message, problem=answer.get("why", ""), about=answer.get("about", ""))
-            for one in held:
+            for one in queued:
                 self._dispatch(one)
 
         def loaded(answer: dict[str, Any]) -> None:
             if answer["status"] != "succeeded":
-                over(answer)
+                on_result(answer)
                 return
             self._world = chaoslib_adapter.ActivityContext(
                 title=message.get("title", ""),
@@ -146,19 +146,19 @@ class ActivityServer:
                     OPEN_WITHIN_S,
                     self._world.hide,
                 )
-                self._start(ask, asked)
+                self._start(ask, on_loaded)
             else:
-                over(answer)
+                on_result(answer)
 
-        def asked(answer: dict[str, Any]) -> None:
+        def on_loaded(answer: dict[str, Any]) -> None:
             if answer["status"] == "succeeded":
                 self._world = replace(self._world, configuration=answer["configuration"])
-            over(answer)
+            on_result(answer)
 
         try:
             chaoslib_adapter.prepare(message["folder"])
         except ActivityError as error:
-            over({"why": str(error), "about": ALL})
+            on_result({"why": str(error), "about": ALL})
         else:
             self._queued = []
             self._start(Task(CONFIGURATION, lambda: chaoslib_adapter.load(message), OPEN_WITHIN_S), loaded)
@@ -203,7 +203,7 @@ class ActivityServer:
             one.ask(message)
             return
 
-        def over(answer: dict[str, Any]) -> None:
+        def on_result(answer: dict[str, Any]) -> None:
             self._rollback_pids.update(answer.pop("kept", ()))
             self._respond(message, **{**_NOTHING, **answer})
 
@@ -216,13 +216,13 @@ class ActivityServer:
             keep=message.get("keep", False),
             yields=not message.get("keep", False),
         )
-        self._start(task, over)
+        self._start(task, on_result)
 
-    def _start(self, task: Task, then: ResultCallback) -> None:
+    def _start(self, task: Task, callback: ResultCallback) -> None:
         copies = (d for one in self._copies.values() for d in (one.asks, one.tells))
         guarded = start(task, self._life, (self._lives, self._request_fd, self._response_fd, *copies))
         self._guards.add(guarded.pid)
-        self._pending[guarded.answer] = _Pending(then, guarded.stop)
+        self._pending[guarded.answer] = _Pending(callback, guarded.stop)
 
     def _read_response(self, descriptor: int) -> None:
         """Read the next chunk of a response, and complete the request at EOF."""

@@ -85,11 +85,11 @@ def resolve_dynamic_configuration(world: ActivityContext) -> dict[str, Any]:
 
     failed = _Failures(world.hide)
     logging.getLogger("chaostoolkit").addHandler(failed)
-    found = load_dynamic_configuration(deepcopy(world.configuration), world.secrets)
+    configuration = load_dynamic_configuration(deepcopy(world.configuration), world.secrets)
     for name in world.configuration:
-        if name not in found:
+        if name not in configuration:
             raise ActivityError(f"the probe for configuration key '{name}' failed: {failed.last}", name)
-    return {"configuration": found}
+    return {"configuration": configuration}
 
 
 def has_probes(configuration: Mapping[str, Any]) -> bool:
@@ -145,8 +145,8 @@ def check(activity: Mapping[str, Any]) -> None:
 def modules(activity: Mapping[str, Any]) -> list[str]:
     """Return the modules that an activity, its tolerance and its controls need."""
     tolerance = activity.get("tolerance")
-    places = [activity, tolerance if isinstance(tolerance, dict) else {}, *activity.get("controls", ())]
-    providers = [place.get("provider") or {} for place in places]
+    holders = [activity, tolerance if isinstance(tolerance, dict) else {}, *activity.get("controls", ())]
+    providers = [holder.get("provider") or {} for holder in holders]
     return [p["module"] for p in providers if p.get("type") == "python" and p.get("module")]
 
 

@@ -35,11 +35,11 @@ class ImportSideEffects:
 
 
 def _connections() -> set[str]:
-    found = set()
+    targets = set()
     for name in os.listdir("/proc/self/fd"):
         with suppress(OSError):  # listdir's own descriptor is already closed
-            found.add(os.readlink(f"/proc/self/fd/{name}"))
-    return {what for what in found if not what.startswith("/")}
+            targets.add(os.readlink(f"/proc/self/fd/{name}"))
+    return {target for target in targets if not target.startswith("/")}
 
 
 @dataclass

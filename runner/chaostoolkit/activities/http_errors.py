@@ -14,12 +14,12 @@ _BEFORE = re.compile(r"^(?:HTTPS?Connection\([^)]*\)|<[^>]*>): (?:Failed to esta
 
 def root_cause(text: str) -> str:
     """Rewrite a urllib3 error as "cause (context)"; return other text unchanged."""
-    found = _WRAPPED.search(text)
-    if found is None:
+    match = _WRAPPED.search(text)
+    if match is None:
         return text
-    cause = found["cause"]
+    cause = match["cause"]
     while inner := _AROUND.search(cause):
         cause = inner["inner"]
     cause = re.sub(r"^\[Errno -?\d+\] ", "", _BEFORE.sub("", cause))
-    tried = text[: found.start()].rstrip(": ")
+    tried = text[: match.start()].rstrip(": ")
     return f"{cause} ({tried})" if tried else cause

@@ -35,21 +35,21 @@ def run(
     how |= {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     with subprocess.Popen(words, **how) as program:
         try:
-            out, err = _collect(program, timeout)
+            stdout, err = _collect(program, timeout)
             code = program.wait()
         except BaseException:
             program.kill()
             raise
-    return subprocess.CompletedProcess(words, code, out, err)
+    return subprocess.CompletedProcess(words, code, stdout, err)
 
 
 def _collect(program: subprocess.Popen[bytes], timeout: float | None) -> tuple[bytes, bytes]:
     from chaoslib.exceptions import ActivityFailed
 
     until = None if timeout is None else time.monotonic() + timeout
-    found = {program.stdout: bytearray(), program.stderr: bytearray()}
+    outputs = {program.stdout: bytearray(), program.stderr: bytearray()}
     with selectors.DefaultSelector() as pipes:
-        for pipe in found:
+        for pipe in outputs:
             assert pipe is not None
             pipes.register(pipe, selectors.EVENT_READ)
         while pipes.get_map():
@@ -58,9 +58,9 @@ def _collect(program: subprocess.Popen[bytes], timeout: float | None) -> tuple[b
                 raise subprocess.TimeoutExpired(program.args, timeout)
             for key, _ in pipes.select(left_s):
                 data = os.read(key.fd, _CHUNK)
-                found[key.fileobj] += data  # type: ignore[index]
+                outputs[key.fileobj] += data  # type: ignore[index]
                 if not data:
                     pipes.unregister(key.fileobj)
-            if sum(map(len, found.values())) > MAX_OUTPUT_MB * _MB:
+            if sum(map(len, outputs.values())) > MAX_OUTPUT_MB * _MB:
                 raise ActivityFailed(f"the program printed more than {MAX_OUTPUT_MB} MB and was killed")
-    return bytes(found[program.stdout]), bytes(found[program.stderr])
+    return bytes(outputs[program.stdout]), bytes(outputs[program.stderr])

@@ -137,8 +137,8 @@ class _Guard:
         elif not stays:
             self._end(child)
         answer |= {"from": since, "to": time.monotonic()}
-        with suppress(BrokenPipeError), open(self._responses, "w") as out:
-            out.write(json.dumps(answer))
+        with suppress(BrokenPipeError), open(self._responses, "w") as file:
+            file.write(json.dumps(answer))
         if stays:
             self._linger()
             self._end(child)
@@ -176,15 +176,15 @@ class _Guard:
             if _memory_mb(child) > MEMORY_MB:
                 why = f"its process used more than {MEMORY_MB} MB of memory and was killed"
                 return {"status": "failed", "why": why}
-        found: Response = json.loads(self._result)
-        return found
+        response: Response = json.loads(self._result)
+        return response
 
     def _poll(self, within_s: float, *more: int) -> set[int]:
         """Poll and read the response and output pipes; return the ready descriptors."""
         poll = select.poll()
         for descriptor in (self._life, *more, *(d for d in (self._result_fd, self._output_fd) if d >= 0)):
             poll.register(descriptor, select.POLLIN)
-        ready = {found for found, _ in poll.poll(math.ceil(within_s * 1000))}
+        ready = {fd for fd, _ in poll.poll(math.ceil(within_s * 1000))}
         if self._result_fd in ready:
             result_chunk = os.read(self._result_fd, _CHUNK)
             self._result += result_chunk
@@ -211,11 +211,11 @@ class _Guard:
 
 def _describe_exit(child: int) -> str:
     """Describe how a child process exited."""
-    found = os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT)
-    if found is None or found.si_code == os.CLD_EXITED:
-        return f"its process exited with code {found.si_status if found else '?'}"
-    short = " (possibly by the OOM killer)" if found.si_status == signal.SIGKILL else ""
-    return f"its process was killed by {signal.Signals(found.si_status).name}{short}"
+    status = os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT)
+    if status is None or status.si_code == os.CLD_EXITED:
+        return f"its process exited with code {status.si_status if status else '?'}"
+    short = " (possibly by the OOM killer)" if status.si_status == signal.SIGKILL else ""
+    return f"its process was killed by {signal.Signals(status.si_status).name}{short}"
 
 
 def _memory_mb(pid: int) -> float:
@@ -227,7 +227,7 @@ def _memory_mb(pid: int) -> float:
 def _work(task: Task, response_fd: int, prints: int) -> NoReturn:
     """Run the task in a new session, write its response, and exit."""
     os.setsid()
-    own = os.getpid()
+    pid = os.getpid()
     if task.yields:
         _lower_priority()
     for number in _SIGNALS:
@@ -239,16 +239,16 @@ def _work(task: Task, response_fd: int, prints: int) -> NoReturn:
     except BaseException as error:  # includes SystemExit: third-party code may raise anything
         if not isinstance(error, ActivityError):
             traceback.print_exc()
-        about = error.about if isinstance(error, ActivityError) else ""
+        subject = error.about if isinstance(error, ActivityError) else ""
         answer = json.dumps(
-            {"status": "failed", "why": format_error(error, task.hide)[:MAX_REASON_CHARS], "about": about}
+            {"status": "failed", "why": format_error(error, task.hide)[:MAX_REASON_CHARS], "about": subject}
         )
     for stream in (sys.stdout, sys.stderr):
         with suppress(Exception):
             stream.flush()
-    if os.getpid() == own:  # if the task forked, only the original process responds
-        with suppress(OSError), open(response_fd, "w") as out:
-            out.write(answer + "\n")
+    if os.getpid() == pid:  # if the task forked, only the original process responds
+        with suppress(OSError), open(response_fd, "w") as file:
+            file.write(answer + "\n")
     os._exit(0)
 
 

@@ -45,12 +45,12 @@ def descendants(pid: int, spare: frozenset[int] = frozenset()) -> list[int]:
         with suppress(OSError, IndexError), open(f"/proc/{name}/stat") as stat:
             parent = int(stat.read().rsplit(")", 1)[1].split()[1])
             children.setdefault(parent, []).append(int(name))
-    found, queue = list[int](), [pid]
+    pids, queue = list[int](), [pid]
     while queue:
         new = [child for child in children.get(queue.pop(), ()) if child not in spare]
-        found += new
+        pids += new
         queue += new
-    return found
+    return pids
 
 
 def kill_descendants(spare: frozenset[int] = frozenset()) -> None:
@@ -76,12 +76,12 @@ def kill_and_reap(within_s: float, spare: frozenset[int] = frozenset()) -> bool:
 
 def reap() -> tuple[set[int], bool]:
     """Reap exited children; return their PIDs and whether any children remain."""
-    gone = set[int]()
+    reaped = set[int]()
     while True:
         try:
             ended = os.waitpid(-1, os.WNOHANG)[0]
         except ChildProcessError:
-            return gone, False
+            return reaped, False
         if ended == 0:
-            return gone, True
-        gone.add(ended)
+            return reaped, True
+        reaped.add(ended)

@@ -23,8 +23,8 @@ def mentions(raw: Any, names: Collection[str]) -> bool:
 def inline_definitions(resolved: Mapping[str, Any], steps: Collection[str]) -> dict[str, Any]:
     """Return a resolved scenario in which each definition that depends on a step is written out."""
     kept, inlined = dict(resolved.get("define") or {}), dict[str, Any]()
-    while found := [name for name, raw in kept.items() if mentions(raw, {*steps, *inlined})]:
-        inlined |= {name: kept.pop(name) for name in found}
+    while dependent := [name for name, raw in kept.items() if mentions(raw, {*steps, *inlined})]:
+        inlined |= {name: kept.pop(name) for name in dependent}
 
     def expand(raw: Any) -> Any:
         if isinstance(raw, Mapping):

@@ -143,7 +143,7 @@ def _plain(value: Any, file: str, path: tuple[str, ...], budget: list[int]) -> A
     raise ExperimentError(f"{location}: unsupported value: expected a string, number, list or mapping")
 
 
-def _text(text: str, place: str) -> str:
+def _text(text: str, location: str) -> str:
     if any("\ud800" <= c <= "\udfff" for c in text):
-        raise ExperimentError(f"{place}: invalid Unicode character (unpaired surrogate)")
+        raise ExperimentError(f"{location}: invalid Unicode character (unpaired surrogate)")
     return text

@@ -111,9 +111,9 @@ class _Export:
                 self.omit(f"abort rule {number}", "it names a step; select its nodes by name or group")
                 self.resolved["abort"] = [one for one in self.resolved["abort"] if one is not rule]
 
-    def omit(self, what: str, why: str) -> None:
+    def omit(self, label: str, why: str) -> None:
         """Record an item that is omitted from the experiment."""
-        self.left_out.append(Omission(what, why))
+        self.left_out.append(Omission(label, why))
 
     def _parameters(self) -> dict[str, Any]:
         """Return the parameters that Chaos Toolkit parts use; the others are already inlined."""
@@ -207,17 +207,17 @@ class _Export:
         pauses = {**pause, **activity.get("pauses", {})}
         return {**activity, **({"pauses": pauses} if pauses else {})}
 
-    def foreign_part(self, what: str, activity: Mapping[str, Any]) -> None:
+    def foreign_part(self, label: str, activity: Mapping[str, Any]) -> None:
         """Record the features of an embedded activity that Chaos Toolkit does not support."""
         provider = activity["provider"]
         if "timeout" in activity:
             advice = "" if provider["type"] == "python" else "; set 'timeout' on the provider instead"
-            self.omit(f"'timeout' of {what}", f"Chaos Toolkit waits until an activity ends{advice}")
+            self.omit(f"'timeout' of {label}", f"Chaos Toolkit waits until an activity ends{advice}")
         if provider["type"] == "python" and (
             path := _local_module_path(provider["module"], self.scenario.folder)
         ):
             why = f"to import {path}, run 'chaos' with PYTHONPATH={self.scenario.folder}"
-            self.omit(f"module '{provider['module']}' of {what}", why)
+            self.omit(f"module '{provider['module']}' of {label}", why)
 
     def _literal(self, arguments: Any) -> Any:
         """Escape ``$`` if configuration or secrets exist, since they enable substitution."""

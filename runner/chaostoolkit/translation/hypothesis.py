@@ -57,17 +57,17 @@ class Hypothesis:
         if isinstance(raw, Mapping) and str(raw.get("ref")) in self.activities:
             raw = self.activities[str(raw["ref"])]
         called = raw.get("name") if isinstance(raw, Mapping) else None
-        what = f"probe '{called}'" if called else f"probe {number} of the hypothesis"
+        label = f"probe '{called}'" if called else f"probe {number} of the hypothesis"
         if func := seatrial_activities.func_of(raw):
-            self._seatrial_probe(func, raw, what)
+            self._seatrial_probe(func, raw, label)
             return
         if isinstance(raw, Mapping):
             for key in ("pauses", "background"):
                 if raw.get(key):
                     why = "probes are polled concurrently, once per second"
-                    self.left_out.append(Omission(f"'{key}' of {what}", why))
+                    self.left_out.append(Omission(f"'{key}' of {label}", why))
             raw = {k: v for k, v in raw.items() if k not in ("pauses", "background")}
-        kept = third_party.supported_fields(raw, Probe, what, self.left_out)
+        kept = third_party.supported_fields(raw, Probe, label, self.left_out)
         if kept is not None:
             self._allow_blocking(kept)
             self.predicates.append({"probe": {k: v for k, v in kept.items() if (k, v) != ("type", "probe")}})
@@ -94,17 +94,17 @@ class Hypothesis:
             return 0.0
         return total if 0 < total < inf else 0.0
 
-    def _seatrial_probe(self, func: str, raw: Mapping[str, Any], what: str) -> None:
+    def _seatrial_probe(self, func: str, raw: Mapping[str, Any], label: str) -> None:
         if func == "probes.proved":
             return  # every run checks this anyway
         if func != "probes.expect":
-            self.left_out.append(Omission(what, "not an expectation"))
+            self.left_out.append(Omission(label, "not an expectation"))
             return
         try:
             self.expect.append(escape_dollars(self.arguments.read(raw["provider"])))
         except KeyError as unknown:
             why = f"'${{{unknown.args[0]}}}' is resolved only at run time: replace it with a literal value"
-            self.left_out.append(Omission(what, why))
+            self.left_out.append(Omission(label, why))
 
     def add_expectations(self, strategy: str, steps: Sequence[Any], pause_s: float) -> None:
         """Add expectations for the third-party probes, following the hypothesis strategy.

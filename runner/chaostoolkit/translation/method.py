@@ -45,17 +45,17 @@ class Method:
     def take(self, raw: Any, number: int) -> None:
         """Convert the method's next activity; ``number`` counts from 1."""
         called = raw.get("name") or raw.get("ref") if isinstance(raw, Mapping) else None
-        what = f"activity '{called}'" if called else f"activity {number} of the method"
+        label = f"activity '{called}'" if called else f"activity {number} of the method"
         raw = third_party.resolve_ref(raw, self.activities)
         if not isinstance(raw, Mapping):
-            third_party.supported_fields(raw, Activity, what, self.left_out)
+            third_party.supported_fields(raw, Activity, label, self.left_out)
             return
         before, after, pauses = _pauses(raw.get("pauses"))
         if func := seatrial_activities.func_of(raw):
-            self._seatrial_action(func, raw, what, before, after)
+            self._seatrial_action(func, raw, label, before, after)
             return
         plain = {k: v for k, v in raw.items() if k not in ("background", "pauses")}
-        kept = third_party.supported_fields({**plain, **pauses}, Activity, what, self.left_out)
+        kept = third_party.supported_fields({**plain, **pauses}, Activity, label, self.left_out)
         if kept is None:
             return
         name = self.names.make(raw.get("name"), "activity")
@@ -69,7 +69,7 @@ class Method:
             self.anchor, self.pause_s = f"end of {name}", after
 
     def _seatrial_action(
-        self, func: str, raw: Mapping[str, Any], what: str, before: float, after: float
+        self, func: str, raw: Mapping[str, Any], label: str, before: float, after: float
     ) -> None:
         """Convert a Seatrial action. It returns once active, so its start anchors the next step."""
         kind = func.removeprefix("actions.")
@@ -77,14 +77,14 @@ class Method:
             arguments = self.arguments.read(raw["provider"])
         except KeyError as unknown:
             why = f"'${{{unknown.args[0]}}}' is resolved only at run time: replace it with a literal value"
-            self.left_out.append(Omission(what, why))
+            self.left_out.append(Omission(label, why))
             return
         if kind == "wait":
-            self._wait({k: escape_dollars(v) for k, v in arguments.items()}, what, before, after)
+            self._wait({k: escape_dollars(v) for k, v in arguments.items()}, label, before, after)
         elif kind not in available_faults():
             known = kind == "heal"
             why = "every fault ends after its 'for'" if known else f"Seatrial has no action '{kind}'"
-            self.left_out.append(Omission(what, why))
+            self.left_out.append(Omission(label, why))
         else:
             step = step_of(kind, arguments)
             name = str(step.get("name") or self.names.make(raw.get("name"), kind))
@@ -93,7 +93,7 @@ class Method:
             self.steps.append({**timing, **step, "name": name})
             self.anchor, self.pause_s = name, after
 
-    def _wait(self, arguments: Mapping[str, Any], what: str, before_s: float, after_s: float) -> None:
+    def _wait(self, arguments: Mapping[str, Any], label: str, before_s: float, after_s: float) -> None:
         """Apply a ``wait`` action's time or condition to the next step."""
         if "at" in arguments:
             try:
@@ -101,12 +101,12 @@ class Method:
                 offset_s = start.sign * start.plus.seconds({})
             except (PydanticCustomError, KeyError):
                 self.left_out.append(
-                    Omission(what, f"'{arguments['at']}' is not a valid reference time for later steps")
+                    Omission(label, f"'{arguments['at']}' is not a valid reference time for later steps")
                 )
                 return
             if start.anchor == "steady" and self.anchor.startswith("end of "):
                 reason = f"the next step starts at {start}, even if that is before the {self.anchor}"
-                self.left_out.append(Omission(f"the wait for the step before {what}", reason))
+                self.left_out.append(Omission(f"the wait for the step before {label}", reason))
             earliest_s = self.pause_s if start.anchor == "steady" and not self.anchor else offset_s
             anchor = "" if start.anchor == "steady" else str(replace(start, plus=Duration(0)))
             self.anchor, self.pause_s = anchor, max(offset_s, earliest_s)

@@ -76,14 +76,14 @@ def resolve_ref(raw: Any, activities: Mapping[str, Any]) -> Any:
 
 
 def _known(
-    raw: Mapping[str, Any], known: Iterable[str], what: str, left_out: list[Omission], within: str = ""
+    raw: Mapping[str, Any], known: Iterable[str], label: str, left_out: list[Omission], within: str = ""
 ) -> dict[str, Any]:
     names = set(known)
     for key in raw:
         if key not in names:
             left_out.append(
                 Omission(
-                    f"'{within}{key}' of {what}",
+                    f"'{within}{key}' of {label}",
                     _OMISSION_REASONS.get(key, "scenarios have no equivalent setting"),
                 )
             )

@@ -49,20 +49,20 @@ def lines(key: str, value: Any, indent: int = 0) -> list[str]:
     start = f"{' ' * indent}{format_scalar(key)}:"
     if isinstance(value, str):
         return _text(start, value, indent)
-    whole = f"{start} {flow(value)}"
+    one_line = f"{start} {flow(value)}"
     if not value or not isinstance(value, Mapping | list | tuple):
-        return [whole]
-    if len(whole) <= WIDTH and not any(isinstance(v, Mapping) and len(v) > 1 for v in value):
-        return [whole]
+        return [one_line]
+    if len(one_line) <= WIDTH and not any(isinstance(v, Mapping) and len(v) > 1 for v in value):
+        return [one_line]
     return [start, *_below(value, indent + 2)]
 
 
 def _text(start: str, value: str, indent: int) -> list[str]:
     """Format a string in block context, where commas and brackets are safe; fold long text."""
     neutral = re.sub(r"(?<=.)[,\[\]{}\"]", "_", value)
-    whole = f"{start} {value if format_scalar(neutral) == neutral else format_scalar(value)}"
-    if len(whole) <= WIDTH or value != " ".join(value.split()) or not value.isprintable():
-        return [whole]
+    one_line = f"{start} {value if format_scalar(neutral) == neutral else format_scalar(value)}"
+    if len(one_line) <= WIDTH or value != " ".join(value.split()) or not value.isprintable():
+        return [one_line]
     folded = textwrap.wrap(value, WIDTH - indent - 2, break_long_words=False, break_on_hyphens=False)
     return [f"{start} >-", *(f"{' ' * (indent + 2)}{line}" for line in folded)]
 
@@ -79,9 +79,9 @@ def _below(value: Any, indent: int) -> list[str]:
 
 
 def _item(value: Any, indent: int) -> list[str]:
-    whole = f"{' ' * indent}- {flow(value)}"
-    if len(whole) <= WIDTH or not value or not isinstance(value, Mapping | list | tuple):
-        return [whole]
+    one_line = f"{' ' * indent}- {flow(value)}"
+    if len(one_line) <= WIDTH or not value or not isinstance(value, Mapping | list | tuple):
+        return [one_line]
     inner = _below(value, indent + 2)
     return [f"{' ' * indent}- {inner[0].lstrip()}", *inner[1:]]
 

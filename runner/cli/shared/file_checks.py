@@ -31,7 +31,7 @@ def check_files(
     plain = [file for file in files if file not in gates]
     scenarios, problems = inputs.read(plain, network=network, params=param, sets=sets)
     planned = {str(file): inputs.plan_problems(file, scenario) for file, scenario in scenarios.items()}
-    problems += [p for found, _ in planned.values() for p in found]
+    problems += [p for file_problems, _ in planned.values() for p in file_problems]
     for file, scenario in scenarios.items():
         if scenario.sweep and not planned[str(file)][0]:
             problems += sweep_problems(
@@ -42,8 +42,8 @@ def check_files(
     ]
     good = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
     for file in gates:
-        found, file_warnings, size = _check_gate(file)
-        problems += found
+        file_problems, file_warnings, size = _check_gate(file)
+        problems += file_problems
         warnings += [{"file": str(file), "text": text} for text in file_warnings]
         good.update({str(file): size} if size else {})
     if json:

@@ -24,9 +24,9 @@ def make_plan(file: Path, scenario: Scenario, seed: int | None) -> Plan:
     if drawn is None:
         drawn = random.SystemRandom().randrange(1, 2**31)
     inputs.require_plannable([(file, scenario)], drawn)
-    made = make(scenario, nodes_of(scenario.network), drawn)
-    lacking = (*host_warnings.controller_warnings(made), *host_warnings.storage_warnings(made))
-    return replace(made, warnings=(*made.warnings, *lacking))
+    plan = make(scenario, nodes_of(scenario.network), drawn)
+    warnings = (*host_warnings.controller_warnings(plan), *host_warnings.storage_warnings(plan))
+    return replace(plan, warnings=(*plan.warnings, *warnings))
 
 
 def format_plan(planned: Plan, seed: int | None) -> str:

@@ -74,8 +74,8 @@ def _report(done: list[TrialResult], options: TrialOptions) -> None:
     from runner.reports import run_summary
 
     if options.json:
-        found = [d.verdict or placeholder_verdict(d) for d in done]
-        console.out(jsonlib.dumps(found if options.several else found[0], indent=2, ensure_ascii=False))
+        verdicts = [d.verdict or placeholder_verdict(d) for d in done]
+        console.out(jsonlib.dumps(verdicts if options.several else verdicts[0], indent=2, ensure_ascii=False))
         for d in done:
             if d.verdict is None:
                 console.note(f"seatrial: {d.label}: {clean(d.message)}")

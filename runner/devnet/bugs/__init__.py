@@ -63,7 +63,7 @@ def _load_folder(folder: str) -> dict[str, Bug]:
     path = Path(folder)
     if not path.is_dir():
         raise BadConfig(f"bugs_path: folder {folder} does not exist")
-    found: dict[str, Bug] = {}
+    bugs: dict[str, Bug] = {}
     for file in sorted(path.glob("*.py")):
         before = dict(_declared)
         try:
@@ -81,17 +81,17 @@ def _load_folder(folder: str) -> dict[str, Bug]:
         finally:
             _declared.clear()
             _declared.update(before)
-        found.update(fresh)
-    return found
+        bugs.update(fresh)
+    return bugs
 
 
 def catalogue(path: str | None = None) -> Mapping[str, Bug]:
     """Return all bugs sorted by name, including those in folder ``path``. Raises ``BadConfig``."""
     _load_shipped()
-    found = dict(_declared)
+    bugs = dict(_declared)
     if path is not None:
-        found.update(_load_folder(path))
-    return MappingProxyType(dict(sorted(found.items())))
+        bugs.update(_load_folder(path))
+    return MappingProxyType(dict(sorted(bugs.items())))
 
 
 def as_json(path: str | None = None) -> dict[str, Any]:

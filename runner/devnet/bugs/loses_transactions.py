@@ -24,4 +24,4 @@ class LosesTransactions(Core):
             super().on_dropped(blocks)
             return
         keys = [key for block in blocks for key in block.transactions if self.is_new(key)]
-        self.hold(key for place, key in enumerate(keys) if place % BATCH)
+        self.hold(key for position, key in enumerate(keys) if position % BATCH)

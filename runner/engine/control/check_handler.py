@@ -39,11 +39,14 @@ def _phase(plan: Plan, now_s: float) -> dict[str, str]:
     return {"after": max(begun, key=lambda trial: trial.last_s).name} if begun else {"before": "faults"}
 
 
-def _require_observed(wanted: Scenario, running: Scenario) -> None:
+def _require_observed(scenario: Scenario, running: Scenario) -> None:
     """Refuse conditions for which the run has no data, instead of waiting for an unknown result."""
     remedy = "add it to the scenario file as an 'always' expectation"
-    for leaf in leaves(wanted.expect[0].that):
+    for leaf in leaves(scenario.expect[0].that):
         if isinstance(leaf, Named) and leaf.predicate.afterwards:
             raise RequestRefused(f"'{leaf.predicate.name}' is decided at the end of the run: {remedy}")
-    if patterns(wanted).keys() - patterns(running).keys() or probes(wanted).keys() - probes(running).keys():
+    if (
+        patterns(scenario).keys() - patterns(running).keys()
+        or probes(scenario).keys() - probes(running).keys()
+    ):
         raise RequestRefused(f"a log pattern or probe must be known when the network starts: {remedy}")

@@ -142,8 +142,8 @@ def newest_live_run(folder: Folder) -> str | None:
         runs = [os.path.join(folder, name) for name in os.listdir(folder)]
     except OSError:
         return None
-    found = [(_socket_mtime(run), run) for run in runs]
-    return next((run for made, run in sorted(found, reverse=True) if made and is_listening(run)), None)
+    candidates = [(_socket_mtime(run), run) for run in runs]
+    return next((run for mtime, run in sorted(candidates, reverse=True) if mtime and is_listening(run)), None)
 
 
 def _socket_mtime(run: str) -> float:

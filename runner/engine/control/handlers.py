@@ -45,7 +45,7 @@ class ControlRequests:
             self._live.run_control.defer_reply(lambda: self._handle_after_run(message, reply))
             return
         try:
-            do: dict[str, Callable[[Mapping[str, Any], Reply], None]] = {
+            handlers: dict[str, Callable[[Mapping[str, Any], Reply], None]] = {
                 "status": self._status,
                 "exec": self._exec,
                 "wait": self._wait,
@@ -53,7 +53,7 @@ class ControlRequests:
                 "check": partial(start_check, self._live),
                 **TimelineRequests(self._live).requests(),
             }
-            known = do.get(str(message.get("do")))
+            known = handlers.get(str(message.get("do")))
             if known is None:
                 raise RequestRefused(f"unknown control request '{message.get('do')}'")
             known(message, reply)

@@ -138,9 +138,9 @@ def serve(work: Callable[[Mapping[str, Any], Stop], Mapping[str, Any]], *, orpha
         threading.Thread(
             target=lambda: stop.ask(parent.readline().decode().strip() or orphaned), daemon=True
         ).start()
-    over = work(task, stop)
-    emit(over=over)
-    sys.exit(over.get("exit_code"))
+    outcome = work(task, stop)
+    emit(over=outcome)
+    sys.exit(outcome.get("exit_code"))
 
 
 def emit(**what: Any) -> None:

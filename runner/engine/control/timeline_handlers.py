@@ -155,13 +155,13 @@ class TimelineRequests:
             opens = opens_at(plan, name, live.triggers.genesis_s())
             if opens is None or now < opens:
                 return False
-            found = live.watch.evaluate(waits.when, since=opens) if waits.when is not None else None
-            if found is None or found.answer is Answer.HELD:
-                reply({"now_s": round(now, 3), "reason": found.reason if found else ""})
+            result = live.watch.evaluate(waits.when, since=opens) if waits.when is not None else None
+            if result is None or result.answer is Answer.HELD:
+                reply({"now_s": round(now, 3), "reason": result.reason if result else ""})
                 return True
             until = wait_deadline(waits.within, scenario.network.units, opens)
             if now > until:
-                raise RequestRefused(f"condition not met within {until - opens:g} s: {found.reason}")
+                raise RequestRefused(f"condition not met within {until - opens:g} s: {result.reason}")
             return False
 
         self._defer(answered, reply)
@@ -216,9 +216,9 @@ class TimelineRequests:
         """Reply with the scenario reduced to this expectation (or none), and when it can be judged."""
         live = self._live
         plan = live.followed if live.followed is not None and live.run_control.led else live.scheduler.plan
-        wanted = [message["expect"]] if message.get("expect") else []
+        expectations = [message["expect"]] if message.get("expect") else []
         scenario = edits.load_document(
-            {**plan.scenario.resolved, "abort": [], "expect": wanted}, "the expectation"
+            {**plan.scenario.resolved, "abort": [], "expect": expectations}, "the expectation"
         )
         now, over = self._now(), live.over and live.run_control.led
         closes = now if over else judged_at(plan, scenario.expect, live.expected)

@@ -32,9 +32,9 @@ def controller_warnings(plan: Plan) -> tuple[str, ...]:
 
 def storage_warnings(plan: Plan) -> tuple[str, ...]:
     """Return a warning if this user or kernel cannot inject the plan's storage faults."""
-    wanted = {n: by for n, by in required_capabilities(plan).items() if n in ("power_loss", "intercept")}
-    found = {
+    required = {n: by for n, by in required_capabilities(plan).items() if n in ("power_loss", "intercept")}
+    support = {
         "loop_device": power.unsupported_reason() or True,
         "seccomp": seccomp.unsupported_reason() or True,
     }
-    return tuple(f"{problem.step}: {problem.text}" for problem in missing_capabilities(wanted, found))
+    return tuple(f"{problem.step}: {problem.text}" for problem in missing_capabilities(required, support))

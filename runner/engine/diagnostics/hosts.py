@@ -24,8 +24,8 @@ from runner.scenario.model import Network
 def check_hosts(network: Network) -> Iterator[Capability]:
     """Start the network's agents and yield each host's capabilities."""
     if network.deploy is not None:
-        found = f"{len(drivers.nodes_of(network))} will be deployed; each trial then checks their hosts"
-        yield Capability(node_term(network.driver), True, True, found)
+        summary = f"{len(drivers.nodes_of(network))} will be deployed; each trial then checks their hosts"
+        yield Capability(node_term(network.driver), True, True, summary)
         return
     driver = drivers.driver_of(network, folder=".")
     with tempfile.TemporaryDirectory(prefix="seatrial-doctor-") as folder:
@@ -37,8 +37,8 @@ def check_hosts(network: Network) -> Iterator[Capability]:
             return
         finally:
             left = driver.close()
-    found = f"{len(driver.nodes)} found, by an agent on each of {len(able)} hosts"
-    yield Capability(node_term(network.driver), True, True, found)
+    summary = f"{len(driver.nodes)} found, by an agent on each of {len(able)} hosts"
+    yield Capability(node_term(network.driver), True, True, summary)
     if left:
         yield Capability(
             "agents", False, True, "; ".join(left), "the agents exit automatically within a minute"

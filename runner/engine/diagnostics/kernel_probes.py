@@ -55,8 +55,8 @@ def _try(probe: Callable[[], str]) -> Result:
 def _links() -> str:
     lab = Lab()
     try:
-        places = lab.add(2)
-        return f"{len(places)} nodes joined by a routed switch"
+        locations = lab.add(2)
+        return f"{len(locations)} nodes joined by a routed switch"
     finally:
         lab.close()
 
@@ -89,14 +89,14 @@ def _vdso() -> str:
 
 def _shaping() -> dict[str, Result]:
     """Probe netem, HTB and NFQUEUE, and report which will be used for traffic shaping."""
-    found = shaping_support()
+    support = shaping_support()
     names = {NETEM: "netem with HTB", NFQUEUE: "Seatrial's userspace shaper on NFQUEUE"}
-    chosen = names.get(found.mechanism)
-    queue = {"native": "via nftables 'queue'", "target": "via the NFQUEUE target"}.get(found.queue, "")
+    chosen = names.get(support.mechanism)
+    queue = {"native": "via nftables 'queue'", "target": "via the NFQUEUE target"}.get(support.queue, "")
     return {
-        "netem": _result(found.netem, "delay, jitter, loss, reordering"),
-        "htb": _result(found.htb, "bandwidth limits, priority classes"),
-        "nfqueue": _result(found.nfqueue, queue),
+        "netem": _result(support.netem, "delay, jitter, loss, reordering"),
+        "htb": _result(support.htb, "bandwidth limits, priority classes"),
+        "nfqueue": _result(support.nfqueue, queue),
         "shaping": {"ok": chosen is not None, "detail": f"uses {chosen}" if chosen else "not available"},
     }
 

@@ -105,9 +105,9 @@ def _agent() -> Capability:
     link = AgentLink(from_agent[0], to_agent[1], lambda event: None)
     try:
         hello = link.handshake(within_s=10)
-        made = link.request("create", nodes=[_node("a"), _node("b")], within_s=10)["addresses"]
+        reply = link.request("create", nodes=[_node("a"), _node("b")], within_s=10)["addresses"]
         able = sorted(k for k, v in (hello.get("capabilities") or {}).items() if v is True)
-        detail = f"responded and created {len(made)} nodes" + (
+        detail = f"responded and created {len(reply)} nodes" + (
             "; capabilities: " + ", ".join(able) if able else ""
         )
         return Capability(name, True, True, detail)
@@ -173,15 +173,15 @@ def _chaostoolkit() -> Capability:
 def _cgroups() -> Capability:
     """Check the CPU, memory and I/O cgroup controllers with a real process."""
     remedy = "resource limits need root or a delegated cgroup: systemd-run --user --scope -p Delegate=yes"
-    what = {CPU: "CPU", MEMORY: "memory", IO: "disk I/O"}
+    labels = {CPU: "CPU", MEMORY: "memory", IO: "disk I/O"}
     Owner.claim()
-    errors = {one: works(one) for one in what}
-    able = [what[one] for one, why in errors.items() if why is None]
-    lacks = [f"{what[one]}: {why}" for one, why in errors.items() if why is not None]
+    errors = {one: works(one) for one in labels}
+    able = [labels[one] for one, why in errors.items() if why is None]
+    problems = [f"{labels[one]}: {why}" for one, why in errors.items() if why is not None]
     detail = "; ".join(
-        [f"can limit {', '.join(able)}"] * bool(able) + [f"cannot limit {text}" for text in lacks]
+        [f"can limit {', '.join(able)}"] * bool(able) + [f"cannot limit {text}" for text in problems]
     )
-    return Capability("cgroups", not lacks, False, detail, remedy)
+    return Capability("cgroups", not problems, False, detail, remedy)
 
 
 def _module_remedy(module: str, package: str = "") -> str:

@@ -60,7 +60,9 @@ class BlockBatches:
         """Return the heights of one round that have no block, although a lower and a higher one has."""
         if self._first is None:
             return []
-        found = [h for h, result in results.items() if result == "found" and h >= max(1, self._first)]
+        heights = [h for h, result in results.items() if result == "found" and h >= max(1, self._first)]
         return [
-            h for h, result in results.items() if result == "absent" and found and min(found) < h < max(found)
+            h
+            for h, result in results.items()
+            if result == "absent" and heights and min(heights) < h < max(heights)
         ]

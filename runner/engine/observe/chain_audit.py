@@ -69,8 +69,8 @@ class _NodeAudit:
     def __init__(self, chain: NodeChain, shared: Sequence[int], silence: str) -> None:
         assert chain.lookup is not None
         self._fact, self._query, self._slots = chain.fact, chain.lookup.question, chain.slots.fresh_copy()
-        wanted = dict.fromkeys([*shared[:1], *chain.anchors.heights()[::-1], *shared[1:]])
-        self._heights = [h for h in wanted if chain.reached is not None and h <= chain.reached]
+        heights = dict.fromkeys([*shared[:1], *chain.anchors.heights()[::-1], *shared[1:]])
+        self._heights = [h for h in heights if chain.reached is not None and h <= chain.reached]
         self._queue = list(self._heights)
         self._hashes: dict[int, str] = {}
         self._reasons: dict[int, str] = {}

@@ -8,7 +8,7 @@ from pathlib import Path
 from runner.scenario.model import Observe
 
 
-def grpc_problems(asks: Iterable[Observe], folder: Path, what: str = "observe") -> list[str]:
+def grpc_problems(asks: Iterable[Observe], folder: Path, label: str = "observe") -> list[str]:
     """Return the problems of a missing extra, and of queries that do not fit their descriptor sets."""
     calls = {(ask.grpc, ask.descriptors, str(ask.params)): ask for ask in asks if ask.grpc}
     if not calls:
@@ -27,5 +27,5 @@ def grpc_problems(asks: Iterable[Observe], folder: Path, what: str = "observe") 
                 method = Method(Schema.from_file(folder / descriptors), name)
                 method.encode({} if "$" in params else ask.params)
         except InvalidQuery as error:
-            problems.append(f"'{what}': {error}")
+            problems.append(f"'{label}': {error}")
     return list(dict.fromkeys(problems))

@@ -48,7 +48,7 @@ class CommonHeights:
         common = stand[0] if self._turn % 2 else stand[(len(stand) - 1) // 2]
         if common not in self._heights:
             self._heights.append(common)
-        out = {}
+        chosen = {}
         for node, tip in tips.items():
             if node in busy:
                 continue
@@ -58,10 +58,10 @@ class CommonHeights:
             self._previous_tips[node] = tip
             open_ = [h for h in self._heights if h <= tip and h not in told.get(node, ())]
             if node in self._left and (not open_ or self._turn % 2 == 0):
-                out[node] = self._left.pop(node)
+                chosen[node] = self._left.pop(node)
             elif open_:
-                out[node] = max(open_)
-        return out
+                chosen[node] = max(open_)
+        return chosen
 
 
 class HeightSchedule:
@@ -83,13 +83,13 @@ class HeightSchedule:
     def choose(self, t: float) -> dict[str, int | str]:
         """Return query key → the height to request after the sample at ``t``."""
         self._round += 1
-        out: dict[str, int | str] = {}
+        chosen: dict[str, int | str] = {}
         # Two facts may share one query: they take turns.
         for fact, chains, common in self._layers[:: -1 if self._round % 4 < 2 else 1]:
             for query, height in self._heights(fact, chains, common, t):
                 if query is not None and height is not None:
-                    out[query.question.key] = query.question.height(height)
-        return out
+                    chosen[query.question.key] = query.question.height(height)
+        return chosen
 
     def _heights(
         self, fact: str, chains: Mapping[str, NodeChain], common: CommonHeights, t: float

@@ -89,15 +89,15 @@ class NodeChain:
 
     def confirmed(self, t: float) -> list[Point]:
         """Return the blocks that the sample at ``t`` read again and found unchanged."""
-        found: set[Point] = set()
+        confirmed: set[Point] = set()
         if self._tracer and (batch := [one for one in self._batch if one.asked is not None]):
             points = [point for one in batch for point in one.points(self.fact)]
-            found.update(self._tracer.check(points, min(one.sent for one in batch), rereads=True))
+            confirmed.update(self._tracer.check(points, min(one.sent for one in batch), rereads=True))
         for one in (one for one in self._sources if one.responded and not one.question.batched):
             points = one.points(self.fact)
-            found.update(self.anchors.check(points, one.sent))
-            found.update(self._tracer.check(points, one.sent) if self._tracer else ())
-        return sorted(found)
+            confirmed.update(self.anchors.check(points, one.sent))
+            confirmed.update(self._tracer.check(points, one.sent) if self._tracer else ())
+        return sorted(confirmed)
 
     def reread_height(self, t: float) -> int | None:
         """Choose a known block to read again, alternating between former tips and pre-fault blocks."""

@@ -168,9 +168,9 @@ class QueryState:
     def add_log_line(self, line: str, t: float, wall_of: WallOf) -> Mapping[str, Any]:
         """Extract facts from a matching log line. Return those that are not derived from timestamps."""
         reading = self.question.observer.reading(line)
-        found = facts_at(reading, self.question.node, t, wall_of)
-        self.facts |= found
-        self._logged |= dict.fromkeys(found, t)
+        facts = facts_at(reading, self.question.node, t, wall_of)
+        self.facts |= facts
+        self._logged |= dict.fromkeys(facts, t)
         return reading.facts
 
     def forget(self, before: float) -> None:
@@ -194,12 +194,12 @@ class QueryState:
 
     def _record_history(self, facts: Mapping[str, Any]) -> dict[str, Any]:
         """Record blocks fetched by height as history, and keep the highest as the fact's value."""
-        out = dict(facts)
+        result = dict(facts)
         for name, value in facts.items():
             if isinstance(value, list):
                 self.fresh.setdefault(name, [value])
-                out[name] = max(value, self.facts.get(name, value), key=lambda point: int(point[0]))
-        return out
+                result[name] = max(value, self.facts.get(name, value), key=lambda point: int(point[0]))
+        return result
 
     def _reading(self) -> Reading:
         """Parse the latest body, caching the result."""
@@ -231,16 +231,16 @@ def facts_at(reading: Reading, node: str, stamp: float | None, wall_of: WallOf) 
 
 def initial_states(questions: Sequence[NodeQuery], round_s: float) -> list[QueryState]:
     """Create the initial state of each query; ``round_s`` is the sampling interval."""
-    out = []
+    states = []
     for one in questions:
         interval = max(1, round(one.every_s / round_s))
         max_missed_rounds = MAX_MISSED_POLLS * interval + math.ceil((one.timeout_s or 0.0) / round_s)
-        out.append(
+        states.append(
             QueryState(
                 one, max_missed_rounds, always_dated=one.every_s > round_s or one.timeout_s is not None
             )
         )
-    return out
+    return states
 
 
 def incomplete_reason(said: Sequence[QueryState]) -> str:
@@ -310,7 +310,7 @@ def merge_facts(said: Sequence[QueryState]) -> dict[str, Any]:
     Points fetched by height rank below the node's own report of its tip. A point above that tip belongs to an
     abandoned fork and is dropped.
     """
-    out: dict[str, Any] = {}
+    result: dict[str, Any] = {}
     for one in by_precedence(said):
         if one.question.about is not None and one.facts:
             # An old block must not stand in for a tip whose own query failed.
@@ -318,17 +318,17 @@ def merge_facts(said: Sequence[QueryState]) -> dict[str, Any]:
                 f for other in said if other.question.about is None for f in other.question.observer.points
             }
             one.facts = {name: value for name, value in one.facts.items() if name not in tips}
-        if one.question.about is not None and one.facts and isinstance(top := out.get("height"), int):
+        if one.question.about is not None and one.facts and isinstance(top := result.get("height"), int):
             one.facts = {
                 name: value
                 for name, value in one.facts.items()
                 if not isinstance(value, list) or value[0] <= top
             }
         if one.question.ask.is_derived:
-            one.facts = _derived(one, out, said)
+            one.facts = _derived(one, result, said)
         for name, value in one.facts.items():
-            out.setdefault(name, value)
+            result.setdefault(name, value)
         if one.why:
-            graphs = (f for f in one.question.observer.facts if f.startswith(PREFIX) and f not in out)
-            out |= {ERROR_PREFIX + fact.removeprefix(PREFIX): one.why for fact in graphs}
-    return out
+            graphs = (f for f in one.question.observer.facts if f.startswith(PREFIX) and f not in result)
+            result |= {ERROR_PREFIX + fact.removeprefix(PREFIX): one.why for fact in graphs}
+    return result

@@ -141,18 +141,18 @@ class NodeRecord:
         return {**changed, **{name: None for name in known if name not in times}}
 
     def _new_points(self) -> dict[str, list[Any]]:
-        out: dict[str, list[Any]] = {}
+        new_points: dict[str, list[Any]] = {}
         for one in self._polled:
             for fact, points in one.fresh.items():
                 hashes = self.hashes.setdefault(fact, {})
                 if new := [p for p in points if hashes.get(p[0]) != p[1]]:
                     hashes.update(new)
-                    out.setdefault(fact, []).extend(new)
-        return out
+                    new_points.setdefault(fact, []).extend(new)
+        return new_points
 
     def _confirmed(self, t: float) -> NodeEntry:
-        found = {}
+        confirmed = {}
         for fact, chain in self.chains.items():
             if chain.awaits_reread(t) and (points := chain.confirmed(t)):
-                found[fact] = [[*point] for point in points]
-        return {"confirmed": found} if found else {}
+                confirmed[fact] = [[*point] for point in points]
+        return {"confirmed": confirmed} if confirmed else {}

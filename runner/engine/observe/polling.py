@@ -130,22 +130,22 @@ class Observation:
 
     def _entries(self, driver: Driver) -> list[dict[str, Any]]:
         """Return the monitor process's query definitions, with current credentials where available."""
-        out = []
+        entries = []
         self._unset = {}
         putters = node_substitutions(driver)
         for node in driver.nodes:
             put = putters[node.name]
             for one in (one for one in self._queries[node.name] if one.is_polled):
                 try:
-                    made = queries.fetch_entry(one, self._round_s, self._folder, node.address, put)
+                    entry = queries.fetch_entry(one, self._round_s, self._folder, node.address, put)
                 except CredentialUnavailable as why:
-                    made = queries.entry_without_credentials(one, self._round_s, node.address, put)
-                    made |= queries.descriptor_fields(one.ask, self._folder)
+                    entry = queries.entry_without_credentials(one, self._round_s, node.address, put)
+                    entry |= queries.descriptor_fields(one.ask, self._folder)
                     self._unset[one.key] = str(why)
                 except command_variables.UnknownVariable as error:
                     raise NetworkError(f"'observe': {error}") from None
-                out.append(made)
-        return out
+                entries.append(entry)
+        return entries
 
     def convert_sample(
         self,
@@ -233,13 +233,13 @@ class Observation:
         if changed := {key: fields for key, fields in bound.items() if fields != self._bound[key]}:
             _send(driver, "amend", changed)
             self._bound = bound
-        if wanted := self._schedule.choose(self._sampled):
-            _send(driver, "heights", wanted)
+        if heights := self._schedule.choose(self._sampled):
+            _send(driver, "heights", heights)
 
 
-def _send(driver: Driver, do: str, by_key: Mapping[str, Any]) -> None:
+def _send(driver: Driver, action: str, by_key: Mapping[str, Any]) -> None:
     try:
-        driver.link.request(do, eye=True, of=by_key, within_s=HEIGHTS_TIMEOUT_S)
+        driver.link.request(action, eye=True, of=by_key, within_s=HEIGHTS_TIMEOUT_S)
     except LinkError as error:
         if error.kind != "late":  # a busy monitor process still handles the request later
             raise
@@ -251,7 +251,7 @@ def _pop_before(times: dict[str, float], t: float) -> dict[str, float]:
 
 def _watched(scenario: Scenario) -> WatchedFacts:
     """Return the facts whose blocks the scenario's expectations need read again."""
-    used = [leaf for that in expressions(scenario) for leaf in leaves(that)]
+    used = [leaf for expression in expressions(scenario) for leaf in leaves(expression)]
     anchored = [fact for leaf in used if isinstance(leaf, Named) for fact in leaf.predicate.anchored_facts()]
     bounds = [leaf.bound for leaf in used if not isinstance(leaf, Named)]
     return WatchedFacts(
@@ -281,6 +281,6 @@ def node_substitutions(driver: Driver, kept: Iterable[str] = ("height", "fact"))
         for node in driver.nodes
     }
     return {
-        name: partial(command_variables.substitute, values=own, others=all_nodes)
-        for name, own in all_nodes.items()
+        name: partial(command_variables.substitute, values=variables, others=all_nodes)
+        for name, variables in all_nodes.items()
     }

@@ -168,11 +168,11 @@ def fetch_entry(
 
     ``put`` substitutes the node's variables. Raises ``credentials.CredentialUnavailable``.
     """
-    ask, out = question.ask, entry_without_credentials(question, round_s, address, put)
+    ask, entry = question.ask, entry_without_credentials(question, round_s, address, put)
     if ask.command:
         env = {name: resolve_credential(value, folder, put) for name, value in ask.env.items()}
-        return {**out, "env": env, "cwd": str(folder)}
-    return out | descriptor_fields(ask, folder) | credential_fields(ask, folder, put)
+        return {**entry, "env": env, "cwd": str(folder)}
+    return entry | descriptor_fields(ask, folder) | credential_fields(ask, folder, put)
 
 
 def descriptor_fields(ask: Observe, folder: Path) -> dict[str, str]:
@@ -185,20 +185,20 @@ def entry_without_credentials(
 ) -> dict[str, Any]:
     """Build a query definition for the monitor process, without credentials."""
     ask, observer = question.ask, question.observer
-    out = {"key": question.key, "node": question.node, **map_strings(observer.request, put)}
+    entry = {"key": question.key, "node": question.node, **map_strings(observer.request, put)}
     if ask.command:
-        out["timeout"] = COMMAND_TIMEOUT_S
+        entry["timeout"] = COMMAND_TIMEOUT_S
     else:
-        out |= {"port": observer.port, "path": put(observer.path)}
+        entry |= {"port": observer.port, "path": put(observer.path)}
         if ask.at_address and address:
-            out["host"] = address
+            entry["host"] = address
         if ask.tls is not None:
-            out["tls"] = {"verify": ask.tls.verify}  # never plain text, even while a file is missing
+            entry["tls"] = {"verify": ask.tls.verify}  # never plain text, even while a file is missing
     if question.timeout_s is not None:
-        out["timeout"] = question.timeout_s
+        entry["timeout"] = question.timeout_s
     if question.every_s > round_s:
-        out["every"] = question.every_s
-    return out
+        entry["every"] = question.every_s
+    return entry
 
 
 def at_height(request: Mapping[str, Any], height: int | str) -> dict[str, Any]:

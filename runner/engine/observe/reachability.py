@@ -51,21 +51,21 @@ def watched_pairs(models: Iterable[NetworkModel], names: tuple[str, ...], seed: 
 
 def _pairs(models: Iterable[NetworkModel], names: tuple[str, ...], seed: int, each: int) -> list[Pair]:
     order = {n: i for i, n in enumerate(names)}
-    out: dict[Pair, None] = {}
+    pairs: dict[Pair, None] = {}
     for model in models:
         blocks = [sorted(b, key=order.__getitem__) for b in model.blocks()]
         for sources in blocks:
             for targets in blocks:
                 rng = random.Random(f"{seed} {sources} {targets}")
-                found = sum(1 for a, b in out if a in set(sources) and b in set(targets))
+                pair_count = sum(1 for a, b in pairs if a in set(sources) and b in set(targets))
                 tries = 0
-                while found < min(each, len(sources) * len(targets)) and tries < 20:
+                while pair_count < min(each, len(sources) * len(targets)) and tries < 20:
                     tries += 1
                     pair = (rng.choice(sources), rng.choice(targets))
-                    if pair[0] != pair[1] and pair not in out:
-                        out[pair] = None
-                        found += 1
-    return list(out)
+                    if pair[0] != pair[1] and pair not in pairs:
+                        pairs[pair] = None
+                        pair_count += 1
+    return list(pairs)
 
 
 def infer_reachability(model: NetworkModel, beats: Mapping[Pair, bool]) -> dict[str, Any] | None:
@@ -84,8 +84,8 @@ def infer_reachability(model: NetworkModel, beats: Mapping[Pair, bool]) -> dict[
     order = {n: i for i, n in enumerate(model.nodes)}
     named = [sorted(b, key=order.__getitem__) for b in blocks]
     size = range(len(blocks))
-    wanted = [(i, j) for i in size for j in size if i != j or len(blocks[i]) > 1]
-    if any(len(through.get(pair, ())) != 1 for pair in wanted):
+    block_pairs = [(i, j) for i in size for j in size if i != j or len(blocks[i]) > 1]
+    if any(len(through.get(pair, ())) != 1 for pair in block_pairs):
         return None
     return {"blocks": named, "cut": sorted([i, j] for (i, j), passes in through.items() if passes == {False})}
 
@@ -143,8 +143,8 @@ class ReachabilityMonitor:
         """Announce each new fault occurrence that cannot be verified on these hosts."""
         new = [t for t in plan.trials if t.name not in self._checked] if self._link.several else []
         self._checked.update(trial.name for trial in new)
-        found = (unverifiable(plan, trial, self._link.probe_routes, self._link.host_of) for trial in new)
-        for text in dict.fromkeys(one.text for one in found if one):
+        problems = (unverifiable(plan, trial, self._link.probe_routes, self._link.host_of) for trial in new)
+        for text in dict.fromkeys(one.text for one in problems if one):
             emit(self._write, ProgressEvent, text=f"warning: {text}")
 
     def _expect_silence(self, *, resend: bool = False) -> None:

@@ -48,7 +48,7 @@ class Sampler:
         self._raw_sockets: Mapping[str, Any] | None = None
         self._reach: Mapping[str, Any] | None = None
         self._processes: dict[str, str] = {}
-        self._born: dict[str, float | None] = {}
+        self._start_times: dict[str, float | None] = {}
         self._restarts: dict[str, float] = {}
         self._replaced: set[str] = set()
         """The nodes whose processes were replaced since the previous sample."""
@@ -74,7 +74,7 @@ class Sampler:
         is_key_frame = t - self._key_at >= KEY_FRAME_S
         if is_key_frame:
             self._key_at = t
-        earlier = dict(self._born) if sample.get("born") else {}
+        earlier = dict(self._start_times) if sample.get("born") else {}
         start_times = self._process_starts(sample, t)
         self._replaced = {
             n for n, at in start_times.items() if abs((at or 0) - (earlier.get(n, at) or 0)) > SAME_START_S
@@ -95,7 +95,7 @@ class Sampler:
             event["swept"] = round(t - (sample["at"] - scanned_at), 6)
         if processes := self._processes if is_key_frame else changed:
             event["processes"] = dict(processes)
-            event["born"] = dict(self._born if is_key_frame else start_times)
+            event["born"] = dict(self._start_times if is_key_frame else start_times)
         return event
 
     def add_log_line(
@@ -107,25 +107,25 @@ class Sampler:
             if one.question.ask.log == pattern and record.logged:
                 record.logged.add(one, one.add_log_line(line, t, wall_of), skipped=skipped)
 
-    def _add_logged_values(self, out: SampleEvent) -> None:
+    def _add_logged_values(self, sample: SampleEvent) -> None:
         for name, record in self.records.items():
             if record.logged:
                 lines, skipped = record.logged.take(record.facts)
                 if lines:
-                    out.setdefault("logged", {})[name] = lines
+                    sample.setdefault("logged", {})[name] = lines
                 if skipped:
-                    out.setdefault("skipped", {})[name] = skipped
+                    sample.setdefault("skipped", {})[name] = skipped
 
-    def _add_unchained_heights(self, out: SampleEvent) -> None:
-        for name in (name for name, entry in out["nodes"].items() if "points" in entry):
+    def _add_unchained_heights(self, sample: SampleEvent) -> None:
+        for name in (name for name, entry in sample["nodes"].items() if "points" in entry):
             for query in self.records[name].queries:
                 for fact, points in query.fresh.items():
                     if (
                         len(points) > 1
                         and query.asked is None
-                        and (found := self._unchained[fact].check(points))
+                        and (confirmed := self._unchained[fact].check(points))
                     ):
-                        out.setdefault("unchained", {}).setdefault(fact, []).extend(found)
+                        sample.setdefault("unchained", {}).setdefault(fact, []).extend(confirmed)
 
     def restarted(self, node: str, t: float) -> None:
         """Note a restart. Both the agent and the process table may report the same one."""
@@ -137,16 +137,16 @@ class Sampler:
         start_times: dict[str, float | None] = {}
         for name, at in (sample.get("born") or {}).items():
             since = start_times[name] = None if at is None else round(t - (sample["at"] - at), 2)
-            if since is not None and name in self._born:
+            if since is not None and name in self._start_times:
                 self.restarted(name, since)
             elif since is not None:
                 self._restarts[name] = since
-        self._born.update(start_times)
+        self._start_times.update(start_times)
         return start_times
 
     def _add_graphs(
         self,
-        out: SampleEvent,
+        event: SampleEvent,
         sample: Mapping[str, Any],
         t: float,
         beats: Mapping[str, Any] | None,
@@ -157,13 +157,13 @@ class Sampler:
             self._raw_sockets, is_new = sample["sockets"], True
         reach = sample.get("reach") if beats is None else beats
         if reach is not None and (key or reach != self._reach):
-            out["reach"] = reach
+            event["reach"] = reach
             self._reach, is_new = reach, True
-        is_new |= self._update_udp(out, sample, t, key)
+        is_new |= self._update_udp(event, sample, t, key)
         if "unread_s" in sample or "problem" in (self._udp.status or ()):
             # Earlier connections are no evidence. The judge excuses short gaps.
             if key or self._graph is not None:
-                out["graph"] = self._graph = None
+                event["graph"] = self._graph = None
         elif self._raw_sockets is not None and is_new:
             edges = self._raw_sockets["edges"]
             passes = _passes(self._reach)
@@ -174,10 +174,10 @@ class Sampler:
             for listed in graph.values() if self._udp.edges else ():
                 listed += map(list, sorted(self._udp.edges - {(a, b) for a, b in listed}))
             if key or graph != self._graph:
-                out["graph"] = graph
+                event["graph"] = graph
                 self._graph = graph
 
-    def _update_udp(self, out: SampleEvent, sample: Mapping[str, Any], t: float, key: bool) -> bool:
+    def _update_udp(self, event: SampleEvent, sample: Mapping[str, Any], t: float, key: bool) -> bool:
         """Update the UDP edges, journal a change of their status, and return whether they changed."""
         udp, passes = self._udp, _passes(self._reach)
         edges, status = udp.edges, udp.status
@@ -190,7 +190,7 @@ class Sampler:
             lambda a, b: a not in stopped and b not in stopped and passes(a, b, 0),
         )
         if udp.status != status or (key and status):
-            out["udp"] = udp.status
+            event["udp"] = udp.status
         return udp.edges != edges
 
 

@@ -44,18 +44,18 @@ class UnchainedHashes:
         """
         if points == self._previous:
             return []
-        self._previous, found = points, []
-        own = _BlockList(points[-1][0], {p[0]: canonical(str(p[1])) for p in points})
-        span = own.top - points[0][0] + 1
-        for height, digest in own.hashes.items():
+        self._previous, confirmed = points, []
+        block_list = _BlockList(points[-1][0], {p[0]: canonical(str(p[1])) for p in points})
+        span = block_list.top - points[0][0] + 1
+        for height, digest in block_list.hashes.items():
             known = self._heights.get(height) or self._heights.setdefault(height, _Height())
-            if known.lists.get(digest, own).top <= own.top:
-                known.lists[digest] = own
+            if known.lists.get(digest, block_list).top <= block_list.top:
+                known.lists[digest] = block_list
             if len(known.lists) > 1 and span > known.span:
                 rivals = (other for rival, other in known.lists.items() if rival != digest)
-                if any(own.shares_block_above(other, height) for other in rivals):
+                if any(block_list.shares_block_above(other, height) for other in rivals):
                     known.span = span
-                    found.append([height, span])
+                    confirmed.append([height, span])
         while len(self._heights) > max(HEIGHTS_KEPT, 2 * len(points)):
             del self._heights[next(iter(self._heights))]
-        return found
+        return confirmed

@@ -35,11 +35,11 @@ class ObserverProbe:
         for back in range(_BLOCKS_BACK):
             results |= self._send([(query, entry, self._height(query, back)) for query, entry in pending])
             pending = [(query, entry) for query, entry in pending if not results[query.key].ok]
-        found = [results.get(query.key) or self._unpolled(query) for query, _ in queries]
-        provided = {(one.node, fact) for one in found for fact in one.facts}
+        exchanges = [results.get(query.key) or self._unpolled(query) for query, _ in queries]
+        provided = {(one.node, fact) for one in exchanges for fact in one.facts}
         return [
             replace(one, missing={f: why for f, why in one.missing.items() if (one.node, f) not in provided})
-            for one in found
+            for one in exchanges
         ]
 
     def _height(self, query: NodeQuery, back: int) -> int:

@@ -145,11 +145,11 @@ def _observe(client: ProbeClient, nodes: Sequence[str], wait_s: float | None) ->
     while True:
         client.pause(_RETRY_S)
         listening = client.request("sockets").get("listening", {})
-        found = ObserverProbe(client, listening).exchanges(nodes)
+        exchanges = ObserverProbe(client, listening).exchanges(nodes)
         is_ready = not _unready(client, nodes)
-        if clock.now() >= until or (is_ready and all(one.ok for one in found)):
-            return found
-        has_started = all(one.ok or one.response is not None or listening.get(one.node) for one in found)
+        if clock.now() >= until or (is_ready and all(one.ok for one in exchanges)):
+            return exchanges
+        has_started = all(one.ok or one.response is not None or listening.get(one.node) for one in exchanges)
         if is_ready and has_started and wait_s is None:
             until = min(until, clock.now() + SETTLE_S)
 

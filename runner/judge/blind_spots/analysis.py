@@ -48,7 +48,7 @@ def with_blind_spots(
         with gc_disabled():
             events, size = _read(journal, inf if requested else BUDGET / MIN_REPLAYS)
             analysis = Analysis(scenario, events, inf if requested else BUDGET / size)
-            found = [entry for defect in DEFECTS for entry in analysis.examine(defect)]
+            entries = [entry for defect in DEFECTS for entry in analysis.examine(defect)]
     except OverBudgetError:
         return replace(verdict, blind_spot_analysis="skipped")
     except Exception:  # A verdict is worth more than its analysis, whatever went wrong in it.
@@ -56,8 +56,8 @@ def with_blind_spots(
     return replace(
         verdict,
         blind_spot_analysis="complete",
-        blind_spots=tuple(entry for entry in found if isinstance(entry, BlindSpot)),
-        would_have_caught=tuple(entry for entry in found if isinstance(entry, CaughtDefect)),
+        blind_spots=tuple(entry for entry in entries if isinstance(entry, BlindSpot)),
+        would_have_caught=tuple(entry for entry in entries if isinstance(entry, CaughtDefect)),
     )
 
 
@@ -154,13 +154,15 @@ class Analysis:
     def _attempts(self, defect: Defect) -> Iterator[Attempt]:
         is_momentary = defect in MOMENTARY
         stall_s = self._stall_s if defect in ("halt", "stuck_node") else MIN_STALL_S
-        onsets = onsets_of(self._index, self._periods, lasting=not is_momentary, stall_s=stall_s)
+        onsets = onsets_of(self._index, self._periods, is_permanent=not is_momentary, stall_s=stall_s)
         classes = [nodes for nodes in self._classes if is_momentary or nodes[0] in self._lasting]
         loads = [name for name, load in self._index.loads.items() if load.readers and defect == "lost_write"]
         for load in loads or (None,):
             search = Search(self._replays, defect, "finalized" in self._points, load)
             exempt = self._exempt(defect, load)
-            affected = (own for nodes in classes if (own := tuple(n for n in nodes if n not in exempt)))
+            affected = (
+                members for nodes in classes if (members := tuple(n for n in nodes if n not in exempt))
+            )
             for nodes in islice(affected, 1 if defect == "halt" else None):
                 possible = [o for o in onsets if not is_momentary or self._runs(nodes[0], o)]
                 for onset, outcome in search.run(nodes[0], possible).items():

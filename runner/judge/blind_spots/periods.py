@@ -54,28 +54,30 @@ def periods_of(index: JournalIndex) -> list[Period]:
     """Return a run's periods in the order of their starts. A run without faults has one."""
     begun, last = index.begun or 0.0, min(index.closed, max(index.samples, default=0.0))
     occurrences = [] if index.header.get("undisturbed") else list(index.trials.values())
-    found = []
+    periods = []
     for one in occurrences:
         end = last if one.end is None else min(one.end, last)
         if end > one.start:
-            found.append(Period(f"during {one.step}", one.start, end, one.step if end == last else ""))
+            periods.append(Period(f"during {one.step}", one.start, end, one.step if end == last else ""))
         if end < last:
             later = [other.start for other in occurrences if other is not one and other.start > end]
-            found.append(Period(f"after {one.step}", end, min([last, *later])))
-    return sorted(found, key=lambda period: period.start) or [Period(ALWAYS, begun, last)]
+            periods.append(Period(f"after {one.step}", end, min([last, *later])))
+    return sorted(periods, key=lambda period: period.start) or [Period(ALWAYS, begun, last)]
 
 
-def onsets_of(index: JournalIndex, periods: list[Period], *, lasting: bool, stall_s: float) -> list[Onset]:
+def onsets_of(
+    index: JournalIndex, periods: list[Period], *, is_permanent: bool, stall_s: float
+) -> list[Onset]:
     """Return the earliest and the latest onset in each period, in order of time."""
     to_show = stall_s + HOLDS_TO_SHOW * float(index.learnt.get("hold_s") or HOLD_S)
-    found = []
+    onsets = []
     for period in periods:
         edge = min(EDGE_S, (period.end - period.start) / 2)
         first, last = period.start + edge, period.end - edge
-        if lasting:
+        if is_permanent:
             first, last = period.start, period.end - to_show
-        found += [Onset(first, period), *([Onset(last, period)] if last > first else [])]
-    return sorted(found, key=lambda onset: onset.at)
+        onsets += [Onset(first, period), *([Onset(last, period)] if last > first else [])]
+    return sorted(onsets, key=lambda onset: onset.at)
 
 
 def stall_time_s(scenario: Scenario, index: JournalIndex, events: Events) -> float:

@@ -105,8 +105,8 @@ def _last_recovery(expectations: Collection[Expectation], index: JournalIndex) -
     """Return the ``after`` expectation with the latest deadline."""
 
     def deadline(expectation: Expectation) -> float:
-        own = (one.end for one in index.trials.values() if expectation.of in ("faults", one.step, one.name))
+        ends = (one.end for one in index.trials.values() if expectation.of in ("faults", one.step, one.name))
         within_s = expectation.within.seconds(index.header.get("units") or {}) if expectation.within else 0
-        return max((end for end in own if end is not None), default=-inf) + within_s
+        return max((end for end in ends if end is not None), default=-inf) + within_s
 
     return max((e for e in expectations if e.phase == "after"), key=deadline, default=None)

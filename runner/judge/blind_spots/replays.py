@@ -41,10 +41,17 @@ class Replays:
         self, defect: Defect, node: str, at: float, load: str | None, into: Events | None = None
     ) -> Planted | NotPlanted:
         """Plant a defect into the run's journal, or ``into`` one that has defects already."""
-        events, lasting = into or self.events, defect not in MOMENTARY
+        events, is_permanent = into or self.events, defect not in MOMENTARY
         layers = tuple(self.layers.members.values())
         return plant(
-            events, defect, node, at, lasting=lasting, counters=self._counters, load=load, layers=layers
+            events,
+            defect,
+            node,
+            at,
+            is_permanent=is_permanent,
+            counters=self._counters,
+            load=load,
+            layers=layers,
         )
 
     def failing(self, events: Events, expectations: Sequence[Expectation]) -> dict[str, Expectation]:

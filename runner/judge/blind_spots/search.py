@@ -43,38 +43,38 @@ class Search:
 
     def run(self, node: str, onsets: Sequence[Onset]) -> dict[Onset, Outcome]:
         """Return the outcome of each onset. ``onsets`` are in order of time."""
-        found: dict[Onset, Outcome] = {}
+        outcomes: dict[Onset, Outcome] = {}
         rest = list(onsets)
         for end in (-1, 0):
             while rest:
-                onset, latest = rest[end], found.get(rest[-1])
+                onset, latest = rest[end], outcomes.get(rest[-1])
                 if latest and latest.windows & self._reach.get(onset, frozenset()):
-                    found[onset] = latest
-                found[onset] = outcome = found.get(onset) or self._try(node, onset)
+                    outcomes[onset] = latest
+                outcomes[onset] = outcome = outcomes.get(onset) or self._try(node, onset)
                 if outcome.result == "unobserved":
                     return dict.fromkeys(onsets, outcome)
                 if outcome.result != "impossible":
                     break
                 rest.pop(end)
         if rest:
-            self._reach[rest[0]] = found[rest[0]].windows | self._reach.get(rest[0], frozenset())
-        self._fill(node, rest, found)
-        return found
+            self._reach[rest[0]] = outcomes[rest[0]].windows | self._reach.get(rest[0], frozenset())
+        self._fill(node, rest, outcomes)
+        return outcomes
 
-    def _fill(self, node: str, onsets: Sequence[Onset], found: dict[Onset, Outcome]) -> None:
+    def _fill(self, node: str, onsets: Sequence[Onset], outcomes: dict[Onset, Outcome]) -> None:
         """Add the outcomes between the first and the last onset, which are known."""
         if len(onsets) < 3:
             return
-        first, last, between = found[onsets[0]], found[onsets[-1]], onsets[1:-1]
+        first, last, between = outcomes[onsets[0]], outcomes[onsets[-1]], onsets[1:-1]
         if first.windows & last.windows or (
             first.result == last.result == "missed" and self._misses(node, between)
         ):
-            found.update(dict.fromkeys(between, last))
+            outcomes.update(dict.fromkeys(between, last))
             return
         middle = len(onsets) // 2
-        found[onsets[middle]] = self._try(node, onsets[middle])
-        self._fill(node, onsets[: middle + 1], found)
-        self._fill(node, onsets[middle:], found)
+        outcomes[onsets[middle]] = self._try(node, onsets[middle])
+        self._fill(node, onsets[: middle + 1], outcomes)
+        self._fill(node, onsets[middle:], outcomes)
 
     def _misses(self, node: str, onsets: Sequence[Onset]) -> bool:
         """Check that the defect is missed at all onsets, given that it is missed at an earlier one."""

@@ -41,16 +41,18 @@ def _interrupted(index: JournalIndex, event: ActivityEvent, start: float) -> boo
 
 def describe_activity(event: ActivityEvent) -> str:
     """Describe how an activity ended."""
-    took = "" if (began := event.get("from")) is None else f" after {float(event['t']) - float(began):.1f} s"
+    duration = (
+        "" if (began := event.get("from")) is None else f" after {float(event['t']) - float(began):.1f} s"
+    )
     why = f": {event['why']}" if event.get("why") else ""
     status = str(event["status"])
     if status == "succeeded":
-        return f"succeeded{took}{_output(event.get('output'))}"
+        return f"succeeded{duration}{_output(event.get('output'))}"
     if status == "timeout":
-        return str(event.get("why") or f"the activity timed out{took}")
+        return str(event.get("why") or f"the activity timed out{duration}")
     if status == "unfinished":
         return f"the activity was still running when the run ended{why}"
-    return f"the activity failed{took}{why}"
+    return f"the activity failed{duration}{why}"
 
 
 def _output(output: Any) -> str:

@@ -51,8 +51,8 @@ class PortHeartbeats(Heartbeats):
 
     def state(self, t: float) -> bool | None:
         """Return whether probes passed at ``t``; None if unknown or if no other traffic passed."""
-        found = super().state(t)
-        return None if found is False and self.others.state(t) is not True else found
+        state = super().state(t)
+        return None if state is False and self.others.state(t) is not True else state
 
     def works(self, start: float, end: float) -> bool:
         """Check whether probes ever pass while the port is open.
@@ -216,15 +216,15 @@ class PortMeasurement(StreamMeasurement):
         if not any("port_cut" in trial.fault.claims() for trial in plan.trials):
             return []
         for each in (PAIRS_PER_LINK, 1):
-            found = self._choose_probes(plan, models, each)
-            if len(found) <= MAX_PROBES:
-                return found
-        return Random(self._run.seed).sample(found, MAX_PROBES)
+            probes = self._choose_probes(plan, models, each)
+            if len(probes) <= MAX_PROBES:
+                return probes
+        return Random(self._run.seed).sample(probes, MAX_PROBES)
 
     def _choose_probes(self, plan: Plan, models: Sequence[NetworkModel], each: int) -> list[Probe]:
         """Choose ``each`` pairs per link and port, preferring pairs that are not fully cut."""
         ports = ports_of(plan)
-        found: dict[Probe, None] = {}
+        probes: dict[Probe, None] = {}
         for model in models:
             blocks, closed = model.on_links(PortCut)
             for (i, j), cut in closed.items():
@@ -236,11 +236,11 @@ class PortMeasurement(StreamMeasurement):
                     able = [
                         p for p in pairs if isinstance(port, int) or any(port in ports.get(n, ()) for n in p)
                     ]
-                    known = [p for p in able if (*p, port) in found]
+                    known = [p for p in able if (*p, port) in probes]
                     new = [p for p in able if p not in known]
                     chosen = rng.sample(new, min(max(0, each - len(known)), len(new)))
-                    found |= dict.fromkeys((a, b, port) for a, b in chosen)
-        return list(found)
+                    probes |= dict.fromkeys((a, b, port) for a, b in chosen)
+        return list(probes)
 
 
 def _sample_nodes(rng: Random, block: frozenset[str]) -> list[str]:

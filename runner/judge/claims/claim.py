@@ -38,13 +38,13 @@ class Claim:
 @cache
 def claims() -> Mapping[str, Claim]:
     """Return all claims by name. Raise TypeError on a duplicate name."""
-    found: dict[str, Claim] = {}
+    by_name: dict[str, Claim] = {}
     for module in import_all("runner.judge.claims"):
         for claim in getattr(module, "CLAIMS", ()):
-            if claim.name in found:
+            if claim.name in by_name:
                 raise TypeError(f"duplicate claim name {claim.name!r}")
-            found[claim.name] = claim
-    return MappingProxyType(found)
+            by_name[claim.name] = claim
+    return MappingProxyType(by_name)
 
 
 @cache

@@ -31,18 +31,18 @@ def clock_claim(account: JournalIndex, trial: Occurrence, interval: Interval) ->
     for t, node, pid, offset, error, why in _measurements(account, interval.start - TOLERANCE_S, end):
         if node not in nodes or account.line.status(t, node) == "down":
             continue
-        wanted, slack = _expected(account, node, t)
+        expected, slack = _expected(account, node, t)
         if offset is None:
             text = f"{node}'s process {pid} is not affected by the clock skew: {why or 'not covered'}"
-            evidence.append(Evidence(f"clock of {node}", _seconds(wanted[0]), text, t, False))
-        elif min(abs(offset - w) for w in wanted) <= max(TOLERANCE_NS, error or 0.0) + slack:
+            evidence.append(Evidence(f"clock of {node}", _seconds(expected[0]), text, t, False))
+        elif min(abs(offset - w) for w in expected) <= max(TOLERANCE_NS, error or 0.0) + slack:
             seen.setdefault(node, t)
         else:
             text = (
                 f"{node}'s process {pid} has a clock offset of {_seconds(offset)} at "
                 f"{t - account.start:.2f} s"
             )
-            evidence.append(Evidence(f"clock of {node}", _seconds(wanted[0]), text, t, False))
+            evidence.append(Evidence(f"clock of {node}", _seconds(expected[0]), text, t, False))
     # A node that another fault keeps down has no clock. Exempt it only if some other node was measured.
     unseen = [n for n in nodes if n not in seen and not (seen and _is_down(account, n, interval.start, end))]
     if seen and not evidence:
@@ -210,8 +210,8 @@ class ClockMeasurement(Measurement):
 
         The first is needed because nodes started in the phase do not report their clock offset.
         """
-        wrong = frozenset(phase.change.model.on_nodes(ClockCondition))
-        right, self._skewed = self._skewed - wrong, wrong
+        skewed = frozenset(phase.change.model.on_nodes(ClockCondition))
+        right, self._skewed = self._skewed - skewed, skewed
         if right:
             self._run.look(phase.now_s + SETTLE_S, partial(self._measure, sorted(right)))
         for trial in phase.present:

@@ -110,15 +110,15 @@ class ResetMeasurement(Measurement):
         if self._run.timeline() < at_s:
             self._run.ask("streams", partial(self._seen_before, trial, of, at_s), eye=True, of=of)
 
-    def _seen_before(self, trial: str, of: Mapping[str, Any], at_s: float, found: Mapping[str, Any]) -> None:
-        before, since = _connections(found), self._run.journalled(found["at"])
-        then = partial(self._seen_after, trial, before, since)
-        self._run.ahead(at_s + SETTLE_S, lambda: self._run.ask("streams", then, eye=True, of=of))
+    def _seen_before(self, trial: str, of: Mapping[str, Any], at_s: float, reply: Mapping[str, Any]) -> None:
+        before, since = _connections(reply), self._run.journalled(reply["at"])
+        callback = partial(self._seen_after, trial, before, since)
+        self._run.ahead(at_s + SETTLE_S, lambda: self._run.ask("streams", callback, eye=True, of=of))
 
     def _seen_after(
-        self, trial: str, before: set[Connection], since: float, found: Mapping[str, Any]
+        self, trial: str, before: set[Connection], since: float, reply: Mapping[str, Any]
     ) -> None:
-        left = before & _connections(found)
+        left = before & _connections(reply)
         emit(
             self._run.write,
             ResetCheckEvent,
@@ -126,17 +126,17 @@ class ResetMeasurement(Measurement):
             before=len(before),
             left=sorted({(a, b) for a, b, _ in left}),
             **base.since(since),
-            to=self._run.journalled(found["at"]),
+            to=self._run.journalled(reply["at"]),
         )
 
 
-def _connections(found: Mapping[str, Any]) -> set[Connection]:
+def _connections(reply: Mapping[str, Any]) -> set[Connection]:
     """Deduplicate streams into connections, identified by the sorted nodes and their ports."""
-    out = set()
-    for a, b, key, _ in found["streams"]:
+    connections = set()
+    for a, b, key, _ in reply["streams"]:
         here, _, there = str(key).partition(">")
-        out.add((a, b, f"{here}>{there}") if a <= b else (b, a, f"{there}>{here}"))
-    return out
+        connections.add((a, b, f"{here}>{there}") if a <= b else (b, a, f"{there}>{here}"))
+    return connections
 
 
 CLAIMS = (Claim("reset", reset_claim, at_once=True, measure=ResetMeasurement),)

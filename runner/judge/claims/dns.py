@@ -113,8 +113,8 @@ def _baseline_problem(before: Responses | None, hosts: Any) -> str:
 
 def _compare_responses(before: Responses | None, answers: Responses, hosts: Any) -> tuple[str, list[str]]:
     """Return a summary of the responses and the targeted hostnames that resolved as before."""
-    was = before or {}
-    same = [h for h in hosts if h in answers and _has_response(answers[h]) and answers[h] == was.get(h)]
+    earlier = before or {}
+    same = [h for h in hosts if h in answers and _has_response(answers[h]) and answers[h] == earlier.get(h)]
     words = [
         f"{h}: {a.get('why') if not _has_response(a) or a.get('why') != OK else 'answered'}"
         for h, a in answers.items()
@@ -177,15 +177,17 @@ class DnsMeasurement(Measurement):
                 continue
             if is_on := phase.has(trial):
                 self._on[trial.name] = self._failing(trial, phase.change.at_s)
-            now, until, room, ended = (
+            now, until, available_s, ended = (
                 phase.now_s,
                 phase.until_s,
                 phase.available_s,
                 "" if is_on else trial.name,
             )
             last = now + OPEN_PHASE_SAMPLE_S if until is None else until - BEFORE_END_S - QUERY_TIMEOUT_S
-            for node, hosts in self._on.get(trial.name, {}).items() if room > MIN_QUERY_TIMEOUT_S else ():
-                self._run.at(now + SETTLE_S, partial(self._resolve, node, hosts, room, ended))
+            for node, hosts in (
+                self._on.get(trial.name, {}).items() if available_s > MIN_QUERY_TIMEOUT_S else ()
+            ):
+                self._run.at(now + SETTLE_S, partial(self._resolve, node, hosts, available_s, ended))
                 if is_on and last > now + SETTLE_S + QUERY_TIMEOUT_S:
                     self._run.at(last, partial(self._resolve, node, hosts, QUERY_TIMEOUT_S))
 
@@ -203,8 +205,8 @@ class DnsMeasurement(Measurement):
         callback = partial(self._resolved, node, self._run.now())
         self._run.ask("resolve", callback, eye=True, node=node, hosts=queried, timeout=timeout)
 
-    def _resolved(self, node: str, asked_at: float, found: Mapping[str, Any]) -> None:
-        emit(self._run.write, DnsCheckEvent, node=node, hosts=found, asked=asked_at)
+    def _resolved(self, node: str, asked_at: float, reply: Mapping[str, Any]) -> None:
+        emit(self._run.write, DnsCheckEvent, node=node, hosts=reply, asked=asked_at)
 
 
 CLAIMS = (Claim("dns", dns_claim, of=DnsFailure.key, lapses=("dns",), measure=DnsMeasurement),)

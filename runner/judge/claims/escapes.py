@@ -22,15 +22,15 @@ SCAN_S = 0.25
 
 def escaped(account: JournalIndex, trial: Occurrence, interval: Interval) -> list[tuple[str, float, float]]:
     """Return the periods in which a node evaded an active fault, as (node, start, end) in seconds."""
-    found = []
-    held = any(c in claims() and claims()[c].lapses for c in trial.claims)
+    spans = []
+    has_lapses = any(c in claims() and claims()[c].lapses for c in trial.claims)
     end = float("inf") if interval.end is None else interval.end
     for event in account.places:
         until = float(event["t"])
         since = max(until - float(event.get("leaked_s") or 0.0), interval.start)
-        if event.get("node") in trial.touched and held and min(until, end) > since:
-            found.append((str(event["node"]), since, min(until, end)))
-    return found
+        if event.get("node") in trial.touched and has_lapses and min(until, end) > since:
+            spans.append((str(event["node"]), since, min(until, end)))
+    return spans
 
 
 def escaped_at(account: JournalIndex, t: float) -> frozenset[str]:
@@ -47,15 +47,15 @@ def escape_evidence(
     account: JournalIndex, trial: Occurrence, intervals: Iterable[Interval]
 ) -> tuple[Evidence, ...]:
     """Return one piece of evidence for each period in which a node evaded the active fault."""
-    found: dict[tuple[str, float], Evidence] = {}
+    evidence: dict[tuple[str, float], Evidence] = {}
     for interval in intervals:
         for node, since, until in escaped(account, trial, interval):
             seen = f"escaped '{trial.name}' {format_span(since, until, account.start)}"
-            found[node, since] = Evidence(
+            evidence[node, since] = Evidence(
                 f"fault reapplied to {node}",
                 f"within {REAPPLY_S:g} s",
                 seen,
                 since,
                 until - since <= REAPPLY_S,
             )
-    return tuple(found.values())
+    return tuple(evidence.values())

@@ -52,8 +52,8 @@ class Heartbeats:
 
     def first(self, through: bool, start: float, end: float) -> float | None:
         """Return when heartbeats first began to pass (``through``) or to be dropped in the time range."""
-        found = [s for s, t in self.told if t is through and start - TOLERANCE_S <= s <= end]
-        return found[0] if found else None
+        times = [s for s, t in self.told if t is through and start - TOLERANCE_S <= s <= end]
+        return times[0] if times else None
 
     def spans(self, through: bool) -> Iterator[tuple[float, float]]:
         """Yield the time ranges in which heartbeats passed (``through``) or were dropped."""
@@ -103,13 +103,13 @@ Kind = TypeVar("Kind", bound=Heartbeats)
 
 def _merge_spans(spans: Iterator[tuple[float, float]]) -> list[tuple[float, float]]:
     """Merge periods in which a node pair was cut if only the timing tolerance separates them."""
-    out: list[tuple[float, float]] = []
+    merged: list[tuple[float, float]] = []
     for a, b in spans:
-        if out and a - out[-1][1] <= 2 * TOLERANCE_S + 0.1:
-            out[-1] = (out[-1][0], b)
+        if merged and a - merged[-1][1] <= 2 * TOLERANCE_S + 0.1:
+            merged[-1] = (merged[-1][0], b)
         else:
-            out.append((a, b))
-    return out
+            merged.append((a, b))
+    return merged
 
 
 def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:

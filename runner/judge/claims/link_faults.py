@@ -70,16 +70,16 @@ def link_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> 
         c for c in _checks(account, interval.start, end + TOLERANCE_S) if c.event.get("trial") == trial.name
     ]
     cases = [(check, list(_cases(account, trial, check, interval, end))) for check in during]
-    found = [f for check, of in cases for f in _findings(check, of, times=len(cases))]
-    effective, why = _combine(found)
-    if not found:
+    results = [f for check, of in cases for f in _findings(check, of, times=len(cases))]
+    effective, why = _combine(results)
+    if not results:
         why = (
             "the affected links are partitioned and cannot be measured"
             if any(_cut(account, c) for c in during)
             else "the affected links were not measured"
         )
     healed, left, after = _verify_heal(account, trial, [c for _, of in cases for c in of], end)
-    evidence = tuple(e for f in (*found, *after) for e in f.evidence)
+    evidence = tuple(e for f in (*results, *after) for e in f.evidence)
     measured = ClaimResult(effective, healed, evidence=evidence, why=why, why_left=left)
     return as_commanded(account, interval, end, measured)
 
@@ -222,15 +222,15 @@ def _evidence(check: _Check, part: str, cases: list[MeasuredPair], answer: Match
     )
 
 
-def _combine(found: list[ParameterResult]) -> tuple[bool | None, str]:
+def _combine(results: list[ParameterResult]) -> tuple[bool | None, str]:
     """Return (result, reason): False on any mismatch, True if every parameter was confirmed."""
-    if any(f.agrees is False for f in found):
+    if any(f.agrees is False for f in results):
         return False, ""
-    shown = {f.part for f in found if f.agrees}
-    open_ = next((f for f in found if f.part not in shown), None)
+    shown = {f.part for f in results if f.agrees}
+    open_ = next((f for f in results if f.part not in shown), None)
     if open_ is not None:
         return None, f"{LABELS.get(open_.part, open_.part)}: {open_.why}"
-    return (True, "") if found else (None, "")
+    return (True, "") if results else (None, "")
 
 
 def _verify_heal(
@@ -298,47 +298,54 @@ class LinkMeasurement(Measurement):
             elif self._known.get(trial.name):
                 # Only a packet train faster than the old bandwidth limit shows that the limit is gone.
                 after = {
-                    p: _with_rate(phase.change.model.link(*p), was.rate_bit_s)
-                    for p, was in self._known[trial.name].items()
+                    p: _with_rate(phase.change.model.link(*p), previous.rate_bit_s)
+                    for p, previous in self._known[trial.name].items()
                 }
                 measure = partial(self._measure_after, trial.name, after, phase.available_s)
                 self._run.at(phase.now_s + SETTLE_S, measure)
 
     def _pairs(self, trial: PlannedTrial, total: NetworkModel, t: float) -> list[Pair]:
-        own = own_effect(trial, self._run.names, t)
-        return chosen_pairs(own, total, self._run.seed, self._same_host)
+        effect = own_effect(trial, self._run.names, t)
+        return chosen_pairs(effect, total, self._run.seed, self._same_host)
 
     def _during(self, trial: PlannedTrial, phase: Phase) -> None:
-        model, at_s, room, until = phase.change.model, phase.change.at_s, phase.available_s, phase.until_s
+        model, at_s, available_s, until = (
+            phase.change.model,
+            phase.change.at_s,
+            phase.available_s,
+            phase.until_s,
+        )
         pairs = self._pairs(trial, model, at_s)
-        wanted = {p: model.link(*p) for p in pairs}
+        expected = {p: model.link(*p) for p in pairs}
         others = model_at(phase.plan, at_s, among=[t for t in phase.plan.trials if t.name != trial.name])
         without = {p: others.link(*p) for p in pairs}
-        self._known.setdefault(trial.name, {}).update(wanted)
+        self._known.setdefault(trial.name, {}).update(expected)
         last = (
             None
             if until is None or active_units(trial.spans, until)
-            else self._last_time(wanted, until, room)
+            else self._last_time(expected, until, available_s)
         )
-        met = {p: (wanted[p], model.is_cut(*p)) for p in pairs}
-        each = room if last is None else room / 2
+        met = {p: (expected[p], model.is_cut(*p)) for p in pairs}
+        each = available_s if last is None else available_s / 2
         measure = partial(self._measure_phase, trial.name, met, each, without)
         if pairs and self._measured_as.get(trial.name) != met:
             self._run.at(phase.now_s + SETTLE_S, measure)
         if pairs and last is not None:
             self._run.at(last, measure)
 
-    def _last_time(self, wanted: Mapping[Pair, LinkCondition], until: float, room: float) -> float | None:
+    def _last_time(
+        self, expected: Mapping[Pair, LinkCondition], until: float, available_s: float
+    ) -> float | None:
         """Return the time for a second measurement, which detects early removal of the fault.
 
         Return None if it does not fit in the phase. Probabilistic parameters need their full packet count.
         """
-        whole, half = (requests(wanted, s, self._run.fleet.host_of) for s in (room, room / 2))
-        by_chance = any(getattr(c, part) for c in wanted.values() for part in PROBABILITIES)
-        fits = sum(len(r.pairs) for r in half) == len(wanted) and all(
+        full, half = (requests(expected, s, self._run.fleet.host_of) for s in (available_s, available_s / 2))
+        by_chance = any(getattr(c, part) for c in expected.values() for part in PROBABILITIES)
+        fits = sum(len(r.pairs) for r in half) == len(expected) and all(
             r.over_s >= MIN_DURATION_S for r in half
         )
-        if not fits or (by_chance and [r.count for r in half] != [r.count for r in whole]):
+        if not fits or (by_chance and [r.count for r in half] != [r.count for r in full]):
             return None
         return until - BEFORE_END_S - sum(r.lasts_s for r in half)
 
@@ -346,16 +353,16 @@ class LinkMeasurement(Measurement):
         self,
         trial: str,
         met: dict[Pair, tuple[LinkCondition, bool]],
-        room: float,
+        available_s: float,
         without: Mapping[Pair, LinkCondition],
     ) -> None:
         self._measured_as[trial] = met
-        if not self._measure(trial, {p: wanted for p, (wanted, _) in met.items()}, room, without):
+        if not self._measure(trial, {p: expected for p, (expected, _) in met.items()}, available_s, without):
             del self._measured_as[trial]
 
-    def _measure_after(self, trial: str, after: Mapping[Pair, LinkCondition], room: float) -> None:
+    def _measure_after(self, trial: str, after: Mapping[Pair, LinkCondition], available_s: float) -> None:
         self._measured_as.pop(trial, None)
-        if self._measure(trial, after, room, {}):
+        if self._measure(trial, after, available_s, {}):
             self._known.pop(trial, None)
 
     def _same_host(self, a: str, b: str) -> bool:
@@ -365,11 +372,11 @@ class LinkMeasurement(Measurement):
         self,
         trial: str,
         conditions: Mapping[Pair, LinkCondition],
-        room: float,
+        available_s: float,
         without: Mapping[Pair, LinkCondition],
     ) -> bool:
-        """Request link measurements that take at most ``room`` seconds. Return whether all node pairs fit."""
-        batches = requests(conditions, room, self._run.fleet.host_of)
+        """Request link measurements that fit in ``available_s`` seconds. Return whether all pairs fit."""
+        batches = requests(conditions, available_s, self._run.fleet.host_of)
         for request in batches:
             self._run.ask(
                 "measure",
@@ -386,7 +393,7 @@ class LinkMeasurement(Measurement):
         all_fit = sum(len(r.pairs) for r in batches) == len(conditions)
         if not all_fit:
             subject = f"the links affected by '{trial}'" if trial else "links before the first fault"
-            self._run.missed(f"the phase is too short to measure {subject}: {max(0.0, room):.1f} s")
+            self._run.missed(f"the phase is too short to measure {subject}: {max(0.0, available_s):.1f} s")
         return all_fit
 
     def _measured(

@@ -61,21 +61,21 @@ def chosen_pairs(
     order = {n: i for i, n in enumerate(total.nodes)}
     blocks, shaped = total.on_links(LinkCondition)
     named = [sorted(b, key=order.__getitem__) for b in blocks]
-    found: dict[tuple[int, int], list[Pair]] = {}
+    by_blocks: dict[tuple[int, int], list[Pair]] = {}
     links = random.Random(seed).sample(list(shaped), len(shaped))
     for i, j in links:
-        if sum(map(bool, found.values())) == MAX_PAIRS:
+        if sum(map(bool, by_blocks.values())) == MAX_PAIRS:
             break
         rng = random.Random(f"{seed} measure {named[i]} {named[j]}")
         for _ in range(20):
             a, b = rng.choice(named[i]), rng.choice(named[j])
-            had = found.setdefault((i, j), [])
+            had = by_blocks.setdefault((i, j), [])
             if a != b and (a, b) not in had and together(a, b) and own.link(a, b):
                 had.append((a, b))
             if len(had) == PAIRS_PER_LINK:
                 break
-    pairs = [p for some in found.values() for p in some]
-    return pairs if len(pairs) <= MAX_PAIRS else [some[0] for some in found.values() if some]
+    pairs = [p for some in by_blocks.values() for p in some]
+    return pairs if len(pairs) <= MAX_PAIRS else [some[0] for some in by_blocks.values() if some]
 
 
 @dataclass(frozen=True)
@@ -110,16 +110,16 @@ def requests(
     pairs_by_key: dict[tuple[str, float | None], list[Pair]] = {}
     for pair, condition in conditions.items():
         pairs_by_key.setdefault((host_of(pair[1]), condition.rate_bit_s), []).append(pair)
-    found = []
+    planned = []
     for (_, rate), pairs in pairs_by_key.items():
         late = max(conditions[p].delay_s + conditions[p].jitter_s for p in pairs)
         wait = WAIT_S + 2 * late
-        room = room_s - late - (0.0 if rate is None else _trains_s(len(pairs), rate, late))
-        over = min(room, max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS))
-        count = min(PACKETS, int(MAX_PAIR_PPS * over), int(MAX_TOTAL_PPS * over / len(pairs)))
-        if over >= SHORTEST_S and count >= MIN_PACKETS:
-            found.append(Request(tuple(pairs), count, over, rate, wait))
-    return found
+        available_s = room_s - late - (0.0 if rate is None else _trains_s(len(pairs), rate, late))
+        duration_s = min(available_s, max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS))
+        count = min(PACKETS, int(MAX_PAIR_PPS * duration_s), int(MAX_TOTAL_PPS * duration_s / len(pairs)))
+        if duration_s >= SHORTEST_S and count >= MIN_PACKETS:
+            planned.append(Request(tuple(pairs), count, duration_s, rate, wait))
+    return planned
 
 
 def _trains_s(pairs: int, rate: float, wait_s: float) -> float:
@@ -144,13 +144,13 @@ def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> d
     worst: dict[tuple[int, int], tuple[float, int]] = {}
     for model in distinct:
         parted, shaped = model.on_links(LinkCondition)
-        place = {n: i for i, members in enumerate(parted) for n in members}
+        block_of = {n: i for i, members in enumerate(parted) for n in members}
         needed = {link: (_slack(c), _loss_run(c)) for link, c in shaped.items()}
-        at = [place[b[0]] for b in blocks]
+        at = [block_of[b[0]] for b in blocks]
         for i, j in ((i, j) for i in range(len(blocks)) for j in range(len(blocks))):
-            if (i != j or len(blocks[i]) > 1) and (found := needed.get((at[i], at[j]))):
+            if (i != j or len(blocks[i]) > 1) and (tolerances := needed.get((at[i], at[j]))):
                 slack, row = worst.get((i, j), (0.0, 1))
-                worst[i, j] = max(slack, found[0]), max(row, found[1])
+                worst[i, j] = max(slack, tolerances[0]), max(row, tolerances[1])
     pairs = [[i, j, round(slack, 6), row] for (i, j), (slack, row) in worst.items() if slack or row > 1]
     return {"blocks": blocks, "pairs": pairs}
 

@@ -60,9 +60,9 @@ class TrafficMeasurement(Measurement):
         if search.is_pending or search.is_done:
             return
         search.is_pending = True
-        then = partial(self._received, search, search.is_over)
+        callback = partial(self._received, search, search.is_over)
         fields = {"key": search.trial, "of": search.links, "each": bool(search.required)}
-        self._run.ask("traffic", then, otherwise=partial(then, {}), eye=True, **fields)
+        self._run.ask("traffic", callback, otherwise=partial(callback, {}), eye=True, **fields)
 
     def _received(self, search: _Search, was_last: bool, reply: Mapping[str, Any]) -> None:
         search.is_pending = False

@@ -103,8 +103,8 @@ class MeasuredPair:
     @property
     def parts(self) -> list[str]:
         """The link parameters in which the expected condition and the alternative to rule out differ."""
-        found = {**self.asked.describe(), **self.other.describe()}
-        return [p for p in found if getattr(self.asked, p) != getattr(self.other, p)]
+        parameters = {**self.asked.describe(), **self.other.describe()}
+        return [p for p in parameters if getattr(self.asked, p) != getattr(self.other, p)]
 
 
 @dataclass(frozen=True)
@@ -172,12 +172,12 @@ def ambiguity_reason(part: str, cases: Sequence[MeasuredPair], level: float = CO
 
 def format_parameter(part: str, condition: LinkCondition) -> str:
     """Format one parameter of a link condition."""
-    found = getattr(condition, part)
+    value = getattr(condition, part)
     if part in PROBABILITIES:
-        return format_percent(found)
+        return format_percent(value)
     if part == "rate_bit_s":
-        return format_bit_rate(found) if found else "unbounded"
-    return _ms(found)
+        return format_bit_rate(value) if value else "unbounded"
+    return _ms(value)
 
 
 def _ms(seconds: float) -> str:
@@ -199,12 +199,12 @@ def _count(part: str, case: MeasuredPair) -> tuple[int, int]:
 def _range(part: str, c: LinkCondition, case: MeasuredPair) -> tuple[float, float]:
     """Return the expected range of the fraction of affected packets; link impairments can interact."""
     if part == "loss":
-        most = 1 - (1 - c.loss) * (1 - HEADER_FRACTION * c.corrupt)
+        high = 1 - (1 - c.loss) * (1 - HEADER_FRACTION * c.corrupt)
         base = case.base
         if base is not None and base.sent >= MIN_PACKETS and not case.base_condition.loss:
             # Add the network's baseline packet loss.
-            most = 1 - (1 - most) * (base.received / base.sent)
-        return c.loss * (1 - c.duplicate), most
+            high = 1 - (1 - high) * (base.received / base.sent)
+        return c.loss * (1 - c.duplicate), high
     if part == "duplicate":
         return c.duplicate * (1 - c.loss) ** 2, c.duplicate
     if part == "corrupt":

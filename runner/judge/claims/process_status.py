@@ -35,13 +35,13 @@ RESTART_S = 30.0
 def process_claim(claim: ProcessClaim) -> Callable[[JournalIndex, Occurrence, Interval], ClaimResult]:
     """Return the function that verifies one effect of a fault on processes, such as a kill or pause."""
 
-    def lasting(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
+    def verify_lasting(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
         return _lasting(index, occurrence, interval, claim)
 
     def momentary(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
         return _momentary(index, occurrence, interval, claim)
 
-    return lasting if claim in EXPECTED else momentary
+    return verify_lasting if claim in EXPECTED else momentary
 
 
 def _nodes(trial: Occurrence, interval: Interval) -> list[str]:

@@ -117,12 +117,12 @@ def _samples(index: JournalIndex, node: str, start: float, end: float) -> list[U
     return [s for s in samples if s and start <= float(s["at"]) <= end]
 
 
-def _describe_limit(part: str, wanted: Any) -> str:
+def _describe_limit(part: str, limit: Any) -> str:
     if part == "cpu":
-        return f"at most {format_percent(wanted)} of a core"
+        return f"at most {format_percent(limit)} of a core"
     if part == "disk_full":
         return "full"
-    return f"at most {format_bytes(wanted)}{'/s' if part == 'disk_bytes_s' else ''}"
+    return f"at most {format_bytes(limit)}{'/s' if part == 'disk_bytes_s' else ''}"
 
 
 # -- during the fault
@@ -148,9 +148,9 @@ def _cpu(samples: Sequence[UsageSample], quota: float) -> CheckResult:
     )
 
 
-def _unlimited(samples: Sequence[UsageSample], what: str) -> str:
+def _unlimited(samples: Sequence[UsageSample], resource: str) -> str:
     """Describe how many samples found no cgroup limit, or return an empty string if none did."""
-    count = sum(what in sample and sample[what] is None for sample in samples)
+    count = sum(resource in sample and sample[resource] is None for sample in samples)
     return f"the cgroup had no limit in {count} of {len(samples)} samples" if count else ""
 
 
@@ -307,7 +307,7 @@ def _free_disk(samples: Sequence[UsageSample], limit: bool) -> tuple[bool | None
     return (False if ENOSPC_TEXT in str(last.get("why")).lower() else None), str(last.get("why"))
 
 
-def _free_rate(samples: Sequence[UsageSample], limit: int, least: float) -> tuple[bool | None, str]:
+def _free_rate(samples: Sequence[UsageSample], limit: int, minimum: float) -> tuple[bool | None, str]:
     limits = [s["disk_limit"] for s in samples if "disk_limit" in s]
     if limits and limits[-1] is not None and limits[-1] <= limit:
         return False, f"limit {format_bytes(limits[-1])}/s"
@@ -315,7 +315,7 @@ def _free_rate(samples: Sequence[UsageSample], limit: int, least: float) -> tupl
     if not speeds:
         return None, f"disk throughput was not measured{detail}"
     finding = f"{format_bytes(max(speeds))}/s"
-    if max(speeds) > least:
+    if max(speeds) > minimum:
         return True, finding
     return (
         None,
@@ -393,8 +393,8 @@ class UsageMeasurement(Measurement):
         speeds = {n: one.disk_bytes_s for n, one in limits.items() if timed and one.disk_bytes_s}
         self._run.ask("usage", self._record, nodes=list(limits), speeds=speeds, within_s=USAGE_WITHIN_S)
 
-    def _record(self, found: Mapping[str, Any]) -> None:
-        moved = {n: {**u, "at": self._run.journalled(u["at"])} for n, u in found.items()}
+    def _record(self, reply: Mapping[str, Any]) -> None:
+        moved = {n: {**u, "at": self._run.journalled(u["at"])} for n, u in reply.items()}
         emit(self._run.write, UsageCheckEvent, nodes=moved)
 
 

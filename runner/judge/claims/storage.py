@@ -31,8 +31,8 @@ def _targets(trial: Occurrence, interval: Interval) -> list[str]:
     return [n for n in trial.targets if interval.units is None or n in interval.units]
 
 
-def _events(index: JournalIndex, what: str, node: str, start: float, end: float) -> list[StorageEvent]:
-    return [e for e in index.storage if (e["what"], e["node"]) == (what, node) and start <= e["t"] <= end]
+def _events(index: JournalIndex, kind: str, node: str, start: float, end: float) -> list[StorageEvent]:
+    return [e for e in index.storage if (e["what"], e["node"]) == (kind, node) and start <= e["t"] <= end]
 
 
 def _result(by_node: Mapping[str, Sequence[StorageEvent]], expected: str, absent: str) -> ClaimResult:
@@ -61,28 +61,28 @@ def _downtime(index: JournalIndex, node: str, interval: Interval) -> tuple[float
 
 
 def _prove_operation(
-    what: str, index: JournalIndex, occurrence: Occurrence, interval: Interval
+    kind: str, index: JournalIndex, occurrence: Occurrence, interval: Interval
 ) -> ClaimResult:
     """Verify a disk operation. It leaves nothing to heal; the ``down`` claim verifies the restart."""
     events = {
-        n: _events(index, what, n, *_downtime(index, n, interval)) for n in _targets(occurrence, interval)
+        n: _events(index, kind, n, *_downtime(index, n, interval)) for n in _targets(occurrence, interval)
     }
-    return replace(_result(events, _WHILE_DOWN[what], "the agent reported no outcome"), healed=True)
+    return replace(_result(events, _WHILE_DOWN[kind], "the agent reported no outcome"), healed=True)
 
 
 def _while_armed(
-    index: JournalIndex, what: str, node: str, interval: Interval
+    index: JournalIndex, kind: str, node: str, interval: Interval
 ) -> tuple[list[StorageEvent], StorageEvent | None]:
     """Return the events of a system call rule, and the event that reports the rule's removal."""
     start = change.done if (change := index.line.near(interval.start)) else interval.start
-    removal = next(iter(_events(index, f"{what}_end", node, start, inf)), None)
+    removal = next(iter(_events(index, f"{kind}_end", node, start, inf)), None)
     since = change.at if change else start
-    return _events(index, what, node, since, removal["t"] if removal else inf), removal
+    return _events(index, kind, node, since, removal["t"] if removal else inf), removal
 
 
-def _prove_rule(what: str, index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
+def _prove_rule(kind: str, index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify that a rule affected a call on every target, and that it was removed."""
-    armed = {n: _while_armed(index, what, n, interval) for n in _targets(occurrence, interval)}
+    armed = {n: _while_armed(index, kind, n, interval) for n in _targets(occurrence, interval)}
     missed = next((end["why"] for hits, end in armed.values() if end and not hits), "no call was reported")
     absent = f"the fault was not triggered ({missed}); check the pattern and 'nth', or lengthen the step"
     result = _result({n: hits for n, (hits, _) in armed.items()}, "the fault is triggered", absent)

@@ -92,13 +92,13 @@ def _unreported_processes(
             yield Evidence(subject, expected, text, sample.t, False)
 
 
-def _unreported_reason(unseen: list[str], wanted: dict[str, str]) -> str:
+def _unreported_reason(unseen: list[str], expected: dict[str, str]) -> str:
     if not unseen:
         return ""
-    what = wanted.get(unseen[0], "another version")
+    version = expected.get(unseen[0], "another version")
     return (
         f"the agent did not report that {names(unseen)} {'was' if len(unseen) == 1 else 'were'} started as "
-        f"{what}"
+        f"{version}"
     )
 
 

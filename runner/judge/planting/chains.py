@@ -101,15 +101,15 @@ class Ceiling:
 
     def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
         """Return the facts that are held at their limit, and the entry without higher blocks."""
-        held = {f: limit for f, limit in self.limits.items() if _rank(node.facts.get(f)) > _rank(limit)}
-        self.changed.update(held)
+        limited = {f: limit for f, limit in self.limits.items() if _rank(node.facts.get(f)) > _rank(limit)}
+        self.changed.update(limited)
         if isinstance(age := node.facts.get("block_age"), int | float):
-            if not held or node.name not in self._ages:
+            if not limited or node.name not in self._ages:
                 self._ages[node.name] = t, age
             else:
                 since, before = self._ages[node.name]
-                held["block_age"] = round(before + t - since, 3)
-        return held, _with_blocks(node.entry, self.blocks)
+                limited["block_age"] = round(before + t - since, 3)
+        return limited, _with_blocks(node.entry, self.blocks)
 
 
 def stop(
@@ -145,11 +145,11 @@ def stop(
 class Rollback:
     """Takes each progress fact of one node back to an earlier value, at the fact's next poll."""
 
-    def __init__(self, at: float, counters: Collection[str], *, lasting: bool) -> None:
+    def __init__(self, at: float, counters: Collection[str], *, is_permanent: bool) -> None:
         self.ceiling = Ceiling({})
         self.began: float | None = None
         self.is_observed = False
-        self._at, self._counters, self._lasting = at, counters, lasting
+        self._at, self._counters, self._lasting = at, counters, is_permanent
         self._reported: dict[str, list[Any]] = {}
         self._previous: dict[str, Any] = {}
         self._done: set[str] = set()
@@ -185,14 +185,14 @@ def _lower(reported: list[Any], current: Any) -> list[Any]:
 
 
 def roll_back(
-    events: Events, node: str, at: float, counters: Collection[str], *, lasting: bool
+    events: Events, node: str, at: float, counters: Collection[str], *, is_permanent: bool
 ) -> Planted | NotPlanted:
     """Take a node back to an earlier block. It stays there, or catches up by its next poll."""
-    rollback = Rollback(at, counters, lasting=lasting)
+    rollback = Rollback(at, counters, is_permanent=is_permanent)
     changed = samples.rewrite(events, [node], rollback.apply)
     if rollback.began is None:
         return NO_EFFECT if rollback.is_observed else UNOBSERVED
-    if lasting:
+    if is_permanent:
         changed = workloads.stall(_with_audit(changed, [node], at, rollback.ceiling.blocks), [node], at)
     return Planted(changed, rollback.began, frozenset(rollback.ceiling.changed))
 

@@ -15,7 +15,7 @@ def plant(
     node: str,
     at: float,
     *,
-    lasting: bool = True,
+    is_permanent: bool = True,
     counters: Collection[str] = (),
     load: str | None = None,
     layers: Sequence[Collection[str]] = (),
@@ -31,7 +31,7 @@ def plant(
     """
     match defect:
         case "crash":
-            return processes.crash(events, node, at, lasting=lasting)
+            return processes.crash(events, node, at, is_permanent=is_permanent)
         case "silence":
             return processes.silence(events, node, at)
         case "halt":
@@ -41,7 +41,7 @@ def plant(
         case "fork":
             return chains.fork(events, node, at)
         case "rollback":
-            return chains.roll_back(events, node, at, counters, lasting=lasting)
+            return chains.roll_back(events, node, at, counters, is_permanent=is_permanent)
         case "lost_connections":
             return connections.lose(events, node, at)
         case "lost_write":

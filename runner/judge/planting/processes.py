@@ -26,7 +26,7 @@ def silence(events: Events, node: str, at: float) -> Planted | NotPlanted:
     return Planted(kept, began)
 
 
-def crash(events: Events, node: str, at: float, *, lasting: bool) -> Planted | NotPlanted:
+def crash(events: Events, node: str, at: float, *, is_permanent: bool) -> Planted | NotPlanted:
     """Make a node's program exit at ``at``, or as soon afterwards as it runs.
 
     A lasting crash keeps the node down until a fault starts it. Otherwise a wrapper restarts the program
@@ -36,7 +36,7 @@ def crash(events: Events, node: str, at: float, *, lasting: bool) -> Planted | N
     if began is None:
         return NO_EFFECT
     exit_: dict[str, Any] = {"t": began, "node": node, "pid": None, "code": 2}
-    if not lasting:
+    if not is_permanent:
         event = {**exit_, "event": "crashed", "program": "node", "certain": True}
         return Planted(_inserted(events, event), began)
     starts = (e["t"] for e in events if _is_start(e) and e["node"] == node and e["t"] > began)

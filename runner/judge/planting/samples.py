@@ -66,11 +66,11 @@ def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
         entries = {}
         for state, replaced in states:
             state.update(event)
-            wanted, entry = edit(event["t"], state) if state.answers else (dict(replaced), state.entry)
-            if wanted or replaced:
-                entry = _with_facts(entry, state, replaced, wanted, key=bool(event.get("key")))
+            facts, entry = edit(event["t"], state) if state.answers else (dict(replaced), state.entry)
+            if facts or replaced:
+                entry = _with_facts(entry, state, replaced, facts, key=bool(event.get("key")))
                 replaced.clear()
-                replaced.update(wanted)
+                replaced.update(facts)
             if entry is not state.entry and entry != state.entry:
                 entries[state.name] = entry
         if entries:
@@ -79,20 +79,20 @@ def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
 
 
 def _with_facts(
-    entry: Entry, state: RecordedNode, before: Mapping[str, Any], wanted: Mapping[str, Any], *, key: bool
+    entry: Entry, state: RecordedNode, before: Mapping[str, Any], new_facts: Mapping[str, Any], *, key: bool
 ) -> Entry:
-    """Return an entry that takes a reader from the replacements ``before`` to those in ``wanted``."""
+    """Return an entry that takes a reader from the replacements ``before`` to those in ``new_facts``."""
     if key and "facts" in entry:
-        return {**entry, "facts": {**state.facts, **wanted}}
+        return {**entry, "facts": {**state.facts, **new_facts}}
     facts = dict(entry.get("facts") or {})
-    facts.update({name: state.facts.get(name) for name in before if name not in wanted})
-    for name, value in wanted.items():
+    facts.update({name: state.facts.get(name) for name in before if name not in new_facts})
+    for name, value in new_facts.items():
         if name in before and before[name] == value:
             facts.pop(name, None)
         else:
             facts[name] = value
     if key and facts:
-        facts = {**state.facts, **wanted}
+        facts = {**state.facts, **new_facts}
     rest = {name: value for name, value in entry.items() if name != "facts"}
     return {**rest, "facts": facts} if facts else rest
 

@@ -166,10 +166,10 @@ def _first_write(
     events: Events, workload: Event, reports: Events, at: float
 ) -> tuple[float, str, int] | None:
     """Return the time, stream and number of the first acknowledged write from ``at`` on that was found."""
-    found: dict[str, list[tuple[int, int]]] = {}
+    ranges: dict[str, list[tuple[int, int]]] = {}
     for event in reports:
         for stream, text in (event.get("of") or {}).items():
-            found.setdefault(stream, []).extend(parse_ranges(text))
+            ranges.setdefault(stream, []).extend(parse_ranges(text))
     for event in events:
         if event["event"] == "load" and event["load"] == workload["load"] and event["t"] >= at:
             writes = [
@@ -178,7 +178,7 @@ def _first_write(
                 for stream in [str(workload["streams"][node][0])]
                 for number in _numbers(outcomes.get("acked"))
                 if (due := _due(workload, node, number)) >= at
-                and any(first <= number <= last for first, last in found.get(stream, ()))
+                and any(first <= number <= last for first, last in ranges.get(stream, ()))
             ]
             if writes:
                 return min(writes)

@@ -35,16 +35,16 @@ def failed_commands(
         if not (command := event.get("command")) or "node" not in event:
             continue
         node, t, is_pending = event["node"], float(event["t"]), bool(event.get("pending"))
-        own = [(e["event"], float(e["t"])) for e in life if e.get("node") == node]
-        stopped = max((at for kind, at in own if kind == "down" and at <= t), default=-inf)
+        node_events = [(e["event"], float(e["t"])) for e in life if e.get("node") == node]
+        stopped = max((at for kind, at in node_events if kind == "down" and at <= t), default=-inf)
         if command == "start":  # a restart has no ``down`` event
-            stopped = max([stopped, *(at for kind, at in own if kind == "exited" and at <= t)])
+            stopped = max([stopped, *(at for kind, at in node_events if kind == "exited" and at <= t)])
         since = _due(line, node, t if stopped == -inf else stopped)
         if command == "stop":
             processes.doubt_next_kill(node, since)
         until = inf
         if is_pending:
-            until = min((at for kind, at in own if kind == "started" and at >= t), default=inf)
+            until = min((at for kind, at in node_events if kind == "started" and at >= t), default=inf)
         if any(crash.node == node and crash.t >= since for crash in processes.crashes):
             since = inf
         yield FailedCommand(event["text"], since, until + STARTUP_GRACE_S, is_pending)

@@ -40,7 +40,7 @@ def parse_entry(text: str) -> Entry:
 
 def _normalized(word: str) -> str:
     """Ignore the case and prefix of hexadecimal IDs. Base58 and Base64 are case-sensitive."""
-    return found[1].lower() if (found := _HEX.fullmatch(word)) else word
+    return match[1].lower() if (match := _HEX.fullmatch(word)) else word
 
 
 def _ip(host: str) -> IPv4Address | IPv6Address | None:
@@ -86,8 +86,8 @@ class PeerDirectory:
             by_host = {entry.host, entry.host.partition(".")[0]} & self._names
         else:
             by_host = self._owners.get(entry.ip, set())
-        if found := by_id & by_host or by_id or by_host:
-            return found if len(found) == 1 else None
+        if candidates := by_id & by_host or by_id or by_host:
+            return candidates if len(candidates) == 1 else None
         if entry.ip is not None and not entry.id:
             return None if entry.ip.is_loopback or entry.ip.is_unspecified else set()
         is_remote = entry.ip is not None and entry.ip.is_global

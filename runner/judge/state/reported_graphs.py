@@ -57,13 +57,15 @@ class ReportedGraphTracker:
             self._resolved.clear()
 
     def _graph(self, graph: str, live: list[NodeView]) -> ReportedGraph:
-        found = {node.name: self._peers(graph, node) for node in live}
+        peers_by_node = {node.name: self._peers(graph, node) for node in live}
         for node in () if graph in self._matched else live:
-            if not found[node.name] and (text := node.facts[list_fact(graph)]):
-                found[node.name] = f"lists only peers that match no node, such as {text.split()[0][:80]!r}"
+            if not peers_by_node[node.name] and (text := node.facts[list_fact(graph)]):
+                peers_by_node[node.name] = (
+                    f"lists only peers that match no node, such as {text.split()[0][:80]!r}"
+                )
         return ReportedGraph(
-            {node: peers for node, peers in found.items() if not isinstance(peers, str)},
-            {node: reason for node, reason in found.items() if isinstance(reason, str)},
+            {node: peers for node, peers in peers_by_node.items() if not isinstance(peers, str)},
+            {node: reason for node, reason in peers_by_node.items() if isinstance(reason, str)},
         )
 
     def _peers(self, graph: str, node: NodeView) -> frozenset[str] | str:
@@ -80,10 +82,10 @@ class ReportedGraphTracker:
     def _resolve(self, graph: str, node: str, text: str) -> frozenset[str] | str:
         peers: set[str] = set()
         for entry in text.split():
-            found = self._directory.resolve(entry, ids_complete=self._ids_complete)
-            if found is None:
+            resolved = self._directory.resolve(entry, ids_complete=self._ids_complete)
+            if resolved is None:
                 return f"lists the peer {entry[:80]!r}, which cannot be matched to one node"
-            peers |= found
+            peers |= resolved
         peers.discard(node)
         if peers:
             self._matched.add(graph)

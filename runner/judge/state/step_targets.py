@@ -12,11 +12,11 @@ from runner.predicates.targets import Roster
 
 def targets_of(occurrence: Occurrence) -> dict[str, tuple[str, ...]]:
     """Map the names of an occurrence, its step and its sides to the nodes that they select."""
-    found = {}
+    targets = {}
     for name in {occurrence.step, occurrence.name}:
-        found[name] = occurrence.targets
-        found |= {f"{name}.{side}": nodes for side, nodes in occurrence.sides.items()}
-    return found
+        targets[name] = occurrence.targets
+        targets |= {f"{name}.{side}": nodes for side, nodes in occurrence.sides.items()}
+    return targets
 
 
 class StepTargets:

@@ -108,18 +108,18 @@ def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) 
             _settle(stream, first, bytes([code]) * (last - first + 1))
 
 
-def _acknowledge(load: WorkloadHistory, stream: Stream, which: str, ms: Sequence[float]) -> None:
+def _acknowledge(load: WorkloadHistory, stream: Stream, ranges_text: str, ms: Sequence[float]) -> None:
     at = 0
-    for first, last in parse_ranges(which):
+    for first, last in parse_ranges(ranges_text):
         count = last - first + 1
-        took = ms[at : at + count]
+        latencies = ms[at : at + count]
         check_due(stream, last, stream.heard)
-        if stream.due(first) + max(took) / 1000 > stream.heard + SLACK_S:
+        if stream.due(first) + max(latencies) / 1000 > stream.heard + SLACK_S:
             raise ValueError(
                 f"the acknowledgement of request {first} is later than the event that reports it"
             )
-        _settle(stream, first, bytes(map(_codes.__getitem__, took)))
-        stream.serve(load.at, first, took)
+        _settle(stream, first, bytes(map(_codes.__getitem__, latencies)))
+        stream.serve(load.at, first, latencies)
         stream.acknowledged.add(first, last)
         at += count
     if at != len(ms):

@@ -61,16 +61,16 @@ class ClockOffset:
 
 def convert_timestamps(message: Mapping[str, Any], move: TimeConverter) -> dict[str, Any]:
     """Convert the timestamps of a reply or event, including those nested in a sample."""
-    out: dict[str, Any] = {
+    converted: dict[str, Any] = {
         k: move(v) if k in TIMESTAMP_FIELDS and _is_number(v) else v for k, v in message.items()
     }
     for part in ("sockets", "reach"):
-        if isinstance(out.get(part), Mapping) and "at" in out[part]:
-            out[part] = {**out[part], "at": move(out[part]["at"])}
+        if isinstance(converted.get(part), Mapping) and "at" in converted[part]:
+            converted[part] = {**converted[part], "at": move(converted[part]["at"])}
     for part in ("stamps", "sent", "born"):
-        if isinstance(out.get(part), Mapping):
-            out[part] = {k: move(v) if _is_number(v) else v for k, v in out[part].items()}
-    return out
+        if isinstance(converted.get(part), Mapping):
+            converted[part] = {k: move(v) if _is_number(v) else v for k, v in converted[part].items()}
+    return converted
 
 
 def convert_reply(do: str, reply: Any, move: TimeConverter) -> Any:
@@ -78,7 +78,9 @@ def convert_reply(do: str, reply: Any, move: TimeConverter) -> Any:
     if not isinstance(reply, Mapping):
         return reply
     if do == "attach":
-        return {"nodes": {name: convert_timestamps(place, move) for name, place in reply["nodes"].items()}}
+        return {
+            "nodes": {name: convert_timestamps(location, move) for name, location in reply["nodes"].items()}
+        }
     if do in BY_NAME:
         return {k: convert_timestamps(v, move) if isinstance(v, Mapping) else v for k, v in reply.items()}
     return convert_timestamps(reply, move)

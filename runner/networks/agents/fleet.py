@@ -162,18 +162,18 @@ class Fleet:
         process faults.
         """
         new, old = self._hosts[host], self._hosts[self.host_of(node)]
-        found = new.link.request("attach", nodes=[described], within_s=60)
-        place: Mapping[str, Any] = convert_reply("attach", found, new.offset.to_runner)["nodes"][node]
+        reply = new.link.request("attach", nodes=[described], within_s=60)
+        location: Mapping[str, Any] = convert_reply("attach", reply, new.offset.to_runner)["nodes"][node]
         with self._moving:
             self._host_of = {**self._host_of, node: host}
-            self._addresses[node] = list(place["addresses"])
+            self._addresses[node] = list(location["addresses"])
             self._samples = None
-        self._on_event({"event": "moved", "at": time.monotonic(), "node": node, "host": host, **place})
+        self._on_event({"event": "moved", "at": time.monotonic(), "node": node, "host": host, **location})
         self._introduce_again()
         with contextlib.suppress(LinkError):  # lease expiry heals the old host
             old.link.request("leave", nodes=[node])
         self._introduce_again()  # the old host ignored the new addresses while it still had the node
-        return place
+        return location
 
     @property
     def several(self) -> bool:
@@ -257,10 +257,10 @@ class Fleet:
         """
         if not self._hosts:
             raise LinkError("no agent is connected", "lost")
-        how = {"within_s": within_s, "eye": eye, "meanwhile": meanwhile}
+        options = {"within_s": within_s, "eye": eye, "meanwhile": meanwhile}
         if do == "reconcile":
             with self._moving:
-                return self._request(do, fields, how)
+                return self._request(do, fields, options)
         if do in SYNCHRONIZED_REQUESTS and self.several:
             fields |= {"at": time.monotonic() + LEAD_TIME_S, "mark": random.getrandbits(31)}
             if do != "observe" and self.probe_routes.routed:
@@ -272,13 +272,13 @@ class Fleet:
         has_grpc = any("grpc" in one for part in ("gets", "fetch") for one in fields.get(part) or ())
         if has_grpc or (self._grpc is not None and do in ("observe", "heights", "amend")):
             return self._translator().request(do, fields, within_s)
-        return self._request(do, fields, how)
+        return self._request(do, fields, options)
 
     def _translator(self) -> GrpcTranslator:
         from runner.networks.agents.grpc_client.translator import GrpcTranslator
 
-        def send(do: str, fields: Mapping[str, Any], within_s: float) -> Any:
-            return self._request(do, fields, {"within_s": within_s, "eye": True, "meanwhile": None})
+        def send(action: str, fields: Mapping[str, Any], within_s: float) -> Any:
+            return self._request(action, fields, {"within_s": within_s, "eye": True, "meanwhile": None})
 
         self._grpc = self._grpc or GrpcTranslator(send)
         return self._grpc

@@ -41,13 +41,13 @@ class Host:
         return lambda: self.link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **converted)
 
     def _to_host_clock(self, fields: Mapping[str, Any]) -> dict[str, Any]:
-        out = dict(fields)
+        converted = dict(fields)
         to_host = self.offset.to_host
-        if "changes" in out:
-            out["changes"] = [
+        if "changes" in converted:
+            converted["changes"] = [
                 {**c, "at": to_host(c["at"]), "state": moved_state(c["state"], to_host)}
-                for c in out["changes"]
+                for c in converted["changes"]
             ]
-        if "at" in out:
-            out["at"] = to_host(out["at"])
-        return out
+        if "at" in converted:
+            converted["at"] = to_host(converted["at"])
+        return converted

@@ -29,39 +29,39 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
 
     For ``BY_QUERY_KEY``, ``host_of`` maps query keys to hosts instead of node names.
     """
-    out = dict(fields)
+    converted = dict(fields)
     if fields.get("node") is not None:
-        return out if host_of(fields["node"]) == host else None
+        return converted if host_of(fields["node"]) == host else None
     if do == "reconcile":
-        out["changes"] = [_change(c, host, host_of) for c in fields["changes"]]
-        return out
+        converted["changes"] = [_change(c, host, host_of) for c in fields["changes"]]
+        return converted
     concerned = True
     if fields.get("nodes") is not None and do != "sweep":
         nodes = fields["nodes"]
-        own = [n for n in nodes if host_of(n if isinstance(n, str) else n["name"]) == host]
-        out["nodes"] = {n: nodes[n] for n in own} if isinstance(nodes, Mapping) else own
-        concerned = bool(out["nodes"])
+        host_nodes = [n for n in nodes if host_of(n if isinstance(n, str) else n["name"]) == host]
+        converted["nodes"] = {n: nodes[n] for n in host_nodes} if isinstance(nodes, Mapping) else host_nodes
+        concerned = bool(converted["nodes"])
     for part in ("gets", "fetch"):
         if part in fields:
-            out[part] = [g for g in fields[part] if host_of(g["node"]) == host]
-            concerned = part == "fetch" or bool(out[part])
+            converted[part] = [g for g in fields[part] if host_of(g["node"]) == host]
+            concerned = part == "fetch" or bool(converted[part])
     if do in ("load", "seek"):  # all hosts get a workload: a host that sends nothing may still read back
         for part in ("streams", "walks", "reads", "finds"):
             if part in fields:
-                out[part] = [one for one in fields[part] if host_of(one["node"]) == host]
-        concerned = do == "load" or not fields.get("streams") or bool(out["streams"])
+                converted[part] = [one for one in fields[part] if host_of(one["node"]) == host]
+        concerned = do == "load" or not fields.get("streams") or bool(converted["streams"])
     if "files" in fields:
-        out["files"] = {n: path for n, path in fields["files"].items() if host_of(n) == host}
+        converted["files"] = {n: path for n, path in fields["files"].items() if host_of(n) == host}
     if do in BY_QUERY_KEY:
-        out["of"] = {key: height for key, height in fields["of"].items() if host_of(key) == host}
-        concerned = bool(out["of"])
+        converted["of"] = {key: height for key, height in fields["of"].items() if host_of(key) == host}
+        concerned = bool(converted["of"])
     for part in fields.keys() & {"ports", "routes"} if do in ("watch", "sweep") else ():
-        out[part] = [p for p in fields[part] if host in (host_of(p[0]), host_of(p[1]))]
+        converted[part] = [p for p in fields[part] if host in (host_of(p[0]), host_of(p[1]))]
     if "pairs" in fields:
         ends = (1,) if do == "measure" else (0, 1)
-        out["pairs"] = [p for p in fields["pairs"] if any(host_of(p[end]) == host for end in ends)]
-        concerned = do != "measure" or bool(out["pairs"])
-    return out if concerned else None
+        converted["pairs"] = [p for p in fields["pairs"] if any(host_of(p[end]) == host for end in ends)]
+        concerned = do != "measure" or bool(converted["pairs"])
+    return converted if concerned else None
 
 
 def own_addresses(addresses: Mapping[str, Sequence[str]], host_of: HostOf) -> dict[str, list[str]]:
@@ -71,10 +71,13 @@ def own_addresses(addresses: Mapping[str, Sequence[str]], host_of: HostOf) -> di
     others.
     """
     hosts: dict[str, set[str]] = {}
-    for node, own in addresses.items():
-        for address in own:
+    for node, node_addresses in addresses.items():
+        for address in node_addresses:
             hosts.setdefault(address, set()).add(host_of(node))
-    return {node: [a for a in own if len(hosts[a]) == 1] or list(own) for node, own in addresses.items()}
+    return {
+        node: [a for a in node_addresses if len(hosts[a]) == 1] or list(node_addresses)
+        for node, node_addresses in addresses.items()
+    }
 
 
 def with_host_addresses(
@@ -85,9 +88,20 @@ def with_host_addresses(
     An address does not identify a node if its host has several nodes, or if another host has it too.
     """
     nodes_on = Counter(map(host_of, addresses))
-    uses = Counter(address for own in (*addresses.values(), *hosts.values()) for address in set(own))
-    usable = {host: [a for a in own if uses[a] == 1] for host, own in hosts.items() if nodes_on[host] == 1}
-    return {n: list(dict.fromkeys([*own, *usable.get(host_of(n), ())])) for n, own in addresses.items()}
+    uses = Counter(
+        address
+        for node_addresses in (*addresses.values(), *hosts.values())
+        for address in set(node_addresses)
+    )
+    usable = {
+        host: [a for a in node_addresses if uses[a] == 1]
+        for host, node_addresses in hosts.items()
+        if nodes_on[host] == 1
+    }
+    return {
+        n: list(dict.fromkeys([*node_addresses, *usable.get(host_of(n), ())]))
+        for n, node_addresses in addresses.items()
+    }
 
 
 def _change(change: Mapping[str, Any], host: str, host_of: HostOf) -> dict[str, Any]:
@@ -100,34 +114,34 @@ def _change(change: Mapping[str, Any], host: str, host_of: HostOf) -> dict[str, 
     events = []
     for event in change.get("events", ()):
         names = event.get("nodes")
-        own = None if names is None else [n for n in names if host_of(n) == host]
-        if own is None or own:
-            events.append(dict(event) if own is None else {**event, "nodes": own})
+        host_nodes = None if names is None else [n for n in names if host_of(n) == host]
+        if host_nodes is None or host_nodes:
+            events.append(dict(event) if host_nodes is None else {**event, "nodes": host_nodes})
     return {**change, "state": {p: v for p, v in state.items() if v}, "events": events}
 
 
 def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: HostOf) -> Any:
     """Merge the results in ``replies`` (host → result); ``order`` lists all nodes in order."""
-    found = list(replies.values())
-    if len(found) == 1:
-        return found[0]
+    parts = list(replies.values())
+    if len(parts) == 1:
+        return parts[0]
     if do == "sockets":
-        return merge_graphs(found, order)
-    out: dict[str, Any] = {}
-    for reply in found:
+        return merge_graphs(parts, order)
+    merged: dict[str, Any] = {}
+    for reply in parts:
         for key, value in reply.items():
-            before = out.get(key)
+            before = merged.get(key)
             if isinstance(value, Mapping):
-                out[key] = {**(before or {}), **value}
+                merged[key] = {**(before or {}), **value}
             elif isinstance(value, list):
-                out[key] = [*(before or []), *value]
+                merged[key] = [*(before or []), *value]
             elif before is not None and key in ("at", "until") and do != "measure":
-                out[key] = min(before, value)
+                merged[key] = min(before, value)
             else:
-                out[key] = value
+                merged[key] = value
     if do == "sweep":
-        out["reach"] = merge_reach({h: r["reach"] for h, r in replies.items()}, order, host_of)
-    return out
+        merged["reach"] = merge_reach({h: r["reach"] for h, r in replies.items()}, order, host_of)
+    return merged
 
 
 def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]:
@@ -138,18 +152,18 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
     """
     index = {n: i for i, n in enumerate(order)}
     # Match by port numbers alone: behind NAT, the two hosts see different addresses of the same node.
-    far = {
+    remote_streams = {
         (a, b, re.sub(r"\.\d+", "", ports)): (ack, acked)
         for p in parts
         for a, b, ports, ack, acked in p.get("far", ())
     }
     listening = {n: ports for p in parts for n, ports in p.get("listening", {}).items()}
-    far = _with_inner_ports(far, listening)
+    remote_streams = _with_inner_ports(remote_streams, listening)
     between: dict[tuple[str, str], list[int]] = {}
     half: dict[tuple[str, str], None] = {}
-    for (a, b, ports), (ack, acked) in far.items():
+    for (a, b, ports), (ack, acked) in remote_streams.items():
         here, _, there = ports.partition(">")
-        other = far.get((b, a, f"{there}>{here}"))
+        other = remote_streams.get((b, a, f"{there}>{here}"))
         pair = (a, b) if index.get(a, -1) < index.get(b, -1) else (b, a)
         if other is None:
             half[pair] = None
@@ -170,13 +184,13 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
 
 
 def _with_inner_ports(
-    far: Mapping[tuple[str, str, str], Any], listening: Mapping[str, Collection[int]]
+    remote_streams: Mapping[tuple[str, str, str], Any], listening: Mapping[str, Collection[int]]
 ) -> dict[tuple[str, str, str], Any]:
     """Match the endpoints of connections to a port that is published under another number.
 
     Both endpoints agree only on the client's port. The client's key gets the port that the server sees.
     """
-    ends = {(a, b, *ports.split(">")): seen for (a, b, ports), seen in far.items()}
+    ends = {(a, b, *ports.split(">")): seen for (a, b, ports), seen in remote_streams.items()}
     unmatched = {(a, b, here, there) for a, b, here, there in ends if (b, a, there, here) not in ends}
     inner = {(b, a, there): here for a, b, here, there in unmatched}
     renamed = {}
@@ -225,14 +239,14 @@ def _with_changes(former: Mapping[str, Any], sample: Mapping[str, Any]) -> Mappi
     """Carry the still-valid changes of a dropped sample over into the next sample."""
     if not former:
         return sample
-    out = dict(sample)
+    converted = dict(sample)
     for key in CHANGES:
         old = {k: v for k, v in (former.get(key) or {}).items() if k not in former.get("asked", ())}
         if old:
-            out[key] = {**old, **(sample.get(key) or {})}
+            converted[key] = {**old, **(sample.get(key) or {})}
     if sample.get("sockets") is None:
-        out["sockets"] = former.get("sockets")
-    return out
+        converted["sockets"] = former.get("sockets")
+    return converted
 
 
 class SampleMerger:
@@ -272,20 +286,20 @@ class SampleMerger:
         parts, self._waiting = self._waiting, {}
         if len(self._hosts) == 1:
             return dict(parts[self._hosts[0]])
-        out: dict[str, Any] = {"event": "sample", "sockets": None, "reach": None}
+        merged: dict[str, Any] = {"event": "sample", "sockets": None, "reach": None}
         for part in parts.values():  # merge the per-node fields
             for key, value in part.items():
-                if isinstance(value, Mapping) and key not in out:
-                    out[key] = {}
-                if isinstance(out.get(key), dict):
-                    out[key] |= value
-        out["at"] = max(p["at"] for p in parts.values())
-        out["swept"] = out["at"] - KNOWN_AFTER_S
-        out["took_s"] = max(p.get("took_s", 0.0) for p in parts.values())
+                if isinstance(value, Mapping) and key not in merged:
+                    merged[key] = {}
+                if isinstance(merged.get(key), dict):
+                    merged[key] |= value
+        merged["at"] = max(p["at"] for p in parts.values())
+        merged["swept"] = merged["at"] - KNOWN_AFTER_S
+        merged["took_s"] = max(p.get("took_s", 0.0) for p in parts.values())
         if unread := [p["unread_s"] for p in parts.values() if "unread_s" in p]:
-            out["unread_s"] = max(unread)
+            merged["unread_s"] = max(unread)
         changed = {h: p["sockets"] for h, p in parts.items() if p.get("sockets") is not None}
         self._sockets |= changed
         if changed and len(self._sockets) == len(self._hosts):
-            out["sockets"] = merge_graphs(list(self._sockets.values()), self._order)
-        return out
+            merged["sockets"] = merge_graphs(list(self._sockets.values()), self._order)
+        return merged

@@ -67,10 +67,10 @@ def roots() -> list[Path]:
     """
     if os.environ.get("SEATRIAL_STATE"):
         return [Path(os.environ["SEATRIAL_STATE"]).absolute()]
-    out = [Path("/run/seatrial")] if os.geteuid() == 0 else []
+    paths = [Path("/run/seatrial")] if os.geteuid() == 0 else []
     if os.environ.get("XDG_RUNTIME_DIR"):
-        out.append(Path(os.environ["XDG_RUNTIME_DIR"]) / "seatrial")
-    return out
+        paths.append(Path(os.environ["XDG_RUNTIME_DIR"]) / "seatrial")
+    return paths
 
 
 def folder_for(sought: Iterable[tuple[str, str]]) -> Path:
@@ -103,14 +103,14 @@ def lab_folder(run: str, directory: Path | None = None) -> Path | None:
 
 def folders() -> list[Path]:
     """List this user's state directories, ignoring entries that Seatrial did not name."""
-    found = [p for root in roots() if root.is_dir() for p in root.iterdir() if _NAMES.fullmatch(p.name)]
-    return sorted(p for p in found if p.is_dir() and not p.is_symlink())
+    paths = [p for root in roots() if root.is_dir() for p in root.iterdir() if _NAMES.fullmatch(p.name)]
+    return sorted(p for p in paths if p.is_dir() and not p.is_symlink())
 
 
 def describe_record(record: Mapping[str, Any]) -> str:
     """Describe an undo record: the change, its node, and any reason that it was not undone."""
-    what = str(record.get("what"))
-    text = KINDS.get(what, what)
+    kind = str(record.get("what"))
+    text = KINDS.get(kind, kind)
     for key, put in (("node", " of {}"), ("pid", " (process {})"), ("path", " ({})"), ("why", ": {}")):
         if record.get(key) is not None:
             text += put.format(record[key])
@@ -132,17 +132,17 @@ def owners(records: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
 def summarize_undone(records: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     """Yield one line per earlier run, summarizing its changes that were undone."""
     for owner in (*owners(records), ""):
-        own = [r for r in records if (describe_owner(r["of"]) if r.get("of") else "") == owner]
-        counts = Counter(map(describe_record, own))
-        what = ", ".join(
+        owner_records = [r for r in records if (describe_owner(r["of"]) if r.get("of") else "") == owner]
+        counts = Counter(map(describe_record, owner_records))
+        summary = ", ".join(
             f"{text} ({n} times)" if n > 1 else text for text, n in counts.most_common(MAX_LISTED)
         )
         more = f" and {len(counts) - MAX_LISTED} more" if len(counts) > MAX_LISTED else ""
-        if own:
+        if owner_records:
             yield (
                 "healed leftovers of "
                 f"{f'{owner}, which is dead' if owner else 'an earlier run'}: "
-                f"{what}{more}"
+                f"{summary}{more}"
             )
 
 
@@ -216,8 +216,8 @@ def heal_within(within: Path, runs: Iterable[Path]) -> Iterator[tuple[Path, Heal
 
 def _was_used_within(folder: Path, within: Path) -> bool:
     try:
-        with closing(StateFolder(str(folder), make=False)) as found:
-            return was_used_within(found, str(within))
+        with closing(StateFolder(str(folder), make=False)) as state:
+            return was_used_within(state, str(within))
     except (FolderError, OSError):
         return False
 
@@ -233,14 +233,14 @@ def _heal_lab(folder: Path) -> Iterator[tuple[Path, HealResult]]:
 def _remove(folder: Path) -> None:
     """Remove a state directory unless it is locked or has pending records or unknown files."""
     try:
-        found = StateFolder(str(folder), make=False)
-        lock = found.lock({"run": "heal", "owner": f"process {os.getpid()}"})
+        state = StateFolder(str(folder), make=False)
+        lock = state.lock({"run": "heal", "owner": f"process {os.getpid()}"})
     except (FolderLocked, FolderError, OSError):
         return
-    if set(os.listdir(found.path)) <= FILES and not read_open(found.path):
+    if set(os.listdir(state.path)) <= FILES and not read_open(state.path):
         shutil.rmtree(folder, ignore_errors=True)
     lock.release()
-    found.close()
+    state.close()
 
 
 def heal_and_remove(folder: Path) -> list[str]:

@@ -95,9 +95,9 @@ def _host(machine: Machine) -> Host:
             source=machine.source,
         )
     except ValidationError as error:
-        wrong = error.errors()[0]
+        first_error = error.errors()[0]
         raise InventoryError(
-            f"{machine.source}: '{wrong['input']}' is not a valid {wrong['loc'][0]}"
+            f"{machine.source}: '{first_error['input']}' is not a valid {first_error['loc'][0]}"
         ) from None
 
 

@@ -66,7 +66,10 @@ def _from_listing(data: dict[str, Any]) -> dict[str, Any]:
         return value.get("__ansible_unsafe", value) if isinstance(value, dict) else value
 
     try:
-        hostvars = {h: {k: plain(v) for k, v in own.items()} for h, own in data["_meta"]["hostvars"].items()}
+        hostvars = {
+            h: {k: plain(v) for k, v in variables.items()}
+            for h, variables in data["_meta"]["hostvars"].items()
+        }
         return {
             name: {
                 "hosts": {plain(host): hostvars.get(plain(host)) for host in group.get("hosts", ())},
@@ -172,9 +175,9 @@ class _Inventory:
             raise UnsafeInventory(f"'{pattern[:40]}…' is too long for a host name")
         parts: list[list[str]] = []
         count, done = 1, 0
-        for found in _RANGE.finditer(pattern):
-            parts += [[pattern[done : found.start()]], list(islice(_range(found), MAX_HOSTS + 1))]
-            count, done = count * len(parts[-1]), found.end()
+        for match in _RANGE.finditer(pattern):
+            parts += [[pattern[done : match.start()]], list(islice(_range(match), MAX_HOSTS + 1))]
+            count, done = count * len(parts[-1]), match.end()
             if count > MAX_HOSTS:
                 raise UnsafeInventory(
                     f"'{pattern}' exceeds the limit of {MAX_HOSTS:,} hosts: narrow the range"
@@ -185,11 +188,11 @@ class _Inventory:
         return map("".join, product(*parts, [pattern[done:]]))
 
 
-def _range(found: re.Match[str]) -> Iterable[str]:
-    first, last, step = found[1] or "0", found[2], int(found[3] or 1)
+def _range(match: re.Match[str]) -> Iterable[str]:
+    first, last, step = match[1] or "0", match[2], int(match[3] or 1)
     if step and first.isdecimal() and last.isdecimal():
         width = len(first) if first.startswith("0") else 0
         return (str(i).zfill(width) for i in range(int(first), int(last) + 1, step))
     if step and len(first) == len(last) == 1:
         return map(chr, range(ord(first), ord(last) + 1, step))
-    raise InventoryError(f"'{found.string}' is not a valid host range: write [1:20] or [a:f]")
+    raise InventoryError(f"'{match.string}' is not a valid host range: write [1:20] or [a:f]")

@@ -51,8 +51,8 @@ def resolve_hosts(
     rank = _ranks(groups, parents)
     hosts, unusable = [], {}
     for name, direct in memberships.items():
-        own = [g for g in _with_ancestors(direct, parents) if g not in (ALL, UNGROUPED)]
-        order = [ALL, *(sorted(own, key=rank.__getitem__) or [UNGROUPED])]
+        host_groups = [g for g in _with_ancestors(direct, parents) if g not in (ALL, UNGROUPED)]
+        order = [ALL, *(sorted(host_groups, key=rank.__getitem__) or [UNGROUPED])]
         layers = [
             *(groups[g].variables for g in order if g in groups),
             *(files.variables("group_vars", g) for g in order),
@@ -60,9 +60,9 @@ def resolve_hosts(
             files.variables("host_vars", name),
         ]
         try:
-            hosts.append(_host(name, layers, own))
+            hosts.append(_host(name, layers, host_groups))
         except InventoryError as error:
-            hosts.append(_host(name, [], own))
+            hosts.append(_host(name, [], host_groups))
             unusable[name] = str(error)
     return hosts, unusable
 
@@ -84,11 +84,11 @@ def _ranks(groups: Mapping[str, Group], parents: Mapping[str, list[str]]) -> dic
 
 def _with_ancestors(direct: list[str], parents: Mapping[str, list[str]]) -> list[str]:
     """Return these groups and all their ancestors, nearest first."""
-    found, seen = list(direct), set(direct)
-    for group in found:
-        found += [parent for parent in dict.fromkeys(parents[group]) if parent not in seen]
+    groups, seen = list(direct), set(direct)
+    for group in groups:
+        groups += [parent for parent in dict.fromkeys(parents[group]) if parent not in seen]
         seen.update(parents[group])
-    return found
+    return groups
 
 
 def _host(name: str, layers: list[Mapping[str, Any]], groups: list[str]) -> Host:
@@ -112,5 +112,7 @@ def _host(name: str, layers: list[Mapping[str, Any]], groups: list[str]) -> Host
     try:
         return Host(**fields)
     except ValidationError as error:
-        wrong = error.errors()[0]
-        raise InventoryError(f"host '{name}': '{wrong['input']}' is not a valid {wrong['loc'][0]}") from None
+        first_error = error.errors()[0]
+        raise InventoryError(
+            f"host '{name}': '{first_error['input']}' is not a valid {first_error['loc'][0]}"
+        ) from None

@@ -43,7 +43,7 @@ class _NoRedirects(urllib.request.HTTPRedirectHandler):
 
 def read(wanted: ConsulService, token: str) -> tuple[str, list[Machine]]:
     """Return a description of the source and its machines in order. Raises InventoryError."""
-    found: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
+    entries_by_node: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
     centres = [wanted.datacenter] if isinstance(wanted.datacenter, str) else wanted.datacenter or [""]
     incomplete = False
     for centre in centres:
@@ -51,12 +51,16 @@ def read(wanted: ConsulService, token: str) -> tuple[str, list[Machine]]:
         incomplete |= hidden
         for entry in entries:
             node = entry["Node"]
-            found.setdefault((str(node.get("Datacenter") or centre), str(node["Node"])), []).append(entry)
+            entries_by_node.setdefault((str(node.get("Datacenter") or centre), str(node["Node"])), []).append(
+                entry
+            )
     where = f"service {wanted.service} of Consul at {wanted.address}"
     if incomplete:
         where += " (incomplete: ACLs hide some instances; the token needs node:read for all of them)"
     try:
-        return where, [_machine(node, centre, entries, wanted) for (centre, node), entries in found.items()]
+        return where, [
+            _machine(node, centre, entries, wanted) for (centre, node), entries in entries_by_node.items()
+        ]
     except (AttributeError, TypeError):
         raise InventoryError(
             "the server does not look like Consul: its node entries have an unexpected format"
@@ -82,54 +86,54 @@ def _entries(spec: ConsulService, datacenter: str, token: str) -> tuple[list[Map
     return entries, hidden
 
 
-def _no_match_message(wanted: ConsulService, centre: str, token: str, *, hidden: bool) -> str:
+def _no_match_message(source: ConsulService, centre: str, token: str, *, hidden: bool) -> str:
     """Query the catalog to explain why no instance matched."""
     within = f" in datacenter '{centre}'" if centre else ""
     services, filtered = _get(
-        wanted.address, "/v1/catalog/services", [("dc", centre)] if centre else [], token
+        source.address, "/v1/catalog/services", [("dc", centre)] if centre else [], token
     )
-    if isinstance(services, dict) and wanted.service in services:
-        tags = f" with the tags {', '.join(wanted.tags)}" if wanted.tags else ""
-        health = f" whose health is {wanted.health}" if wanted.health != "any" else ""
-        has = ", ".join(map(str, services[wanted.service] or ()))
-        return f"service '{wanted.service}' has no instance{within}{tags}{health} (its tags: {has or 'none'})"
+    if isinstance(services, dict) and source.service in services:
+        tags = f" with the tags {', '.join(source.tags)}" if source.tags else ""
+        health = f" whose health is {source.health}" if source.health != "any" else ""
+        has = ", ".join(map(str, services[source.service] or ()))
+        return f"service '{source.service}' has no instance{within}{tags}{health} (its tags: {has or 'none'})"
     if hidden or filtered:
         return (
-            f"the token has no permission to see service '{wanted.service}'{within}: it needs "
+            f"the token has no permission to see service '{source.service}'{within}: it needs "
             "service:read and node:read"
         )
     names = ", ".join(sorted(services)[:12]) if isinstance(services, dict) else ""
     may = "" if token else "; without a token, an ACL may hide it"
-    return f"there is no service '{wanted.service}'{within} (available: {names or 'none'}{may})"
+    return f"there is no service '{source.service}'{within} (available: {names or 'none'}{may})"
 
 
-def _machine(node: str, centre: str, entries: Sequence[Mapping[str, Any]], wanted: ConsulService) -> Machine:
+def _machine(node: str, centre: str, entries: Sequence[Mapping[str, Any]], source: ConsulService) -> Machine:
     """Build a machine from a Consul node and its instances of the service.
 
     The node's address is used, because a service's address may belong to a container.
     """
     about = entries[0]["Node"]
     address = about.get("Address")
-    if wanted.tagged_address:
-        address = (about.get("TaggedAddresses") or {}).get(wanted.tagged_address)
+    if source.tagged_address:
+        address = (about.get("TaggedAddresses") or {}).get(source.tagged_address)
     services = [entry.get("Service") or {} for entry in entries]
     labels: dict[str, str] = {}
     for meta in (*(service.get("Meta") for service in reversed(services)), about.get("Meta")):
         labels.update({str(key): str(value) for key, value in (meta or {}).items()})
-    if wanted.zone and wanted.zone not in labels:
+    if source.zone and source.zone not in labels:
         has = ", ".join(sorted(labels)) or "none"
         raise InventoryError(
-            f"node '{node}' has no metadata '{wanted.zone}' to read its zone from (available: {has})"
+            f"node '{node}' has no metadata '{source.zone}' to read its zone from (available: {has})"
         )
     return Machine(
         name=to_host_name(node),
         source=f"node {node} in {centre}, {_health(entries)}",
         address=str(address or ""),
-        lacks=f"it has no tagged address '{wanted.tagged_address}'"
-        if wanted.tagged_address
+        lacks=f"it has no tagged address '{source.tagged_address}'"
+        if source.tagged_address
         else "its Address field is empty",
-        user=wanted.user,
-        zone=labels[wanted.zone] if wanted.zone else centre,
+        user=source.user,
+        zone=labels[source.zone] if source.zone else centre,
         groups=tuple(dict.fromkeys(str(tag) for service in services for tag in service.get("Tags") or ())),
         labels=labels,
     )

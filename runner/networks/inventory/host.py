@@ -43,8 +43,8 @@ class InventoryError(ValueError):
 
 def hosts_by_selector(hosts: Sequence[Host]) -> Mapping[str, tuple[str, ...]]:
     """Map each selector to its hosts: names, groups, labels (``role=validator``) and ``all``."""
-    found: dict[str, list[str]] = {ALL: [host.name for host in hosts]}
+    by_selector: dict[str, list[str]] = {ALL: [host.name for host in hosts]}
     for host in hosts:
         for group in (*host.groups, *(f"{key}={value}" for key, value in host.labels.items())):
-            found.setdefault(group, []).append(host.name)
-    return {k: tuple(v) for k, v in found.items()} | {host.name: (host.name,) for host in hosts}
+            by_selector.setdefault(group, []).append(host.name)
+    return {k: tuple(v) for k, v in by_selector.items()} | {host.name: (host.name,) for host in hosts}

@@ -108,8 +108,8 @@ def _with_elastic_addresses(selected: Sequence[_Resource], state: Sequence[_Reso
 
 @lru_cache(maxsize=1)
 def _machine_types() -> Mapping[str, Mapping[str, Any]]:
-    found: Mapping[str, Mapping[str, Any]] = yaml.safe_load(KNOWN.read_text())
-    return found
+    types: Mapping[str, Mapping[str, Any]] = yaml.safe_load(KNOWN.read_text())
+    return types
 
 
 def _root(text: bytes) -> Mapping[str, Any]:
@@ -161,16 +161,16 @@ def _resources(root: Mapping[str, Any]) -> Iterator[_Resource]:
         left += reversed(module.get("child_modules") or [])
 
 
-def _machine(one: _Resource, known: Mapping[str, Any], wanted: TerraformState) -> Machine:
-    places = [wanted.address] if wanted.address else known.get("address", ())
+def _machine(one: _Resource, known: Mapping[str, Any], source: TerraformState) -> Machine:
+    places = [source.address] if source.address else known.get("address", ())
     if not places:
         raise InventoryError(f"the address attribute of {one.address} is unknown: set 'address'")
     default_name = _name(one, known.get("name", ()))
-    name = _name(one, [wanted.name]) if wanted.name else default_name
-    if wanted.name and not name:
-        raise InventoryError(f"{one.address} has no attribute '{wanted.name}' to read its name from")
-    addresses = (_bare_address(text) for place in places for text in _strings_at(one.values, place))
-    usable = (text for text in addresses if wanted.address or _is_routable(text))
+    name = _name(one, [source.name]) if source.name else default_name
+    if source.name and not name:
+        raise InventoryError(f"{one.address} has no attribute '{source.name}' to read its name from")
+    addresses = (_bare_address(text) for path in places for text in _strings_at(one.values, path))
+    usable = (text for text in addresses if source.address or _is_routable(text))
     hidden = {key for key, value in one.hidden.items() if _is_sensitive(value)}
     labels = known.get("labels", "")
     given = one.values.get(labels) if labels not in hidden else None
@@ -181,8 +181,8 @@ def _machine(one: _Resource, known: Mapping[str, Any], wanted: TerraformState) -
         source=one.address,
         address=next(usable, ""),
         lacks=f"no usable value in {', '.join(places)}; set 'address' to another attribute",
-        user=wanted.user or next(iter(_strings_at(one.values, known.get("user", ""))), None),
-        zone=next(iter(_strings_at(one.values, wanted.zone or known.get("zone", ""))), ""),
+        user=source.user or next(iter(_strings_at(one.values, known.get("user", ""))), None),
+        zone=next(iter(_strings_at(one.values, source.zone or known.get("zone", ""))), ""),
         groups=tuple(dict.fromkeys(group for group in (*paths, *tags) if group)),
         labels={str(k): str(v) for k, v in given.items()} if isinstance(given, dict) else {},
         default_name=default_name,
@@ -194,20 +194,20 @@ def _name(resource: _Resource, attributes: Sequence[str]) -> str:
     return next(filter(None, names), "")
 
 
-def _strings_at(value: Any, place: str) -> Sequence[str]:
+def _strings_at(value: Any, path: str) -> Sequence[str]:
     """Return non-empty strings at a path such as ``network_interface.0.addresses``."""
     if isinstance(value, list):
-        first, _, rest = place.partition(".")
+        first, _, rest = path.partition(".")
         if first.isdecimal():
             return _strings_at(value[int(first)], rest) if int(first) < len(value) else ()
-        return [text for one in value for text in _strings_at(one, place)]
-    if not place:
+        return [text for one in value for text in _strings_at(one, path)]
+    if not path:
         return [str(value)] if isinstance(value, str | int | float) and value != "" else ()
     if not isinstance(value, dict):
         return ()
-    if place in value:  # the key itself may contain dots
-        return _strings_at(value[place], "")
-    first, _, rest = place.partition(".")
+    if path in value:  # the key itself may contain dots
+        return _strings_at(value[path], "")
+    first, _, rest = path.partition(".")
     return _strings_at(value.get(first), rest) if rest else ()
 
 

@@ -35,25 +35,27 @@ class Estimate:
 
 def estimate(plan: Plan) -> Estimate:
     """Schedule every open step whose targets do not depend on observations, earliest first."""
-    made, tried = worst_case_plan(plan), set(plan.next_draws)
-    assumptions = [WORST_CASE_NOTE] if made.open_steps != plan.open_steps else []
+    estimated, tried = worst_case_plan(plan), set(plan.next_draws)
+    assumptions = [WORST_CASE_NOTE] if estimated.open_steps != plan.open_steps else []
     rejected: dict[str, str] = {}
     while due := {
-        name: at for name in made.open_steps if name not in tried and (at := _start_s(made, name)) is not None
+        name: at
+        for name in estimated.open_steps
+        if name not in tried and (at := _start_s(estimated, name)) is not None
     }:
         name = min(due, key=due.__getitem__)
         tried.add(name)
         try:
-            started = planner.activate(made, name, due[name])
+            started = planner.activate(estimated, name, due[name])
         except PlanError as error:
             rejected[name] = str(error)
             continue
         if started.index.by_name(name):  # otherwise its targets depend on facts
-            made = worst_case_plan(started)
-            assumptions += _assumptions(made, name)
-            assumptions += [WORST_CASE_NOTE] if made.open_steps != started.open_steps else []
-    steps = {trial.step for trial in made.trials} - {trial.step for trial in plan.trials}
-    return Estimate(made, frozenset(steps), tuple(dict.fromkeys(assumptions)), rejected)
+            estimated = worst_case_plan(started)
+            assumptions += _assumptions(estimated, name)
+            assumptions += [WORST_CASE_NOTE] if estimated.open_steps != started.open_steps else []
+    steps = {trial.step for trial in estimated.trials} - {trial.step for trial in plan.trials}
+    return Estimate(estimated, frozenset(steps), tuple(dict.fromkeys(assumptions)), rejected)
 
 
 def _start_s(plan: Plan, name: str) -> float | None:

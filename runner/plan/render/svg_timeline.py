@@ -105,16 +105,16 @@ def _label(name: str, y: int, *, soft: bool = False) -> str:
 
 def _bars(trial: PlannedTrial, y: int, horizon: float, x: Columns) -> Iterator[str]:
     colour = next((c for claim, c in COLOURS.items() if claim in trial.fault.claims()), OTHER)
-    whole = len(trial.fault.units(trial.chosen)) if any(s.units is not None for s in trial.spans) else 1
-    about = escape(f"{descriptions.describe_fault(trial.fault)}; {descriptions.describe_duration(trial)}")
-    yield f"<g><title>{about}</title>"
+    unit_count = len(trial.fault.units(trial.chosen)) if any(s.units is not None for s in trial.spans) else 1
+    title = escape(f"{descriptions.describe_fault(trial.fault)}; {descriptions.describe_duration(trial)}")
+    yield f"<g><title>{title}</title>"
     for span in trial.spans:
         left = x(span.start_s)
         if trial.fault.momentary:
             yield f'<path fill="{colour}" d="M{left} {y + BAR}l-5 -{BAR}h10z"/>'
             continue
         right = x(horizon if span.end_s is None else span.end_s)
-        share = 1.0 if span.units is None else max(0.15, len(span.units) / max(whole, 1))
+        share = 1.0 if span.units is None else max(0.15, len(span.units) / max(unit_count, 1))
         wide = max(1.5, round(right - left, 1))
         box = f'x="{left}" y="{y}" width="{wide}" height="{BAR}" rx="2"'
         yield f'<rect {box} fill="{colour}" opacity="{share:.2g}"/>'

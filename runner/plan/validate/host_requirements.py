@@ -98,13 +98,13 @@ LOCAL_ONLY = frozenset(
 
 def required_capabilities(plan: Plan) -> dict[str, RequiredBy]:
     """Map each required capability to the first step that needs it, including undecided steps."""
-    found: dict[str, RequiredBy] = {}
+    required: dict[str, RequiredBy] = {}
     if any(rule.condition for rule in plan.normal):
-        found["shape"] = RequiredBy("links")
+        required["shape"] = RequiredBy("links")
     for step in plan.scenario.timeline:
         for need in _fault_requirements(step.fault):
-            found.setdefault(need, RequiredBy(step.name, step.line))
-    return found
+            required.setdefault(need, RequiredBy(step.name, step.line))
+    return required
 
 
 def faulted_disks(plan: Plan) -> dict[str, bool]:
@@ -112,12 +112,12 @@ def faulted_disks(plan: Plan) -> dict[str, bool]:
 
     An open step may target any node.
     """
-    found: dict[str, bool] = {}
+    disks: dict[str, bool] = {}
     for step in plan.scenario.timeline:
         if needs := {"disk_full", "disk_rate", "power_loss"}.intersection(_fault_requirements(step.fault)):
             for name in _possible_targets(plan, step.name):
-                found[name] = found.get(name, False) or needs != {"disk_full"}
-    return found
+                disks[name] = disks.get(name, False) or needs != {"disk_full"}
+    return disks
 
 
 def intercepted_nodes(plan: Plan) -> frozenset[str]:
@@ -185,10 +185,10 @@ def _missing_reason(requirement: str, capabilities: Mapping[str, Any]) -> str:
     if requirement == "clock" and machine not in CLOCK_MACHINES:
         problem = f"the vDSO clock patch does not support {machine}, only {' and '.join(CLOCK_MACHINES)}"
         return f"{problem}: remove the step, or run on a supported architecture"
-    lacking = [[n for n in names if capabilities.get(n, spec.assumed) is not True] for names in spec.by]
-    if not all(lacking):
+    missing = [[n for n in names if capabilities.get(n, spec.assumed) is not True] for names in spec.by]
+    if not all(missing):
         return ""
-    reasons = [f"{name}: {_capability_reason(capabilities.get(name))}" for names in lacking for name in names]
+    reasons = [f"{name}: {_capability_reason(capabilities.get(name))}" for names in missing for name in names]
     return f"{'; '.join(reasons)}; {spec.remedy}"
 
 

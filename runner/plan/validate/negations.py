@@ -26,14 +26,14 @@ def negation_warnings(plan: Plan) -> Iterator[str]:
                 )
 
 
-def _negated(that: That, *, negated: bool = False) -> Iterator[Is | Named]:
-    if isinstance(that, All):
-        for part in that.parts:
+def _negated(expression: That, *, negated: bool = False) -> Iterator[Is | Named]:
+    if isinstance(expression, All):
+        for part in expression.parts:
             yield from _negated(part, negated=negated)
-    elif isinstance(that, Not):
-        yield from _negated(that.inner, negated=not negated)
+    elif isinstance(expression, Not):
+        yield from _negated(expression.inner, negated=not negated)
     elif negated:
-        yield that
+        yield expression
 
 
 def _per_node_name(leaf: Is | Named) -> str:

@@ -18,12 +18,12 @@ def relaying_helpers(plan: Plan, activate: Activate | None) -> Iterator[str]:
         return
     warned = set()
     for within, trial in _occurrences(plan, activate):
-        if trial.step not in warned and "cut" in trial.fault.claims() and (found := _relays(within, trial)):
+        if trial.step not in warned and "cut" in trial.fault.claims() and (relays := _relays(within, trial)):
             warned.add(trial.step)
-            listed = ", ".join(found[:3]) + (f" and {len(found) - 3} more" if len(found) > 3 else "")
+            listed = ", ".join(relays[:3]) + (f" and {len(relays) - 3} more" if len(relays) > 3 else "")
             yield (
                 f"{trial.step}: the partition leaves its sides connected through the helper"
-                f"{'s' if len(found) > 1 else ''} {listed}, which can relay data across it; if that is not"
+                f"{'s' if len(relays) > 1 else ''} {listed}, which can relay data across it; if that is not"
                 " intended, put each helper on a side, or isolate it"
             )
 

@@ -65,13 +65,16 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
     yield from dict.fromkeys(_mixed_facts(plan.scenario.network))
     known = _group_facts(plan.scenario.network)
     for expectation in plan.scenario.expect:
-        for that in _leaves(expectation.that):
-            if why := _unobserved_reason(that, known) or _impossible_reason(that, expectation, plan):
-                yield f"{expectation.name}: '{_text(that)}' cannot be evaluated: {why}"
-            elif isinstance(that, Is) and that.bound.value in COUNT_FACTS:
+        for expression in _leaves(expectation.that):
+            if why := _unobserved_reason(expression, known) or _impossible_reason(
+                expression, expectation, plan
+            ):
+                yield f"{expectation.name}: '{_text(expression)}' cannot be evaluated: {why}"
+            elif isinstance(expression, Is) and expression.bound.value in COUNT_FACTS:
                 yield (
-                    f"{expectation.name}: '{that.bound}' compares with the text '{that.bound.value}', not "
-                    f"with that fact: to compare two facts, add {{facts: {{NAME: {that.bound}}}}} to "
+                    f"{expectation.name}: '{expression.bound}' compares with the text "
+                    f"'{expression.bound.value}', not "
+                    f"with that fact: to compare two facts, add {{facts: {{NAME: {expression.bound}}}}} to "
                     "'observe' and expect NAME"
                 )
 
@@ -111,14 +114,14 @@ def _group_facts(network: Network) -> list[_GroupFacts]:
     ]
 
 
-def _leaves(that: That) -> Iterator[Is | Named]:
-    if isinstance(that, All):
-        for part in that.parts:
+def _leaves(expression: That) -> Iterator[Is | Named]:
+    if isinstance(expression, All):
+        for part in expression.parts:
             yield from _leaves(part)
-    elif isinstance(that, Not):
-        yield from _leaves(that.inner)
+    elif isinstance(expression, Not):
+        yield from _leaves(expression.inner)
     else:
-        yield that
+        yield expression
 
 
 def _unobserved_reason(condition: Is | Named, groups: list[_GroupFacts]) -> str:
@@ -139,31 +142,31 @@ def _unobserved_reason(condition: Is | Named, groups: list[_GroupFacts]) -> str:
     for name in (fact, getattr(subject, "per", None)):
         by_partner = any(g.is_client and g.reports(str(name)) for g in groups)
         needed = (g for g in groups if not (g.helper or (g.is_client and by_partner)))
-        lacking = [g.group for g in needed if name and not g.reports(name)]
+        missing = [g.group for g in needed if name and not g.reports(name)]
         unreported = bool(name) and not any(g.reports(str(name)) for g in groups)
         needs_all = getattr(subject, "share", "all") == "all" and not _narrows(subject)
         needs_all = needs_all and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
-        if lacking and (needs_all or unreported):
-            prefix = "no node is" if unreported else f"the nodes of {', '.join(lacking)} are not"
+        if missing and (needs_all or unreported):
+            prefix = "no node is" if unreported else f"the nodes of {', '.join(missing)} are not"
             return f"{prefix} queried for '{name}'"
     return ""
 
 
-def _impossible_reason(that: Is | Named, expectation: Expectation, plan: Plan) -> str:
+def _impossible_reason(expression: Is | Named, expectation: Expectation, plan: Plan) -> str:
     """Return why the targets, validators or window of a condition leave it without a result."""
-    subject: Any = that if isinstance(that, Is) else that.predicate
+    subject: Any = expression if isinstance(expression, Is) else expression.predicate
     network = plan.scenario.network
-    fact = that.bound.fact if isinstance(that, Is) else getattr(subject, "fact", None)
+    fact = expression.bound.fact if isinstance(expression, Is) else getattr(subject, "fact", None)
     mute = {k.group for k in _group_facts(network) if isinstance(fact, str) and not k.reports(fact)}
     if (named := getattr(subject, "of", None)) and mute.issuperset(named):
         return f"the nodes of {', '.join(named)} are not queried for '{fact}'"
-    if isinstance(that, Is):
+    if isinstance(expression, Is):
         return ""
     proposers = None
     if plan.participants.declared:
         beacons = Layers(plan.nodes, declarations(network)).providers("parent")
         proposers = plan.participants.count(n.name for n in plan.nodes if n.name in beacons and not n.helper)
-    return that.predicate.why_undecidable(network.units, _window_s(expectation, plan), proposers)
+    return expression.predicate.why_undecidable(network.units, _window_s(expectation, plan), proposers)
 
 
 def _window_s(expectation: Expectation, plan: Plan) -> float:
@@ -182,5 +185,7 @@ def _narrows(targets: Any) -> bool:
     return isinstance(targets, Targets) and has_selector(targets)
 
 
-def _text(that: Is | Named) -> str:
-    return str(that.bound) if isinstance(that, Is) else that.text or that.predicate.name
+def _text(expression: Is | Named) -> str:
+    return (
+        str(expression.bound) if isinstance(expression, Is) else expression.text or expression.predicate.name
+    )

@@ -76,13 +76,17 @@ def _entry(entry: _Record) -> _Record:
 
 def _outcomes(outcomes: _Record) -> _Record:
     """Add the ``causes`` of the failed requests to one node."""
-    found: dict[str, list[str]] = {}
+    by_outcome: dict[str, list[str]] = {}
     for outcome in () if "causes" in outcomes else ("refused", "unknown"):
         for why, ranges in (outcomes.get(outcome) or {}).items():
             cause = _first(_REQUEST_CAUSES, why)
             if cause == "client_failed" or (cause and outcome == "unknown"):
-                found.setdefault(cause, []).append(ranges)
-    return {**outcomes, "causes": {cause: ",".join(of) for cause, of in found.items()}} if found else outcomes
+                by_outcome.setdefault(cause, []).append(ranges)
+    return (
+        {**outcomes, "causes": {cause: ",".join(of) for cause, of in by_outcome.items()}}
+        if by_outcome
+        else outcomes
+    )
 
 
 def _first(patterns: Mapping[str, str], text: str) -> str:

@@ -33,8 +33,8 @@ def upgrade(
     """
     rows = [dict(row) for row in verdict.get("expectations", ())]
     for row in (row for row in rows if "causes" not in row):
-        if found := re.match(_TIME, reason := str(row.get("reason", ""))):
-            row["failed_s"] = float(found[1])
+        if match := re.match(_TIME, reason := str(row.get("reason", ""))):
+            row["failed_s"] = float(match[1])
         if row["verdict"] == "violated":
             row["causes"] = [asdict(cause) for cause in _causes(reason, conditions(row), prefixes)]
     return {**verdict, "expectations": rows}
@@ -70,5 +70,5 @@ def symptom(reason: str, nodes: Collection[str]) -> str:
 def _position(condition: Cause, reason: str) -> int:
     """Return where a reason first mentions a condition."""
     words = "|".join(filter(None, (re.escape(condition.fact), _CONDITION_WORDS.get(condition.condition))))
-    found = re.search(rf"\b(?:{words})\b", reason) if words else None
-    return found.start() if found else len(reason)
+    match = re.search(rf"\b(?:{words})\b", reason) if words else None
+    return match.start() if match else len(reason)

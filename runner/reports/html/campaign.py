@@ -23,12 +23,12 @@ Times = dict[tuple[float, str], list[str]]
 
 def render_gate_report(gate: Mapping[str, Any]) -> str:
     """Render a gate's report from the content of ``gate.json``."""
-    found: dict[str, Times] = {}
+    times_by_name: dict[str, Times] = {}
     for trial in (t for t in gate["trials"] if t["verdict"] != "inconclusive" or t.get("left_unwell")):
         for name, recovery in trial["recoveries"].items():
-            times = found.setdefault(f"{trial['series']}: {name}", {})
+            times = times_by_name.setdefault(f"{trial['series']}: {name}", {})
             _add_recovery(times, recovery["recovery_s"], recovery["within_s"], f"trial {trial['number']}")
-    rows, ticks = dot_plots(found)
+    rows, ticks = dot_plots(times_by_name)
     return render_page(
         "many.html",
         name=gate["gate"],
@@ -62,13 +62,13 @@ def render_runs_report(
     answer = "violated" if search and search["findings"] else ""
     groups = summary["groups"]
     shown = [f.name for f in varied_factors(g["values"] for g in groups)]
-    alone = len({g["scenario"] for g in groups}) == 1
-    found = {
-        f"{trials_table.label(g, shown, alone=alone)}: {name}": _times(recovery)
+    one_scenario = len({g["scenario"] for g in groups}) == 1
+    times_by_name = {
+        f"{trials_table.label(g, shown, alone=one_scenario)}: {name}": _times(recovery)
         for g in groups
         for name, recovery in g["recoveries"].items()
     }
-    rows, ticks = dot_plots(found)
+    rows, ticks = dot_plots(times_by_name)
     return render_page(
         "many.html",
         name=" ".join(dict.fromkeys(str(g["scenario"]) for g in groups)) or folder.name,
@@ -105,10 +105,10 @@ def _plots(summary: Mapping[str, Any]) -> list[str]:
 
 
 def _times(recovery: Mapping[str, Any]) -> Times:
-    out: Times = {}
+    times: Times = {}
     for number, seconds in enumerate(recovery["each_s"], 1):
-        _add_recovery(out, seconds, recovery["within_s"], f"trial {number}")
-    return out
+        _add_recovery(times, seconds, recovery["within_s"], f"trial {number}")
+    return times
 
 
 def _add_recovery(times: Times, seconds: float | None, within_s: float | None, label: str) -> None:

@@ -39,14 +39,14 @@ class ForkTracker:
         if ledger.forked and reported.count(reported[0]) < len(reported):
             tips = {name: point_of(head) for name, head in heads.items()}
             if len(set(tips.values())) > 1:
-                found = self._split_forks(tips, ledger, memory.looked[0])
-                self._last.update({name: chain for name, chain in found.items() if chain is not None})
-                return found
+                assigned = self._split_forks(tips, ledger, memory.looked[0])
+                self._last.update({name: chain for name, chain in assigned.items() if chain is not None})
+                return assigned
         if len(chains := set(map(self._last.get, heads))) == 1 and None not in chains:
             return dict.fromkeys(heads, chains.pop())
-        found = self._assign_ids([list(heads)])
-        self._last.update({name: chain for name, chain in found.items() if chain is not None})
-        return found
+        assigned = self._assign_ids([list(heads)])
+        self._last.update({name: chain for name, chain in assigned.items() if chain is not None})
+        return assigned
 
     def _split_forks(self, tips: Mapping[str, Point], ledger: Ledger, since: float) -> dict[str, int | None]:
         top = max(height for height, _ in tips.values())
@@ -58,24 +58,24 @@ class ForkTracker:
         main, *others = branches(near)
         # A branch without an observed conflict may be part of the main chain.
         sides = [main, *(b for b in others if main.fork(b) is not None)]
-        found = self._assign_ids([b.nodes for b in sides])
+        assigned = self._assign_ids([b.nodes for b in sides])
         chains = [ledger.reported_chain(b.nodes[0], tips[b.nodes[0]], LAG, since) for b in sides]
         for node, (height, digest) in tips.items():
             if node not in near:
                 same = (
                     b.nodes[0] for b, chain in zip(sides, chains, strict=True) if chain.at(height) == digest
                 )
-                found[node] = found.get(next(same, ""))
-        return {name: found.get(name) for name in tips}
+                assigned[node] = assigned.get(next(same, ""))
+        return {name: assigned.get(name) for name in tips}
 
     def _assign_ids(self, sides: list[list[str]]) -> dict[str, int | None]:
         """Give each chain fork the ID that most of its nodes had before, the largest fork first."""
         taken: set[int] = set()
-        found: dict[str, int | None] = {}
+        assigned: dict[str, int | None] = {}
         for nodes in sides:
             had = [self._last[n] for n in nodes if n in self._last]
             wanted = sorted(set(had) - taken, key=lambda chain: (-had.count(chain), chain))
             number = wanted[0] if wanted else next(i for i in range(len(taken) + 1) if i not in taken)
             taken.add(number)
-            found.update(dict.fromkeys(nodes, number))
-        return found
+            assigned.update(dict.fromkeys(nodes, number))
+        return assigned

@@ -39,20 +39,20 @@ class Anomalies:
             times[read.reader] += [read.t] * read.count
         for reader, writes in self._writes().items():
             times[reader] = [t for t, _, _ in self._in_order(writes)]
-        return {node: own for node, own in times.items() if own}
+        return {node: node_times for node, node_times in times.items() if node_times}
 
     def histories(self, faults: Sequence[Mapping[str, Any]], zero: float) -> list[dict[str, Any]]:
         """Return the earliest requests, each with its steps as (seconds since ``zero``, text)."""
-        found = []
+        histories = []
         for stream, number, end, outcome in islice(self._outcomes(), MAX_HISTORIES):
             sent = stream.due(number) - zero
             steps = [(sent, f"sent to {stream.node}"), *_fault_steps(faults, sent, end - zero)]
             if number < len(stream.told) and stream.told[number] >= ACKNOWLEDGED:
-                took = format_latency(latency_ms(stream.told[number]))
-                steps.append((stream.acknowledged_at(number) - zero, f"acknowledged after {took}"))
+                latency = format_latency(latency_ms(stream.told[number]))
+                steps.append((stream.acknowledged_at(number) - zero, f"acknowledged after {latency}"))
             steps = [*sorted(steps, key=lambda step: step[0]), (end - zero, outcome)]
-            found.append({"key": self.load.key(stream.number, number), "kind": self.kind, "steps": steps})
-        return found
+            histories.append({"key": self.load.key(stream.number, number), "kind": self.kind, "steps": steps})
+        return histories
 
     def _writes(self) -> Mapping[str, WritesByStream]:
         if self.kind == "stale" or self.load.sought is None:
@@ -82,11 +82,15 @@ class Anomalies:
                     stream, ()
                 ):
                     results["present"].append(reader)
-            for reader in (r for r, own in writes.items() if number in own.get(stream, ())):
-                wrong = number in missing(self.load).wrong.get(reader, {}).get(stream, ())
-                result = "another value" if wrong else "missing" if self.kind == "lost" else "duplicated"
+            for reader in (r for r, by_stream in writes.items() if number in by_stream.get(stream, ())):
+                has_wrong_value = number in missing(self.load).wrong.get(reader, {}).get(stream, ())
+                result = (
+                    "another value" if has_wrong_value else "missing" if self.kind == "lost" else "duplicated"
+                )
                 results[result].append(reader)
-            text = "; ".join(f"{what} at {format_names(nodes)}" for what, nodes in sorted(results.items()))
+            text = "; ".join(
+                f"{outcome} at {format_names(nodes)}" for outcome, nodes in sorted(results.items())
+            )
             yield self._stream(stream), number, self.load.until, f"final read-back: {text}"
 
 
@@ -106,9 +110,9 @@ def _fault_steps(faults: Sequence[Mapping[str, Any]], start: float, end: float) 
 def count_track(key: str, label: str, events: Mapping[str, Sequence[float]], times: Sequence[float]) -> Track:
     """Build a track that counts each node's sorted ``events`` up to each time."""
     track = Track(key, label, "number")
-    for node, own in events.items():
-        for at, t in enumerate(times if own else times[:1]):
-            track.record(at, node, bisect_right(own, t) if at < len(times) - 1 else len(own))
+    for node, node_times in events.items():
+        for at, t in enumerate(times if node_times else times[:1]):
+            track.record(at, node, bisect_right(node_times, t) if at < len(times) - 1 else len(node_times))
     return track
 
 

@@ -158,7 +158,7 @@ def _metadata(
     scene.feed(header)
     listed = next((e for e in journal if e["event"] in ("programs", "steady")), {}).get("programs", ())
     programs = sorted({PurePosixPath(one["program"]).name for one in listed if one.get("program")})
-    found = {
+    fields = {
         "run": verdict.get("run"),
         "started": str(header.get("wall") or "")[:19].replace("T", " ") + " UTC"
         if header.get("wall")
@@ -170,7 +170,7 @@ def _metadata(
         "programs": ", ".join(programs),
         "samples": f"every {format_duration(verdict['sampled_s'])}" if verdict.get("sampled_s") else "",
     }
-    return [(what, str(value)) for what, value in found.items() if value not in (None, "")]
+    return [(label, str(value)) for label, value in fields.items() if value not in (None, "")]
 
 
 def _expectation(one: Mapping[str, Any]) -> dict[str, Any]:
@@ -201,29 +201,29 @@ def _recoveries(verdict: Mapping[str, Any]) -> dict[str, dict[tuple[float, str],
     """Group nodes by recovery time for each ``after`` expectation, marking the faulted nodes."""
     hit = {f["name"]: set(f.get("targets", ())) for f in verdict.get("faults", ())}
     everybody = set().union(*hit.values())
-    found: dict[str, dict[tuple[float, str], list[str]]] = {}
+    by_name: dict[str, dict[tuple[float, str], list[str]]] = {}
     for one in verdict.get("expectations", ()):
         for name, node_result in (one.get("nodes") or {}).items() if one["phase"] == "after" else ():
             if node_result.get("recovery_s") is not None:
                 kind = "hit" if name in hit.get(one.get("of", ""), everybody) else ""
                 key = round(node_result["recovery_s"], 1), kind
-                found.setdefault(one["name"], {}).setdefault(key, []).append(name)
-    return found
+                by_name.setdefault(one["name"], {}).setdefault(key, []).append(name)
+    return by_name
 
 
 def _fault(one: Mapping[str, Any], settings: Sequence[str]) -> dict[str, Any]:
     spans = one.get("intervals") or ()
-    force, gone = evidence_cells(one)
+    force, healed = evidence_cells(one)
     proved = one.get("effective") is True and one.get("healed") is not False
-    wrong = one.get("effective") is False or one.get("healed") is False
+    has_failed = one.get("effective") is False or one.get("healed") is False
     return {
         "name": one["name"],
         "kind": one["kind"] + (f", {len(spans)} times" if len(spans) > 1 else ""),
         "settings": settings,
         "hit": format_names(one.get("targets", ()), MAX_NAMES),
         "force": force[0],
-        "gone": gone[0],
-        "tone": "held" if proved else "violated" if wrong else "unknown",
+        "gone": healed[0],
+        "tone": "held" if proved else "violated" if has_failed else "unknown",
         "reason": one.get("reason") or "",
         "evidence": [_evidence(e) for e in one.get("evidence", ())],
         "measurements": count(len(one.get("evidence", ())), "measurement"),

@@ -71,8 +71,8 @@ class Recording:
 
     def add_snapshot(self, at: int, snapshot: Snapshot, history: History) -> None:
         """Add a snapshot to the time bucket ``at``."""
-        asked = {fact: track for fact, track in self._reported.items() if fact in history.memory.known}
-        self._nodes(at, snapshot.nodes, asked)
+        requested = {fact: track for fact, track in self._reported.items() if fact in history.memory.known}
+        self._nodes(at, snapshot.nodes, requested)
         self._record_crashes(at, snapshot, history)
         self._record_derived(at, snapshot, history)
         for layer, memory in (history.memory.by_layer or {"": history.memory}).items():
@@ -86,7 +86,7 @@ class Recording:
         )
         self._record_partitions(at, snapshot)
 
-    def _nodes(self, at: int, nodes: Mapping[str, NodeView], asked: Mapping[str, Track]) -> None:
+    def _nodes(self, at: int, nodes: Mapping[str, NodeView], requested: Mapping[str, Track]) -> None:
         # One comprehension per track, because this runs for every node in every sample.
         states = {name: _state(node.status, node.answers) for name, node in nodes.items()}
         if at == self._at:
@@ -100,7 +100,7 @@ class Recording:
             self._skews = skews
             rounded = {n: round(s, 2) if isinstance(s, int | float) else None for n, s in skews.items()}
             self.clock.record_all(at, rounded)
-        for fact, track in asked.items():
+        for fact, track in requested.items():
             track.record_all(at, {name: _track_value(of.get(fact), track) for name, of in facts})
 
     def _record_crashes(self, at: int, snapshot: Snapshot, history: History) -> None:
@@ -189,11 +189,11 @@ def record(
     The ``violated`` facts take precedence over others. For ``conflicts``, see ``Recording``.
     Raises JournalError.
     """
-    asked = required_facts(scenario)
+    requested = required_facts(scenario)
     names = tuple(node.name for node in account.nodes)
-    facts = tuple(fact for fact in dict.fromkeys([*violated, *sorted(asked)]) if fact not in _CHAIN)
+    facts = tuple(fact for fact in dict.fromkeys([*violated, *sorted(requested)]) if fact not in _CHAIN)
     computed = tuple(fact for fact in facts if fact in violated and fact in COMPUTED_FACTS)
-    history = History(account, asked, groups=declarations(scenario.network))
+    history = History(account, requested, groups=declarations(scenario.network))
     recording = Recording(names, facts, computed, conflicts or {})
     each, seen = max(1, -(-len(account.samples) // MAX_BUCKETS)), 0
     for event in journal:
@@ -221,7 +221,9 @@ def _membership(roster: Roster) -> dict[str, Any]:
     index, participants = {name: i for i, name in enumerate(roster.names)}, roster.participants
     return {
         "helpers": sorted(index[name] for name in roster.helpers),
-        "participants": [[name, [index[n] for n in own]] for name, own in participants.members.items()],
+        "participants": [
+            [name, [index[n] for n in clients]] for name, clients in participants.members.items()
+        ],
         "voteless": [i for name, i in index.items() if not participants.carries_votes(name)],
     }
 

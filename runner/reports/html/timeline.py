@@ -47,12 +47,12 @@ def rows(verdict: Mapping[str, Any], scale: Scale) -> list[dict[str, Any]]:
     """Return one row per fault, then per expectation. Violated and unknown rows are never omitted."""
     faults, expectations = verdict.get("faults", ()), verdict.get("expectations", ())
     first = [_fault(f, scale) for f in faults]
-    then = [_expectation(e, faults, scale) for e in expectations]
-    out = _limit_rows(first) + _limit_rows(then)
-    for group in (first, then):
+    expectation_rows = [_expectation(e, faults, scale) for e in expectations]
+    all_rows = _limit_rows(first) + _limit_rows(expectation_rows)
+    for group in (first, expectation_rows):
         if group:
             group[-1]["last"] = True
-    return out
+    return all_rows
 
 
 def _limit_rows(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:

@@ -80,5 +80,5 @@ class Track:
                 row.append(number - before)
                 before = number
             rows.append(row)
-        out = {"key": self.key, "label": self.label, "kind": self.kind, "unit": self.unit}
-        return {**out, "per": per, "texts": list(texts), "rows": rows, "of": of}
+        data = {"key": self.key, "label": self.label, "kind": self.kind, "unit": self.unit}
+        return {**data, "per": per, "texts": list(texts), "rows": rows, "of": of}

@@ -65,12 +65,12 @@ def _y(share: float) -> str:
 
 def _line(values: Sequence[float | None]) -> str:
     """Return the SVG path of a step line, with gaps for missing values."""
-    out = []
+    segments = []
     for known, columns in groupby(enumerate(values), key=lambda one: one[1] is not None):
         if known:
             steps = [f"{i} {_y(v or 0.0)}H{i + 1}" for i, v in columns]
-            out.append("M" + "L".join(steps))
-    return "".join(out)
+            segments.append("M" + "L".join(steps))
+    return "".join(segments)
 
 
 def _area(below: Sequence[float | None], above: Sequence[float | None]) -> str:

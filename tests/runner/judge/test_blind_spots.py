@@ -183,7 +183,7 @@ def test_the_terminal_and_the_report_show_blind_spots(first, tmp_path):
 @pytest.mark.parametrize(("defect", "kind"), [("crash", "crash"), ("fork", "conflict")])
 def test_a_crash_or_conflict_is_reported_although_no_expectation_checks_it(defect, kind, tmp_path):
     checked = scenario("{after: crash, within: 8s, that: connected}")
-    events = plant(journal().events(), defect, "n2", 20, lasting=False).events
+    events = plant(journal().events(), defect, "n2", 20, is_permanent=False).events
     verdict = judge(checked, events)
     [incident] = verdict.incidents
     assert (verdict.verdict, verdict.exit_code, incident.kind, incident.at_s) == ("held", 0, kind, 15)

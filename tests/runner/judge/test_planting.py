@@ -77,7 +77,7 @@ def test_a_momentary_rollback_lasts_from_one_slow_poll_to_the_next():
     for event in events:
         if event["event"] == "sample" and event["t"] % 4 == 0:
             event["nodes"]["n2"]["observed"] = {"finalized": event["t"]}
-    planted = plant(events, "rollback", "n2", 25, lasting=False).events
+    planted = plant(events, "rollback", "n2", 25, is_permanent=False).events
     pairs = zip(facts_of(events, "n2", "finalized"), facts_of(planted, "n2", "finalized"), strict=True)
     changed = [old[0] for old, new in pairs if old != new]
     assert (changed[0], changed[-1]) == (28, 31.5)
@@ -115,5 +115,5 @@ def test_a_rollback_waits_for_a_value_to_fall_from():
     def facts(t, node):
         return {**chain(t), "finalized": None} if 24 <= t < 26 else chain(t)
 
-    planted = plant(run(facts), "rollback", "n2", 25, lasting=False).events
+    planted = plant(run(facts), "rollback", "n2", 25, is_permanent=False).events
     assert [value[0] for t, value in facts_of(planted, "n2", "finalized") if 26 <= t <= 27] == [24, 21, 25]

@@ -71,7 +71,7 @@ def _claimed_defects(rng: Random, subject: Subject) -> Iterator[tuple[Claim, Def
         if not has_room(claim, Defect(kind, node, at, frozenset(), record, record)):
             continue
         planted = plant(
-            record.events, kind, node, at, lasting=claim.check != "never_back" or rng.random() < 0.5
+            record.events, kind, node, at, is_permanent=claim.check != "never_back" or rng.random() < 0.5
         )
         if isinstance(planted, Planted):
             defect = Defect(kind, node, planted.at, planted.facts, record, Record(planted.events))

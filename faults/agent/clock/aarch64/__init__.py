@@ -60,22 +60,22 @@ def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
 
 
 def _frames(stack: bytes) -> list[ThreadPosition]:
-    found, at = [], stack.find(_VECTORS)
+    frames, at = [], stack.find(_VECTORS)
     while at >= 0:
         if at >= 40:
             link, sp, pc = struct.unpack_from("<QQQ", stack, at - 40)
-            found.append(ThreadPosition(pc, sp, link))
+            frames.append(ThreadPosition(pc, sp, link))
         at = stack.find(_VECTORS, at + 1)
-    return found
+    return frames
 
 
-def _may_return_to_blob(place: ThreadPosition, near: bytes, extent: tuple[int, int]) -> bool:
+def _may_return_to_blob(position: ThreadPosition, near: bytes, extent: tuple[int, int]) -> bool:
     """Return whether the link register or the stack may hold a return address into the injected code."""
-    if place.link is None:
+    if position.link is None:
         return True
     words = (word for (word,) in struct.iter_unpack("<Q", near[: len(near) & ~7]))
     size = extent[1] - extent[0]
-    return any((word - extent[0]) & _ADDRESS < size for word in (place.link, *words))
+    return any((word - extent[0]) & _ADDRESS < size for word in (position.link, *words))
 
 
 def _restart_syscall(tid: int, registers: Registers) -> bool:

@@ -83,8 +83,8 @@ def choose_patch_site(image: bytes, entry: int, size: int) -> tuple[int, bytes, 
     at = entry + 4 if word in _PADS else entry
     for source in range(entry, min(entry + size, len(image) - 3), 4):
         other = _word(image, source)
-        place = _offset_field(other)
-        if place and source + 4 * _field(other, *place) == at:
+        field = _offset_field(other)
+        if field and source + 4 * _field(other, *field) == at:
             raise Refusal(
                 f"the vDSO function at {entry:#x} cannot be patched: it branches back to its first "
                 "instruction"

@@ -61,16 +61,16 @@ def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
 
 
 def _frames(stack: bytes) -> list[ThreadPosition]:
-    found, at = [], stack.find(_SEGMENTS)
+    frames, at = [], stack.find(_SEGMENTS)
     while at >= 0:
         if at >= 24:
             rsp, rip = struct.unpack_from("<QQ", stack, at - 24)
-            found.append(ThreadPosition(rip, rsp))
+            frames.append(ThreadPosition(rip, rsp))
         at = stack.find(_SEGMENTS, at + 1)
-    return found
+    return frames
 
 
-def _may_return_to_blob(place: ThreadPosition, near: bytes, extent: tuple[int, int]) -> bool:
+def _may_return_to_blob(position: ThreadPosition, near: bytes, extent: tuple[int, int]) -> bool:
     return any(extent[0] <= word < extent[1] for (word,) in struct.iter_unpack("<Q", near[: len(near) & ~7]))
 
 

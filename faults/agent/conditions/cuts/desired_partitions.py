@@ -47,13 +47,13 @@ def read(state: Mapping[str, Any]) -> DesiredPartitions:
     """Parse ``cuts`` and ``port_cuts`` of the desired state. Raises ValueError."""
     cuts, by_port = (state.get(part) or {} for part in PARTS)
     port_cut = [(int(i), int(j), read_port_references(ports)) for i, j, ports in by_port.get("cut") or ()]
-    wanted = DesiredPartitions(
+    desired = DesiredPartitions(
         cuts.get("blocks") or (), cuts.get("cut") or (), by_port.get("blocks") or (), port_cut
     )
-    for blocks, cut in ((wanted.blocks, wanted.cut), (wanted.port_blocks, port_cut)):
+    for blocks, cut in ((desired.blocks, desired.cut), (desired.port_blocks, port_cut)):
         if any(not 0 <= i < len(blocks) for pair in cut for i in pair[:2]):
             raise ValueError("a partition refers to a node group that is not in 'blocks'")
-    return wanted
+    return desired
 
 
 def refuse_unknown(wanted: DesiredPartitions, places: Mapping[str, HasPorts]) -> None:

@@ -126,15 +126,15 @@ class ReceiverPartitions:
         self._locations = places
         prepared = PreparedSets(wanted, self._view, wanted_sets(wanted, places))
         for name in sorted(set(wanted.names())):
-            place = places[name]
-            if place.inode in prepared.sets and place.inode not in self._ends:
-                self._open(place, now)
+            location = places[name]
+            if location.inode in prepared.sets and location.inode not in self._ends:
+                self._open(location, now)
         return prepared
 
-    def _open(self, place: NodeLocation, now: float) -> None:
-        end = ReceiverTable(self._run, self._undo, place, self._spare)
+    def _open(self, location: NodeLocation, now: float) -> None:
+        end = ReceiverTable(self._run, self._undo, location, self._spare)
         end.install(self._alive_until - now)
-        self._ends[place.inode] = end
+        self._ends[location.inode] = end
 
     def commit(self, prepared: PreparedSets, now: float) -> None:
         """Apply prepared sets, one namespace at a time, skipping namespaces that are unchanged.
@@ -207,10 +207,10 @@ class ReceiverPartitions:
 
         Cheap unless another process has changed the ruleset.
         """
-        found = [
+        problems = [
             end.check(bool(self._alive_until)) for i, end in self._ends.items() if i in self._installed.sets
         ]
-        return "; ".join(text for text in found if text) or None
+        return "; ".join(text for text in problems if text) or None
 
     def rest(self) -> None:
         """Remove the tables once no partition is active or scheduled. Raises OSError."""

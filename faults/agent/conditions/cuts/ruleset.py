@@ -66,12 +66,14 @@ def ruleset(spare: tuple[str, int] | None) -> list[bytes]:
     ``spare`` is a (client address, server port) pair that is never blocked.
     """
     first = nft.REG32_00
-    made = [alive_set(TABLE)]
+    messages = [alive_set(TABLE)]
     for version, kind, size in (("4", nft.TYPE_IPV4, 4), ("6", nft.TYPE_IPV6, 16)):
         triple = (kind << 12 | kind << 6 | nft.TYPE_PORT, 2 * size + 4)
         keys = {"any": (kind, size), "to": triple, "from": triple}
-        made += [nft.new_set(TABLE, n + version, SETS[n + version], keys[n], family=FAMILY) for n in _KINDS]
-    made.append(nft.chain(TABLE, _CHAIN, nft.HOOK_PREROUTING, _PRIORITY, family=FAMILY))
+        messages += [
+            nft.new_set(TABLE, n + version, SETS[n + version], keys[n], family=FAMILY) for n in _KINDS
+        ]
+    messages.append(nft.chain(TABLE, _CHAIN, nft.HOOK_PREROUTING, _PRIORITY, family=FAMILY))
     accept, drop = nft.verdict(nft.ACCEPT), nft.verdict(nft.DROP)
     rules = [unless_alive()]
     if spare:
@@ -80,7 +82,7 @@ def ruleset(spare: tuple[str, int] | None) -> list[bytes]:
     rules.append([nft.load_meta(nft.META_IIF, first), nft.same(first, _LOOPBACK), accept])
     rules.append([*_neighbours(), accept])
     rules += [[*_match_set("any", version), drop] for version in "46"]
-    return [*made, *(nft.rule(TABLE, _CHAIN, *one, family=FAMILY) for one in rules)]
+    return [*messages, *(nft.rule(TABLE, _CHAIN, *one, family=FAMILY) for one in rules)]
 
 
 def _neighbours() -> list[bytes]:
@@ -116,7 +118,7 @@ def _match_set(kind: str, version: str) -> list[bytes]:
     protocol, source, size = (nft.NFPROTO_IPV4, 12, 4) if version == "4" else (nft.NFPROTO_IPV6, 8, 16)
     icmp = socket.IPPROTO_ICMP if version == "4" else socket.IPPROTO_ICMPV6
     # Use the same expression order as nft(8), so that a saved and restored table compares equal.
-    found = [
+    expressions = [
         *(nft.unless_icmp(first, icmp) if kind != "any" else ()),
         nft.load_protocol(first),
         nft.same(first, bytes([protocol])),
@@ -125,7 +127,7 @@ def _match_set(kind: str, version: str) -> list[bytes]:
     if kind != "any":
         words = size // 4
         port = 2 if kind == "to" else 0
-        found.append(nft.load_network(source + size, size, first + words))
-        found.append(nft.load_transport(port, 2, first + 2 * words))
+        expressions.append(nft.load_network(source + size, size, first + words))
+        expressions.append(nft.load_transport(port, 2, first + 2 * words))
     name = kind + version
-    return [*found, nft.lookup(name, SETS[name], first)]
+    return [*expressions, nft.lookup(name, SETS[name], first)]

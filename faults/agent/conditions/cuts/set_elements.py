@@ -39,7 +39,7 @@ def wanted_sets(wanted: DesiredPartitions, places: Mapping[str, NodeLocation]) -
 def _cut_whole(
     blocks: Blocks,
     cut: Sequence[Sequence[int]],
-    places: Mapping[str, NodeLocation],
+    locations: Mapping[str, NodeLocation],
     known: Addresses,
     found: dict[int, dict[str, set[bytes]]],
 ) -> None:
@@ -49,14 +49,16 @@ def _cut_whole(
         senders.setdefault(j, set()).add(i)
     for j, from_blocks in senders.items():
         names = [n for i in sorted(from_blocks) for n in blocks[i]]
-        own = _any_of((places[n] for n in names), known)
+        block_addresses = _any_of((locations[n] for n in names), known)
         for name in blocks[j]:
-            place = places[name]
-            others = [places[n] for n in names if n != name]
-            if not others or place.away:
+            location = locations[name]
+            others = [locations[n] for n in names if n != name]
+            if not others or location.away:
                 continue
-            sets = found.setdefault(place.inode, {})
-            for kind, elements in (own if place.own else _to_and_from(place, others, places, known)).items():
+            sets = found.setdefault(location.inode, {})
+            for kind, elements in (
+                block_addresses if location.own else _to_and_from(location, others, locations, known)
+            ).items():
                 sets.setdefault(kind, set()).update(elements)
 
 
@@ -86,46 +88,51 @@ def _cut_ports(
                     _add(sets, direction, pairs, ports)
 
 
-def _known(places: Mapping[str, NodeLocation]) -> Addresses:
+def _known(locations: Mapping[str, NodeLocation]) -> Addresses:
     """Return the addresses of each node.
 
     An absent node keeps its last addresses, because it may return with them, unless another node now has
     them.
     """
-    gone = {name for name, place in places.items() if place.away and place.what.way != PEER}
-    taken = {a for name, place in places.items() if name not in gone for a in place.addresses}
+    absent = {name for name, location in locations.items() if location.away and location.what.way != PEER}
+    taken = {a for name, location in locations.items() if name not in absent for a in location.addresses}
     return {
-        name: tuple(a for a in place.addresses if name not in gone or a not in taken)
-        for name, place in places.items()
+        name: tuple(a for a in location.addresses if name not in absent or a not in taken)
+        for name, location in locations.items()
     }
 
 
 def _any_of(senders: Iterable[NodeLocation], known: Addresses) -> dict[str, set[bytes]]:
-    found: dict[str, set[bytes]] = {}
+    sets: dict[str, set[bytes]] = {}
     for sender in senders:
         if not sender.addresses:
             raise ValueError(f"{sender.name} has no address, so it cannot be partitioned from other nodes")
         for address in (*known[sender.name], *sender.beside):
-            found.setdefault("any6" if ":" in address else "any4", set()).add(pack_address(address))
-    return found
+            sets.setdefault("any6" if ":" in address else "any4", set()).add(pack_address(address))
+    return sets
 
 
 def _to_and_from(
-    place: NodeLocation, senders: Iterable[NodeLocation], places: Mapping[str, NodeLocation], known: Addresses
+    location: NodeLocation,
+    senders: Iterable[NodeLocation],
+    locations: Mapping[str, NodeLocation],
+    known: Addresses,
 ) -> dict[str, set[bytes]]:
-    if not place.ports:
+    if not location.ports:
         raise ValueError(
-            f"{place.name} cannot be partitioned: it shares its network namespace and declares no ports; "
+            f"{location.name} cannot be partitioned: it shares its network namespace and declares no ports; "
             "declare 'ports' to identify its traffic"
         )
-    same_address = sum(p.inode == place.inode and p.address == place.address for p in places.values())
-    ports = [*place.ports.values(), *probe_ports(same_address)]
-    found: dict[str, set[bytes]] = {}
+    same_address = sum(
+        p.inode == location.inode and p.address == location.address for p in locations.values()
+    )
+    ports = [*location.ports.values(), *probe_ports(same_address)]
+    sets: dict[str, set[bytes]] = {}
     for sender in senders:
-        ends = _address_pairs(known[sender.name], place.addresses)
-        _add(found, "to", ends, ports)
-        _add(found, "from", ends, sender.ports.values())
-    return found
+        ends = _address_pairs(known[sender.name], location.addresses)
+        _add(sets, "to", ends, ports)
+        _add(sets, "from", ends, sender.ports.values())
+    return sets
 
 
 def _address_pairs(senders: Iterable[str], receivers: Sequence[str]) -> list[bytes]:

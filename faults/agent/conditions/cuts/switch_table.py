@@ -122,16 +122,16 @@ class SwitchPartitions:
         first, self._next_block = self._next_block, self._next_block + count
         return [struct.pack("=I", first + i) for i in range(count)]
 
-    def _whole(self, wanted: DesiredPartitions, places: Mapping[str, LabLocation]) -> Contents:
-        senders = sorted({i for i, _ in wanted.cut})
+    def _whole(self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]) -> Contents:
+        senders = sorted({i for i, _ in desired.cut})
         marks = dict(zip(senders, self._marks(len(senders))))
-        place = {
-            i: [socket.inet_aton(places[name].address) for name in wanted.blocks[i]]
-            for i in {i for pair in wanted.cut for i in pair}
+        addresses = {
+            i: [socket.inet_aton(locations[name].address) for name in desired.blocks[i]]
+            for i in {i for pair in desired.cut for i in pair}
         }
         return {
-            _BLOCK[0]: {address: mark for i, mark in marks.items() for address in place[i]},
-            _CUT[0]: dict.fromkeys((marks[i] + to for i, j in wanted.cut for to in place[j]), b""),
+            _BLOCK[0]: {address: mark for i, mark in marks.items() for address in addresses[i]},
+            _CUT[0]: dict.fromkeys((marks[i] + to for i, j in desired.cut for to in addresses[j]), b""),
         }
 
     def _by_port(self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]) -> Contents:
@@ -208,9 +208,9 @@ class SwitchPartitions:
         if self._nft.rules(TABLE) != self._rules:
             return "the nftables rules for partitions were changed by another program"
         try:
-            for name, what in _REPLACED_SETS.items():
+            for name, description in _REPLACED_SETS.items():
                 if self._nft.contents(TABLE, name) != self._installed.held[name]:
-                    return f"{what} was changed by another program"
+                    return f"{description} was changed by another program"
             if self._alive_until and not self._nft.contents(TABLE, _ALIVE[0]):
                 return "the nftables lease element for the partitions is gone"
         except FileNotFoundError:
@@ -236,10 +236,10 @@ class SwitchPartitions:
 
 def _group_by_ports(nodes: Iterable[LabLocation]) -> list[tuple[Ports, list[LabLocation]]]:
     """Group nodes by their declared ports."""
-    found: dict[frozenset[tuple[str, int]], list[LabLocation]] = {}
+    by_ports: dict[frozenset[tuple[str, int]], list[LabLocation]] = {}
     for node in nodes:
-        found.setdefault(frozenset(node.ports.items()), []).append(node)
-    return [(dict(ports), members) for ports, members in found.items()]
+        by_ports.setdefault(frozenset(node.ports.items()), []).append(node)
+    return [(dict(ports), members) for ports, members in by_ports.items()]
 
 
 def _port(number: int) -> bytes:

@@ -183,7 +183,7 @@ class DnsReconciler:
     def find_drift(self, now: float) -> Mapping[str | None, str]:
         """Report missing or modified tables, by node."""
         self._now = now
-        found: dict[str | None, str] = {}
+        drift: dict[str | None, str] = {}
         for name, silence in self._silences.items():
             self._report_drops(name)
             try:
@@ -191,8 +191,8 @@ class DnsReconciler:
             except OSError as problem:
                 why = f"the DNS failure rules cannot be read back: {problem}"
             if why:
-                found[name] = why
-        return found
+                drift[name] = why
+        return drift
 
     def renew(self, seconds: float, now: float) -> None:
         """Extend the lease to ``seconds`` from ``now``, after which the kernel ends the fault."""
@@ -294,13 +294,13 @@ def _failed_chain() -> list[bytes]:
 
 def _match(offset: int, value: bytes, mask: bytes) -> list[bytes]:
     """Build expressions that drop a packet whose masked payload has ``value`` at ``offset``."""
-    found = []
+    expressions = []
     for at in range(0, len(value), _PIECE):
         piece, bits = value[at : at + _PIECE], mask[at : at + _PIECE]
         register = nft.REG32_00
-        found += [nft.load_payload(offset + at, len(piece), register), nft.masked(register, bits)]
-        found.append(nft.same(register, piece))
-    return [*found, nft.go_to(_FAILED)]
+        expressions += [nft.load_payload(offset + at, len(piece), register), nft.masked(register, bits)]
+        expressions.append(nft.same(register, piece))
+    return [*expressions, nft.go_to(_FAILED)]
 
 
 def _rule(chain: str, *expressions: bytes) -> bytes:

@@ -49,7 +49,7 @@ class Hierarchy(NamedTuple):
 
 def find() -> list[Hierarchy]:
     """List the mounted cgroup hierarchies, without duplicates."""
-    found: dict[tuple[int, frozenset[str]], Hierarchy] = {}
+    hierarchies: dict[tuple[int, frozenset[str]], Hierarchy] = {}
     with open("/proc/self/mountinfo") as file:
         for line in file:
             words = line.split()
@@ -57,12 +57,12 @@ def find() -> list[Hierarchy]:
             mount, root = _unescaped(words[4]), _unescaped(words[3])
             if kind == "cgroup2":
                 names = frozenset(read(mount + "/cgroup.controllers").split())
-                found.setdefault((2, frozenset()), Hierarchy(2, names, mount, root))
+                hierarchies.setdefault((2, frozenset()), Hierarchy(2, names, mount, root))
             elif kind == "cgroup":
                 names = frozenset(options) & {CPU, MEMORY, ACCOUNT, IO}
                 if names:
-                    found.setdefault((1, names), Hierarchy(1, names, mount, root))
-    return list(found.values())
+                    hierarchies.setdefault((1, names), Hierarchy(1, names, mount, root))
+    return list(hierarchies.values())
 
 
 def with_controller(hierarchies: list[Hierarchy], controller: str) -> Hierarchy | None:

@@ -127,8 +127,8 @@ class Cgroup:
     @property
     def record(self) -> dict[str, Any]:
         """The undo record from which the cgroup can be removed if the agent dies."""
-        was = {str(pid): former for pid, former in self.was.items()}
-        return {"folder": self.folder, "home": self.home, "was": was}
+        former_cgroups = {str(pid): former for pid, former in self.was.items()}
+        return {"folder": self.folder, "home": self.home, "was": former_cgroups}
 
     def enter(self, find_pids: Callable[[], Iterable[int]]) -> list[int]:
         """Move processes in until no new ones appear; return the pids that were found outside."""
@@ -190,12 +190,12 @@ class Cgroup:
 
     def original_cgroups(self) -> set[str]:
         """Return the processes' original cgroups and all their ancestors."""
-        found: set[str] = set()
+        folders: set[str] = set()
         for folder in {self.home, *(group for _, group in self.was.values())}:
-            while folder not in found and folder.startswith(self.tree.mount):
-                found.add(folder)
+            while folder not in folders and folder.startswith(self.tree.mount):
+                folders.add(folder)
                 folder = os.path.dirname(folder)
-        return found
+        return folders
 
     def leave(self) -> str | None:
         """Move all processes back and remove the cgroup, in one attempt; return an error or None."""
@@ -219,10 +219,10 @@ def restore_and_remove(record: Mapping[str, Any], *, patience_s: float) -> str |
                 if start_ticks(int(pid)) == began and int(pid) in processes(folder):
                     _move(int(pid), _existing(group))
             for _ in range(_PASSES):
-                held = processes(folder)
-                for pid in held:
+                pids = processes(folder)
+                for pid in pids:
                     _move(pid, _existing(home))
-                if not held:
+                if not pids:
                     break
             os.rmdir(folder)
             return None
@@ -243,13 +243,13 @@ def undo_group(record: Mapping[str, Any]) -> str | None:
 
 def own_ancestors() -> list[str]:
     """List this process's cgroups and their ancestors, in which a local agent may create cgroups."""
-    found = []
+    ancestors = []
     for tree in find():
         folder = tree.group_of("self")
         while folder and folder.startswith(tree.mount):
-            found.append(folder)
+            ancestors.append(folder)
             folder = os.path.dirname(folder)
-    return found
+    return ancestors
 
 
 def remove_owned(owner: str, folders: Iterable[str]) -> list[str]:
@@ -260,8 +260,8 @@ def remove_owned(owner: str, folders: Iterable[str]) -> list[str]:
 
 def leftovers() -> list[str]:
     """List the paths of all empty Seatrial cgroups on this host whose agent has exited."""
-    found = [group for tree in find() for group in _owned_below(tree.mount)]
-    return [group for group in found if _dead(os.path.basename(group)) and not processes(group)]
+    groups = [group for tree in find() for group in _owned_below(tree.mount)]
+    return [group for group in groups if _dead(os.path.basename(group)) and not processes(group)]
 
 
 def remove_leftover(folder: str) -> str | None:
@@ -298,20 +298,20 @@ def _existing(group: str) -> str:
 
 
 def _owned_in(folders: Iterable[str], prefix: str = PREFIX) -> list[str]:
-    found = []
+    groups = []
     for folder in folders:
         with contextlib.suppress(OSError):
-            found += [os.path.join(folder, one) for one in os.listdir(folder) if one.startswith(prefix)]
-    return found
+            groups += [os.path.join(folder, one) for one in os.listdir(folder) if one.startswith(prefix)]
+    return groups
 
 
 def _enabled(folder: str) -> list[list[str]]:
     """Read the [ancestor path, controller] pairs that were enabled for a Seatrial cgroup."""
     try:
-        found: list[list[str]] = json.loads(os.getxattr(folder, _ENABLED))
+        enabled: list[list[str]] = json.loads(os.getxattr(folder, _ENABLED))
     except (OSError, ValueError):
         return []
-    return found
+    return enabled
 
 
 def _remember(folder: str, enabled: list[list[str]]) -> None:

@@ -36,13 +36,13 @@ def device_of(folder: str) -> str:
 
 def mounted_at(folder: str) -> str | None:
     """Return the file system type if the folder is a mount point, otherwise None."""
-    found = None
+    file_system = None
     with open("/proc/self/mountinfo") as file:
         for line in file:
             words = line.split()
             if words[4].encode().decode("unicode_escape") == os.path.realpath(folder):
-                found = words[words.index("-") + 1]
-    return found
+                file_system = words[words.index("-") + 1]
+    return file_system
 
 
 def require_mount_point(folder: str) -> None:

@@ -100,12 +100,12 @@ class NodeLimits:
         """Apply these limits, lift all others, and return any errors."""
         problems = []
         before, self.wanted = self.wanted, wanted
-        for what in RESOURCES:
+        for resource in RESOURCES:
             try:
-                if what in wanted and (what not in before or wanted[what] != before[what]):
-                    self._limit(what, pids)
-                elif what in before and what not in wanted:
-                    self._lift(what)
+                if resource in wanted and (resource not in before or wanted[resource] != before[resource]):
+                    self._limit(resource, pids)
+                elif resource in before and resource not in wanted:
+                    self._lift(resource)
             except (CgroupError, OSError) as problem:
                 problems.append(f"{self.name}: {problem}")
         needed = {
@@ -141,10 +141,10 @@ class NodeLimits:
                 problems.append(f"{self.name}: {why}")
         return problems
 
-    def _limit(self, what: str, pids: Pids) -> None:
+    def _limit(self, resource: str, pids: Pids) -> None:
         if not pids() and not self._groups:
             return  # the limits are applied when the node starts
-        for controller in RESOURCES[what]:
+        for controller in RESOURCES[resource]:
             tree = with_controller(self._trees, controller)
             if tree is None and controller != ACCOUNT:
                 raise CgroupError(f"this machine has no cgroup controller {controller}")
@@ -152,17 +152,17 @@ class NodeLimits:
                 self._join(tree, pids)
                 if controller != ACCOUNT:
                     self._groups[tree.mount].enable(controller)
-        if what == "memory":
+        if resource == "memory":
             self._kill_over_limit(pids())
-        self._put(what)
+        self._put(resource)
 
     def _join(self, tree: Hierarchy, pids: Pids) -> None:
         if tree.mount in self._groups:
             return
-        again = next((g for g in self._leaving if g.tree == tree), None)
-        if again:
-            self._leaving.remove(again)
-        self._groups[tree.mount] = again or self._made(tree, pids())
+        previous = next((g for g in self._leaving if g.tree == tree), None)
+        if previous:
+            self._leaving.remove(previous)
+        self._groups[tree.mount] = previous or self._made(tree, pids())
         self._enter(self._groups[tree.mount], pids)
 
     def _made(self, tree: Hierarchy, pids: list[int]) -> Cgroup:
@@ -176,10 +176,10 @@ class NodeLimits:
                 ) from None
             self._undo.done(former)
 
-        held = {pid: memory_of(pid) for pid in pids}
+        memory_by_pid = {pid: memory_of(pid) for pid in pids}
         group = Cgroup(tree, self._owner, self.name, pids, note)
         if MEMORY in tree.controllers:
-            self._before |= {(pid, start_ticks(pid)): size for pid, size in held.items()}
+            self._before |= {(pid, start_ticks(pid)): size for pid, size in memory_by_pid.items()}
         return group
 
     def _enter(self, group: Cgroup, pids: Pids) -> None:
@@ -188,10 +188,10 @@ class NodeLimits:
                 self._before[pid, start_ticks(pid)] = memory_of(pid)
         self._known = {(pid, start_ticks(pid)) for pid in pids()}
 
-    def _put(self, what: str) -> None:
-        if what == "cpu":
+    def _put(self, resource: str) -> None:
+        if resource == "cpu":
             self._put_cpu(float(self.wanted["cpu"]))
-        elif what == "memory":
+        elif resource == "memory":
             self._put_memory(int(self.wanted["memory"]))
         else:
             self._put_speed(int(self.wanted["disk_bytes_s"]))
@@ -269,9 +269,9 @@ class NodeLimits:
         """
         try:
             if not self._groups:
-                for what in RESOURCES:
-                    if what in self.wanted:
-                        self._limit(what, pids)
+                for resource in RESOURCES:
+                    if resource in self.wanted:
+                        self._limit(resource, pids)
             self._misplaced_pids = []
             known = self._known  # snapshot: entering the first cgroup updates self._known
             for group in self._groups.values():
@@ -289,11 +289,11 @@ class NodeLimits:
 
     def missing(self) -> str | None:
         """Describe a setting that was changed or removed externally, or return None."""
-        for what, values in self._set.items():
-            group = self.group(RESOURCES[what][0])
+        for resource, values in self._set.items():
+            group = self.group(RESOURCES[resource][0])
             for file, value in values.items():
                 if (actual := group.get(file) if group else "") != value:
-                    return f"{group.folder if group else what}/{file} is {actual or 'gone'}, not {value}"
+                    return f"{group.folder if group else resource}/{file} is {actual or 'gone'}, not {value}"
         if self._misplaced_pids:
             return f"processes {sorted(set(self._misplaced_pids))} were moved out of their cgroup"
         io = self.group(IO)
@@ -305,12 +305,12 @@ class NodeLimits:
 
     # --- lifting limits
 
-    def _lift(self, what: str) -> None:
-        group = self.group(RESOURCES[what][0])
-        self._set.pop(what, None)
-        if what == "memory":
+    def _lift(self, resource: str) -> None:
+        group = self.group(RESOURCES[resource][0])
+        self._set.pop(resource, None)
+        if resource == "memory":
             self._before.clear()
-        if what == "disk_bytes_s":
+        if resource == "disk_bytes_s":
             device, self._device = self._device, None
             through, self._through = self._through, 0
             if group and device:
@@ -319,7 +319,7 @@ class NodeLimits:
                 disk_throttle.write_through(self._data, False)
                 self._undo.done(max(through, 0))
         elif group:
-            for file, value in _NO_LIMIT[group.tree.version, what].items():
+            for file, value in _NO_LIMIT[group.tree.version, resource].items():
                 if group.get(file):
                     group.put(file, value)
 

@@ -25,12 +25,12 @@ def choose_victims(pids: Iterable[int], size: int) -> list[int]:
     pids = list(pids)
     if sum(map(_memory_upper_bound, pids)) <= size * SLACK:  # RSS is cheaper to read than PSS
         return []
-    held = {pid: memory_of(pid) for pid in pids}
+    memory_by_pid = {pid: memory_of(pid) for pid in pids}
     ended: list[int] = []
-    for pid in sorted(held, key=lambda p: held[p], reverse=True):
-        if sum(held.values()) <= size * SLACK:
+    for pid in sorted(memory_by_pid, key=lambda p: memory_by_pid[p], reverse=True):
+        if sum(memory_by_pid.values()) <= size * SLACK:
             break
-        del held[pid]
+        del memory_by_pid[pid]
         ended.append(pid)
     return ended
 

@@ -70,9 +70,9 @@ class LimitsReconciler:
             raise ValueError(f"{node.name}: a CPU limit must be at least {_LEAST_SHARE} cores")
         if min(int(limits.get(k, 1)) for k in ("memory", "disk_bytes_s")) < _LEAST_BYTES:
             raise ValueError(f"{node.name}: a limit in bytes must be at least {_LEAST_BYTES}")
-        for what, controller in _CONTROLLER.items():
-            if what in limits and (why := self.controller_error(controller)):
-                raise ValueError(f"{node.name}: {what} cannot be limited: {why}; {_REMEDY}")
+        for resource, controller in _CONTROLLER.items():
+            if resource in limits and (why := self.controller_error(controller)):
+                raise ValueError(f"{node.name}: {resource} cannot be limited: {why}; {_REMEDY}")
         if "disk_bytes_s" in limits or limits.get("disk_full"):
             self._check_disk(node, "disk_bytes_s" in limits)
         return {k: v for k, v in limits.items() if v}
@@ -155,9 +155,9 @@ class LimitsReconciler:
     def _maintain(self) -> None:
         self._timer = self._loop.after(_CHECK_INTERVAL_S, self._maintain) if self._desired else None
         nodes = [self._nodes[name] for name in self._desired]
-        found = self._nodes.members(nodes)
+        members_by_node = self._nodes.members(nodes)
         for node in nodes:
-            members = [m.pid for m in found[node.name]]
+            members = [m.pid for m in members_by_node[node.name]]
             self._report_problems(self._starved[node.name].maintain(partial(self._pids, node), members))
             if self._desired[node.name].get("disk_full"):
                 self._fill(node.name, lambda why: self._report_problems([why] if why else []))
@@ -209,15 +209,15 @@ class LimitsReconciler:
 
     def find_drift(self, now: float) -> Mapping[str | None, str]:
         """Report changed limits, processes moved out of their cgroup, and deleted ballast files."""
-        found: dict[str | None, str] = {}
+        drift: dict[str | None, str] = {}
         for name in self._desired:
             why = self._starved[name].missing()
             full = self._full.get(name)
             if why is None and full and isinstance(full, Ballast) and not os.path.exists(full.path):
                 why = f"{full.path} is gone"
             if why:
-                found[name] = why
-        return found
+                drift[name] = why
+        return drift
 
     def renew(self, seconds: float, now: float) -> None:
         """Do nothing: limits have no kernel-side lease."""

@@ -67,8 +67,8 @@ class Usage:
             answer(result)
 
     def _pids(self, names: list[str]) -> dict[str, list[int]]:
-        found = self._nodes.members(self._nodes[n] for n in names)
-        return {name: [m.pid for m in found[name]] for name in names}
+        members = self._nodes.members(self._nodes[n] for n in names)
+        return {name: [m.pid for m in members[name]] for name in names}
 
     def _read(self, name: str, pids: list[int]) -> dict[str, Any]:
         limits = self._limits.node_limits(name)

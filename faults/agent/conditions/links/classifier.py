@@ -109,12 +109,14 @@ class Rules:
         if fresh:
             self._rules = self._nft.rules(TABLE, family=self._spot.family)
 
-    def _fill(self, layout: Layout, whole: frozenset[int]) -> Sets:
+    def _fill(self, layout: Layout, per_packet: frozenset[int]) -> Sets:
         count = max(layout.groups.values(), default=0) + 1
         if self._next_group + count > _LAST_GROUP:
             self._next_group = 1
         first, self._next_group = self._next_group, self._next_group + count
-        sets: Sets = {_NEEDS_WHOLE[0]: {_number(n): b"" for n in sorted(whole)}} if self._spot.queue else {}
+        sets: Sets = (
+            {_NEEDS_WHOLE[0]: {_number(n): b"" for n in sorted(per_packet)}} if self._spot.queue else {}
+        )
         for _, _, length, _, _, group, of in _FAMILIES:
             if self._spot.grouped:
                 sets[group[0]] = {

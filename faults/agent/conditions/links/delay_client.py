@@ -56,9 +56,9 @@ class DelayEngineClient:
 
     def forget(self, numbers: Collection[int]) -> None:
         """Unregister traffic classes that no longer receive packets."""
-        gone = sorted(numbers)
-        for at in range(0, len(gone), _AT_ONCE):
-            self._send({"forget": gone[at : at + _AT_ONCE]})
+        removed = sorted(numbers)
+        for at in range(0, len(removed), _AT_ONCE):
+            self._send({"forget": removed[at : at + _AT_ONCE]})
 
     def check(self, now: float) -> str | None:
         """Describe any failure of the engine, and send a ping whose reply a later call checks."""
@@ -85,10 +85,10 @@ class DelayEngineClient:
             os.close(self._pidfd)
             self.ended = True
 
-    def _send(self, what: dict[str, Any], fds: list[int] | None = None) -> None:
+    def _send(self, message: dict[str, Any], fds: list[int] | None = None) -> None:
         if self.ended:
             return
-        data = json.dumps(what).encode()
+        data = json.dumps(message).encode()
         try:
             socket.send_fds(self._socket, [data], fds or [])
         except BlockingIOError:

@@ -160,19 +160,19 @@ class PacketEngine:
         if not passed:
             namespace.verdicts[queue].append(queue.drop(packet))
 
-    def _put(self, due: float, space: Namespace, queue: Queue | None, what: bytes) -> None:
+    def _put(self, due: float, space: Namespace, queue: Queue | None, packet: bytes) -> None:
         self._order += 1
-        heapq.heappush(self._waiting, (due, self._order, space, queue, what))
+        heapq.heappush(self._waiting, (due, self._order, space, queue, packet))
 
     def _release(self, until: float) -> None:
         waiting = self._waiting
         while waiting and waiting[0][0] <= until:
-            _, _, space, queue, what = heapq.heappop(waiting)
+            _, _, space, queue, packet = heapq.heappop(waiting)
             if queue is None:
                 space.flush()  # a duplicate must not overtake packets that were due earlier
-                space.sender.send(what)
+                space.sender.send(packet)
             else:
-                space.verdicts[queue].append(what)
+                space.verdicts[queue].append(packet)
         for space in self._spaces.values():
             space.flush()
 
@@ -251,9 +251,9 @@ class PacketEngine:
         if lost:
             self._send({"lost": lost})
 
-    def _send(self, what: dict[str, Any]) -> None:
+    def _send(self, message: dict[str, Any]) -> None:
         with contextlib.suppress(BlockingIOError, BrokenPipeError, ConnectionResetError):
-            self._control.send(json.dumps(what).encode())
+            self._control.send(json.dumps(message).encode())
 
 
 def _link(head: bytes) -> bytes:

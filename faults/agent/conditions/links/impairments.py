@@ -82,8 +82,8 @@ def _condition(parts: Mapping[str, Any]) -> Impairment:
         raise ValueError(f"unknown link impairment: {', '.join(sorted(unknown))}")
     read = Impairment(**{name: float(value or 0.0) for name, value in parts.items()})
     for name, value in read._asdict().items():
-        most = 1.0 if name in ("loss", "duplicate", "reorder", "corrupt") else 1e15
-        if not 0 <= value <= most:
+        maximum = 1.0 if name in ("loss", "duplicate", "reorder", "corrupt") else 1e15
+        if not 0 <= value <= maximum:
             raise ValueError(f"{value:g} is not a valid {name} for a link")
     return read
 

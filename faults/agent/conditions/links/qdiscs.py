@@ -81,18 +81,18 @@ class QdiscTrees:
         Raises OSError with the kernel's reason; classes created before the error remain.
         """
         for link, classes in wanted.items():
-            held = self._installed.get(link)
-            new = {n: c for n, c in classes.items() if held is None or n not in held}
+            installed = self._installed.get(link)
+            new = {n: c for n, c in classes.items() if installed is None or n not in installed}
             if not new:
                 continue
-            if held is None:
+            if installed is None:
                 self._transact([netlink.add_qdisc(link, "htb", _root_options(), handle=ROOT)])
-                held = self._installed[link] = {}
+                installed = self._installed[link] = {}
             numbers = sorted(new)
             for at in range(0, len(numbers), _AT_ONCE):
                 for number in numbers[at : at + _AT_ONCE]:
                     self._class(link, number, new[number])
-                    held[number] = new[number]
+                    installed[number] = new[number]
                 yield
 
     def _class(self, link: int, number: int, condition: Impairment) -> None:
@@ -110,11 +110,11 @@ class QdiscTrees:
 
     def drop(self, numbers: Collection[int]) -> None:
         """Delete these classes from all interfaces, dropping any packets queued in them."""
-        gone = set(numbers)
-        for link, held in self._installed.items():
-            for number in gone & held.keys():
+        removed = set(numbers)
+        for link, installed in self._installed.items():
+            for number in removed & installed.keys():
                 self._delete(netlink.delete_class(link, class_of(number)))
-                del held[number]
+                del installed[number]
                 self._seen.pop((link, class_of(number)), None)
 
     def remove(self, links: Collection[int] | None = None) -> None:
@@ -133,27 +133,27 @@ class QdiscTrees:
         if not self._installed:
             return {}
         installed = self._owned()
-        wrong: dict[int, str] = {}
+        problems: dict[int, str] = {}
         for (link, parent), one in self._seen.items():
             now = installed.get((link, parent))
             if now is None:
-                wrong[link] = f"the {one.kind} qdisc of interface {link} is gone"
+                problems[link] = f"the {one.kind} qdisc of interface {link} is gone"
             elif now != one:
-                wrong[link] = f"the {one.kind} qdisc of interface {link} was changed by another program"
-        return wrong
+                problems[link] = f"the {one.kind} qdisc of interface {link} was changed by another program"
+        return problems
 
     def close(self) -> None:
         """Close the netlink socket, leaving the qdiscs installed."""
         self._netlink.close()
 
     def _owned(self) -> dict[tuple[int, int], Qdisc]:
-        found = {}
+        owned = {}
         for one in netlink.list_qdiscs(self._netlink):
             if one.link in self._installed:
                 root = one.parent == netlink.TC_ROOT
                 # Ignore the root's options (they hold a packet counter) and kernel-assigned leaf handles.
-                found[one.link, one.parent] = one._replace(options=b"") if root else one._replace(handle=0)
-        return found
+                owned[one.link, one.parent] = one._replace(options=b"") if root else one._replace(handle=0)
+        return owned
 
     def _transact(self, messages: list[bytes]) -> None:
         self._netlink.transact(messages)
@@ -200,8 +200,10 @@ def leaf_of(condition: Impairment) -> tuple[str, bytes]:
         return "bfifo", u32(condition.backlog_bytes)
     limit = _NETEM_PACKETS
     if condition.rate_bit_s:  # bandwidth-delay product plus the rate limiter's backlog
-        held = condition.rate_bit_s * (condition.delay_s + condition.jitter_s) / 8 + condition.backlog_bytes
-        limit = max(10, min(limit, int(held / _FULL_FRAME) + 1))
+        in_flight = (
+            condition.rate_bit_s * (condition.delay_s + condition.jitter_s) / 8 + condition.backlog_bytes
+        )
+        limit = max(10, min(limit, int(in_flight / _FULL_FRAME) + 1))
     basic = struct.pack(
         "=6I",
         _ticks(condition.delay_s),

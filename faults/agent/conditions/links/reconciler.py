@@ -125,25 +125,25 @@ class LinksReconciler:
                 f"{own_rates}"
             )
         if not self._ground.central:
-            places = {name: self._where(name) for name in links.names}
+            locations = {name: self._where(name) for name in links.names}
             reject_indistinguishable(
-                {n: p.inode for n, p in places.items()}, {n: p.addresses for n, p in places.items()}
+                {n: p.inode for n, p in locations.items()}, {n: p.addresses for n, p in locations.items()}
             )
         if self._netem and not self._means.mixes:
             reject_mixed_duplication(links, by_source=self._ground.central)
         for name in self._shapers(links):
-            if place := self._shaped_namespace(name):
-                self._require_unowned(links.receivers if self._ground.central else [name], place)
+            if shaped := self._shaped_namespace(name):
+                self._require_unowned(links.receivers if self._ground.central else [name], shaped)
         return links
 
-    def _require_unowned(self, names: list[str], place: ShapedNamespace) -> None:
+    def _require_unowned(self, names: list[str], shaped: ShapedNamespace) -> None:
         """Raise ValueError if a table or root qdisc that this run did not create is in the way."""
-        why = place.rules.conflict()
-        if place.trees is not None and not why:
+        why = shaped.rules.conflict()
+        if shaped.trees is not None and not why:
             ends = {end.link for name in names for end in self._ground.ends(self._nodes[name])}
-            why = place.trees.conflict(ends)
+            why = shaped.trees.conflict(ends)
         if why:
-            raise ValueError(f"links{self._node_suffix(place)}: {why}")
+            raise ValueError(f"links{self._node_suffix(shaped)}: {why}")
 
     def _shapers(self, links: Links) -> list[str]:
         """Return the local nodes in whose namespaces traffic must be shaped.
@@ -170,8 +170,8 @@ class LinksReconciler:
         """Restart the delay engine after it has exited."""
         self._delayer = DelayEngineClient(self._loop)
         self._broken.clear()
-        for place in self._namespaces.values():
-            self._serve(place)
+        for shaped in self._namespaces.values():
+            self._serve(shaped)
         self._delayer.classes({n: key[0] for key, n in self._numbers.items()})
 
     def _apply(self, done: Done, *, rebuild: bool) -> None:
@@ -189,27 +189,27 @@ class LinksReconciler:
         if self._work is work:
             self._work = None
 
-    def _change(self, done: Done, anew: bool) -> Iterator[None]:
+    def _change(self, done: Done, rebuild: bool) -> Iterator[None]:
         problems: list[str] = []
         former, self._numbers = self._numbers, {}
-        wanted = self._lay_out(former, problems)
+        layouts = self._lay_out(former, problems)
         conditions = {n: key[0] for key, n in self._numbers.items()}
         if self._delayer:
             self._delayer.classes({n: c for n, c in conditions.items() if n not in former.values()})
-        for place, layout in wanted:
-            if not (anew or layout != place.layout):
+        for shaped, layout in layouts:
+            if not (rebuild or layout != shaped.layout):
                 continue
             classes = {n: conditions[n] for n in set(layout.classes.values())}
             try:
                 if classes:
-                    if why := place.rules.conflict():
+                    if why := shaped.rules.conflict():
                         raise OSError(why)
-                    links = self._on_links(place, classes) if place.trees is not None else {}
-                    place.note(links)
-                    yield from place.add_classes(links)
-                place.commit(layout, classes, now())
+                    links = self._on_links(shaped, classes) if shaped.trees is not None else {}
+                    shaped.note(links)
+                    yield from shaped.add_classes(links)
+                shaped.commit(layout, classes, now())
             except OSError as problem:
-                problems.append(f"links{self._node_suffix(place)}: {problem.strerror or problem}")
+                problems.append(f"links{self._node_suffix(shaped)}: {problem.strerror or problem}")
             yield
         for key, number in former.items():
             if key not in self._numbers:
@@ -231,43 +231,43 @@ class LinksReconciler:
     ) -> list[tuple[ShapedNamespace, Layout]]:
         """Assign class numbers and compute the layout of each namespace that is or will be shaped."""
         number = partial(self._number, former)
-        own: dict[int, list[str]] = {}
+        names_by_inode: dict[int, list[str]] = {}
         for name in self._shapers(self._links):
             try:
-                place = self._shaped_namespace(name)
+                shaped = self._shaped_namespace(name)
             except OSError as problem:
                 problems.append(f"links of {name}: {problem}")
                 continue
-            if place and name not in own.setdefault(place.inode, []):
-                own[place.inode].append(name)
-        wanted = []
-        for inode, place in self._namespaces.items():
-            names = own.get(inode)
+            if shaped and name not in names_by_inode.setdefault(shaped.inode, []):
+                names_by_inode[shaped.inode].append(name)
+        layouts = []
+        for inode, shaped in self._namespaces.items():
+            names = names_by_inode.get(inode)
             if names is None:
                 layout = Layout({}, {})
             elif self._ground.central:
                 layout = lay_out_all(self._links, self._addresses, number, by_source=self._netem)
             else:
-                place.names = names
+                shaped.names = names
                 layout = lay_out_of(self._links, self._addresses, number, names, sending=self._netem)
-            wanted.append((place, layout))
-        return wanted
+            layouts.append((shaped, layout))
+        return layouts
 
     def _on_links(
-        self, place: ShapedNamespace, classes: Mapping[int, Impairment]
+        self, shaped: ShapedNamespace, classes: Mapping[int, Impairment]
     ) -> dict[int, dict[int, Impairment]]:
         """Return the traffic classes that each interface needs, by interface index."""
         if not self._ground.central:
-            ends = {end.link for name in place.names for end in self._ground.ends(self._nodes[name])}
+            ends = {end.link for name in shaped.names for end in self._ground.ends(self._nodes[name])}
             return {link: dict(classes) for link in ends}
-        wanted: dict[int, dict[int, Impairment]] = {}
+        impairments: dict[int, dict[int, Impairment]] = {}
         for i, j, condition in self._links.shaped:
             owners = self._links.blocks[i] if condition.rate_bit_s else [""]
             numbers = [self._numbers[condition, owner] for owner in owners]
             for target in self._links.blocks[j]:
                 for end in self._ground.ends(self._nodes[target]):
-                    wanted.setdefault(end.link, {}).update(dict.fromkeys(numbers, condition))
-        return wanted
+                    impairments.setdefault(end.link, {}).update(dict.fromkeys(numbers, condition))
+        return impairments
 
     def _addresses(self, name: str) -> list[bytes]:
         return pack(self._where(name).addresses)
@@ -302,23 +302,23 @@ class LinksReconciler:
             return None
         inode = os.fstat(namespace).st_ino
         if inode not in self._namespaces:
-            made = ShapedNamespace(namespace, self._hook, netem=self._netem, undo=self._undo)
-            made.names = [name]
+            shaped = ShapedNamespace(namespace, self._hook, netem=self._netem, undo=self._undo)
+            shaped.names = [name]
             left = self._alive_until - now()
-            made.rules.renew(left if left > 0 else _FIRST_LEASE_S, now())
-            self._namespaces[inode] = made
-            self._serve(made)
+            shaped.rules.renew(left if left > 0 else _FIRST_LEASE_S, now())
+            self._namespaces[inode] = shaped
+            self._serve(shaped)
         return self._namespaces[inode]
 
     def _namespace(self, name: str) -> int:
         node = self._nodes[name]
         return self._ground.ends(node)[0].namespace if self._ground.central else node.place.namespace
 
-    def _serve(self, place: ShapedNamespace) -> None:
+    def _serve(self, shaped: ShapedNamespace) -> None:
         """Have the packet delay process serve the NFQUEUE queues of a network namespace."""
-        if self._delayer and (namespace := self._namespace(place.names[0])) >= 0:
-            self._opening.add(place.inode)
-            self._delayer.open(str(place.inode), namespace, partial(self._opened, place.inode))
+        if self._delayer and (namespace := self._namespace(shaped.names[0])) >= 0:
+            self._opening.add(shaped.inode)
+            self._delayer.open(str(shaped.inode), namespace, partial(self._opened, shaped.inode))
 
     def _opened(self, inode: int, error: str | None) -> None:
         self._opening.discard(inode)
@@ -326,39 +326,39 @@ class LinksReconciler:
             self._broken[inode] = error
         self._run_callbacks()
 
-    def _node_suffix(self, place: ShapedNamespace) -> str:
-        return "" if self._ground.central else f" of {', '.join(place.names)}"
+    def _node_suffix(self, shaped: ShapedNamespace) -> str:
+        return "" if self._ground.central else f" of {', '.join(shaped.names)}"
 
     def _release_idle(self, before: float | None = None) -> None:
         """Delete drained classes, clean up idle namespaces, and set a timer for the remaining classes."""
         until = now() if before is None else before
-        gone = {n for n, at in self._leaving.items() if at <= until}
-        for number in gone:
+        expired = {n for n, at in self._leaving.items() if at <= until}
+        for number in expired:
             del self._leaving[number]
         if self._delayer:
-            self._delayer.forget(gone)
-        for place in self._namespaces.values():
-            place.drop(gone)
-        for place in [p for p in self._namespaces.values() if p.idle and not self._leaving]:
+            self._delayer.forget(expired)
+        for shaped in self._namespaces.values():
+            shaped.drop(expired)
+        for shaped in [p for p in self._namespaces.values() if p.idle and not self._leaving]:
             if self._ground.central:
-                place.remove_if_idle()
+                shaped.remove_if_idle()
             else:
-                self._leave(place)
+                self._leave(shaped)
         if self._timer:
             self._timer.cancel()
         self._timer = (
             self._loop.at(min(self._leaving.values()), self._release_idle) if self._leaving else None
         )
 
-    def _leave(self, place: ShapedNamespace) -> None:
+    def _leave(self, shaped: ShapedNamespace) -> None:
         """Remove all shaping from a namespace and release it."""
-        self._broken.pop(place.inode, None)
+        self._broken.pop(shaped.inode, None)
         with contextlib.suppress(OSError):
-            place.clear()
+            shaped.clear()
         if self._delayer:
-            self._delayer.shut(str(place.inode))
-        place.close()
-        del self._namespaces[place.inode]
+            self._delayer.shut(str(shaped.inode))
+        shaped.close()
+        del self._namespaces[shaped.inode]
 
     # --- maintenance
 
@@ -371,8 +371,8 @@ class LinksReconciler:
         if not self._namespaces or self._ground.central:
             return
         inhabited = {n.place.inode for n in self._nodes.values()}
-        for place in [p for p in self._namespaces.values() if p.inode not in inhabited]:
-            self._leave(place)
+        for shaped in [p for p in self._namespaces.values() if p.inode not in inhabited]:
+            self._leave(shaped)
         if self._links.shaped:
             self._apply(self._save_errors, rebuild=False)
 
@@ -382,35 +382,35 @@ class LinksReconciler:
 
     def find_drift(self, now: float) -> Mapping[str | None, str]:
         """Report engine failures and modified rules or qdiscs; see ``Reconciler.find_drift``."""
-        found: dict[str | None, str] = {None: "; ".join(self._trouble)} if self._trouble else {}
+        drift: dict[str | None, str] = {None: "; ".join(self._trouble)} if self._trouble else {}
         if self._delayer and (wrong := self._delayer.check(now)):
-            found[None] = wrong
-        for place in self._namespaces.values():
+            drift[None] = wrong
+        for shaped in self._namespaces.values():
             try:
-                wrong = place.check(now)
+                wrong = shaped.check(now)
             except OSError as problem:
                 wrong = f"the traffic shaping state cannot be read back: {problem}"
             if wrong:
-                found[None if self._ground.central else place.names[0]] = wrong
-        return found
+                drift[None if self._ground.central else shaped.names[0]] = wrong
+        return drift
 
     def renew(self, seconds: float, now: float) -> None:
         """Extend the lease to ``seconds`` from ``now``."""
         self._alive_until = now + seconds
-        for place in self._namespaces.values():
+        for shaped in self._namespaces.values():
             with contextlib.suppress(OSError):  # ``find_drift`` reports a missing table
-                place.rules.renew(seconds, now)
+                shaped.rules.renew(seconds, now)
 
     def capabilities(self) -> Mapping[str, Any]:
         """Report support for netem, HTB and NFQUEUE, and the chosen mechanism (empty if none)."""
-        found = kernel_support.shaping_support()
-        parts = {"netem": found.netem, "htb": found.htb, "nfqueue": found.nfqueue}
-        return {**{name: why or True for name, why in parts.items()}, "links": found.mechanism}
+        support = kernel_support.shaping_support()
+        parts = {"netem": support.netem, "htb": support.htb, "nfqueue": support.nfqueue}
+        return {**{name: why or True for name, why in parts.items()}, "links": support.mechanism}
 
     def close(self) -> None:
         """Remove all impairments. Never raises."""
-        for place in list(self._namespaces.values()):
-            self._leave(place)
+        for shaped in list(self._namespaces.values()):
+            self._leave(shaped)
         if self._timer:
             self._timer.cancel()
         if self._delayer:

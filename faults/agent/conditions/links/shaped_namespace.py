@@ -86,18 +86,18 @@ class ShapedNamespace:
             handles = {key: class_of(n) for key, n in layout.classes.items()}
             self.rules.commit(Layout(layout.groups, handles), frozenset(), now)
         else:
-            whole = frozenset(n for n, c in classes.items() if c.per_packet)
-            self.rules.commit(layout, whole, now)
+            per_packet = frozenset(n for n, c in classes.items() if c.per_packet)
+            self.rules.commit(layout, per_packet, now)
         self.layout = layout
         if self.trees is not None:
             self.trees.snapshot()
 
     def check(self, now: float) -> str | None:
         """Describe how the table or qdiscs differ from what was installed, or return None."""
-        found = self.rules.check(now)
-        if found is None and self.trees is not None:
-            found = "; ".join(self.trees.check().values()) or None
-        return found
+        problems = self.rules.check(now)
+        if problems is None and self.trees is not None:
+            problems = "; ".join(self.trees.check().values()) or None
+        return problems
 
     def drop(self, numbers: Collection[int]) -> None:
         """Delete these drained classes, and any root qdisc that has no class left."""

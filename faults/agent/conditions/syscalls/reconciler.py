@@ -94,11 +94,11 @@ class SyscallReconciler:
             for rule in counts.keys() - self._counts.get(name, {}).keys():
                 if rule.do == "pause":
                     self._nodes.suspended.discard(name)
-                what = "crash_point_end" if rule.do in _CRASHES else "fsync_end"
+                event_name = "crash_point_end" if rule.do in _CRASHES else "fsync_end"
                 why = f"{counts[rule]} {rule.call} calls matched {rule.files!r}"
                 if rule.call == "log":
                     why = f"{counts[rule]} log lines contained {rule.text!r}"
-                self._emit("storage", node=name, what=what, verified=True, why=why)
+                self._emit("storage", node=name, what=event_name, verified=True, why=why)
         done(self._follow_logs())
 
     def _watch_bypasses(self) -> None:

@@ -49,20 +49,20 @@ class NodeTraffic:
         table = yield from self._sockets.table({n for pair in pairs for n in pair} - self._nodes.far.keys())
         streams = [*table.streams(pairs), *table.relayed(pairs)]
         streams = at_ports(streams, ports, self._nodes.ports) if ports else streams
-        found = {a if (a, b) in pairs else b for a, b, _, _ in streams}
+        senders = {a if (a, b) in pairs else b for a, b, _, _ in streams}
         errors = []
         until = monotonic() + SLICE_S
-        for name in sorted({a for a, _ in pairs} - found - self._nodes.far.keys()):
-            if (found and not each) or self._counters.get(key) is not counters:
+        for name in sorted({a for a, _ in pairs} - senders - self._nodes.far.keys()):
+            if (senders and not each) or self._counters.get(key) is not counters:
                 break
             try:
-                found.update(a for a, _ in self._flows(counters, self._nodes.get(name), pairs, ports))
+                senders.update(a for a, _ in self._flows(counters, self._nodes.get(name), pairs, ports))
             except (OSError, Refused) as error:
                 errors.append(f"packets cannot be counted at {name} ({error}); this needs Linux 5.12")
             if monotonic() >= until:
                 yield None
                 until = monotonic() + SLICE_S
-        return {"senders": sorted(found), "errors": errors[:1]}
+        return {"senders": sorted(senders), "errors": errors[:1]}
 
     def release(self, key: str) -> None:
         """Remove a key's counters in the background, because each removal waits for an RCU grace period."""

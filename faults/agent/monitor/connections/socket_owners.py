@@ -46,32 +46,32 @@ class Owners:
         return self._owner
 
 
-def _unique_owners(held: Mapping[int, set[int]]) -> dict[int, int]:
+def _unique_owners(inodes_by_owner: Mapping[int, set[int]]) -> dict[int, int]:
     """Map inodes to nodes, omitting sockets that several nodes inherited from a common parent."""
-    found: dict[int, int] = {}
+    owners: dict[int, int] = {}
     several: set[int] = set()
-    for node, inodes in held.items():
-        several |= inodes & found.keys()
-        found |= dict.fromkeys(inodes, node)
-    return {inode: node for inode, node in found.items() if inode not in several}
+    for node, inodes in inodes_by_owner.items():
+        several |= inodes & owners.keys()
+        owners |= dict.fromkeys(inodes, node)
+    return {inode: node for inode, node in owners.items() if inode not in several}
 
 
 def processes_of(nodes: Iterable[WatchedNode]) -> list[tuple[str, int]]:
     """Return (node name, PID) for every process of these nodes."""
     nodes = list(nodes)
-    found = [(n.name, pid) for n in nodes for pid in (pids_in(n.group) if n.group else n.pids)]
-    alone = {n.identity[1]: n.name for n in nodes if not n.group and not n.pids}
-    for name in os.listdir("/proc") if alone else ():
+    processes = [(n.name, pid) for n in nodes for pid in (pids_in(n.group) if n.group else n.pids)]
+    sole_nodes = {n.identity[1]: n.name for n in nodes if not n.group and not n.pids}
+    for name in os.listdir("/proc") if sole_nodes else ():
         if name.isdecimal():
             with contextlib.suppress(OSError):
-                if (node := alone.get(os.stat(f"/proc/{name}/ns/net").st_ino)) is not None:
-                    found.append((node, int(name)))
-    return found
+                if (node := sole_nodes.get(os.stat(f"/proc/{name}/ns/net").st_ino)) is not None:
+                    processes.append((node, int(name)))
+    return processes
 
 
 def open_socket_inodes(pids: Iterable[int]) -> set[int]:
     """Return the inodes of all sockets that these processes have open."""
-    found = set()
+    inodes = set()
     for pid in pids:
         folder = f"/proc/{pid}/fd"
         try:
@@ -84,20 +84,20 @@ def open_socket_inodes(pids: Iterable[int]) -> set[int]:
             except OSError:
                 continue
             if target.startswith("socket:["):
-                found.add(int(target[8:-1]))
-    return found
+                inodes.add(int(target[8:-1]))
+    return inodes
 
 
 def ambiguous_endpoints(
     rows: Iterable[Row], owner: Mapping[int, int], index: Mapping[bytes, int]
 ) -> AmbiguousEndpoints:
     """Return the endpoints whose address does not identify their node."""
-    found = {}
+    endpoints = {}
     for row in rows:
         node = owner.get(row.inode)
         if node is not None and (number := _number(row.source, node, index)) != index.get(row.source):
-            found[unmap_address(row.source), row.port] = number
-    return found
+            endpoints[unmap_address(row.source), row.port] = number
+    return endpoints
 
 
 def endpoints_of(
@@ -117,7 +117,7 @@ def endpoints_of(
         (unmap_address(r.source), r.port, unmap_address(r.target), r.peer_port): owner.get(r.inode)
         for r in rows
     }
-    found: dict[End, tuple[int, int]] = {}
+    endpoints: dict[End, tuple[int, int]] = {}
     for row in rows:
         node = owner.get(row.inode)
         if node is None:
@@ -135,8 +135,8 @@ def endpoints_of(
                 UnmatchedEndpoint(node, row.port, row.peer_port, *row.seen, row.received, row.target)
             )
         elif node_of(peer) != node:
-            found[_number(row.source, node, index), row.port, peer, row.peer_port] = row.seen
-    return found
+            endpoints[_number(row.source, node, index), row.port, peer, row.peer_port] = row.seen
+    return endpoints
 
 
 def _number(address: bytes, node: int, index: Mapping[bytes, int]) -> int:

@@ -93,7 +93,7 @@ class Table:
                     edge[1] += acked + other[1]
         oldest = None if since is None else (self.at - since) * 1000
         peers = set(self.far.values())
-        far = [
+        remote_streams = [
             [*key, *seen]
             for *key, seen in (self._streams() if peers else ())
             if key[1] in peers and (oldest is None or seen[0] <= oldest)
@@ -107,7 +107,7 @@ class Table:
                 if oldest is None or edge[0] <= oldest
             ],
             "half": [[name[a], name[b]] for a, b in sorted(half - edges.keys())],
-            **({"far": sorted(far)} if self.far else {}),
+            **({"far": sorted(remote_streams)} if self.far else {}),
             "listening": self.listening,
         }
 
@@ -139,13 +139,13 @@ class Table:
     def relayed(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
         """Return rows like ``streams``, for connections through a proxy between the two nodes."""
         listening = {i: self.listening.get(n.name, ()) for i, n in self.nodes.items()}
-        found = []
+        relayed = []
         for end, other in relayed_pairs(self.strays, listening):
             a, b = self.nodes[end.node].name, self.nodes[other.node].name
             if (a, b) in crossing or (b, a) in crossing:
                 ports = (int.from_bytes(p, "big") for p in (end.port, other.port))
-                found.append([a, b, ">".join(map(str, ports)) + " passed on", end.acked + end.received])
-        return sorted(found)
+                relayed.append([a, b, ">".join(map(str, ports)) + " passed on", end.acked + end.received])
+        return sorted(relayed)
 
     def _streams(self) -> Iterator[tuple[str, str, str, tuple[int, int]]]:
         """Yield each endpoint's node, peer, port key and value in ``ends``."""
@@ -195,11 +195,11 @@ def crossing(blocks: list[list[str]], cut: Iterable[tuple[int, int]]) -> set[tup
 
 def ports_between(blocks: list[list[str]], cut: Iterable[Sequence[Any]]) -> dict[tuple[str, str], set[Port]]:
     """Return the blocked ports of each pair that has a port-specific cut. Raises ValueError."""
-    found: dict[tuple[str, str], set[Port]] = {}
+    ports_by_pair: dict[tuple[str, str], set[Port]] = {}
     for i, j, *ports in cut:
         for a, b in crossing(blocks, [(i, j)]) if ports else ():
-            found.setdefault((a, b), set()).update(read_port_references(ports[0]))
-    return found
+            ports_by_pair.setdefault((a, b), set()).update(read_port_references(ports[0]))
+    return ports_by_pair
 
 
 def at_ports(
@@ -277,9 +277,9 @@ class Sockets:
                 yield None
                 slice_end = monotonic() + SLICE_S
         self._exclude_own(ends)
-        far = {n.index: n.name for n in self._nodes.far.values()}
+        remote = {n.index: n.name for n in self._nodes.far.values()}
         unmatched = [s for s in unmatched if s.node in selected_ids]
-        return Table(at, {n.index: n for n in selected}, ends, listening, far, unmatched)
+        return Table(at, {n.index: n for n in selected}, ends, listening, remote, unmatched)
 
     def unfiltered_pairs(self, pairs: set[tuple[str, str]]) -> Task[dict[str, list[list[str]]]]:
         """Find the pairs that could bypass a packet filter. Raises Refused.
@@ -301,8 +301,8 @@ class Sockets:
                 yield None
                 until = monotonic() + SLICE_S
         by_unix = {(holder.get(one), holder.get(other)) for one, other in peers.items()}
-        place = {n.name: n.identity for n in chosen}
-        shared = {(a, b) for a, b in pairs if a in place and place[a] == place.get(b)}
+        identities = {n.name: n.identity for n in chosen}
+        shared = {(a, b) for a, b in pairs if a in identities and identities[a] == identities.get(b)}
         ordered = {tuple(sorted(pair)) for pair in pairs}
         return {
             "unix": sorted([a, b] for a, b in ordered if (a, b) in by_unix or (b, a) in by_unix),
@@ -317,7 +317,7 @@ class Sockets:
         everybody = {n.index: n for n in (*self._nodes.far.values(), *self._nodes)}
         index = address_ids(everybody.values())
         declared = {port for ports in self._nodes.ports.values() for port in ports.values()}
-        found: set[tuple[str, str | None, int]] = set()
+        closed: set[tuple[str, str | None, int]] = set()
         for node in self._nodes.select(names) if self._nodes.far and declared else ():
             for row in (
                 () if node.lacks_namespace else self._query(node, lambda s: closed_rows(s, self._buffer))
@@ -325,18 +325,18 @@ class Sockets:
                 if unmap_address(row.source) != unmap_address(row.target):  # not over loopback
                     peer = everybody[node_of(index[row.target])].name if row.target in index else None
                     ports = {int.from_bytes(port, "big") for port in (row.port, row.peer_port)}
-                    found.update((node.name, peer, port) for port in ports & declared)
+                    closed.update((node.name, peer, port) for port in ports & declared)
             yield None
-        return [list(row) for row in found]
+        return [list(row) for row in closed]
 
     def _group_by_namespace(self) -> dict[tuple[int, int], _Shared]:
         """Group the nodes that have an explicit PID list by namespace."""
-        found: dict[tuple[int, int], _Shared] = {}
+        by_namespace: dict[tuple[int, int], _Shared] = {}
         for node in self._nodes:
             if node.pids and not node.lacks_namespace:
-                found.setdefault(node.identity, _Shared()).nodes.append(node)
-        self._owners = {identity: self._owners.get(identity, Owners()) for identity in found}
-        return found
+                by_namespace.setdefault(node.identity, _Shared()).nodes.append(node)
+        self._owners = {identity: self._owners.get(identity, Owners()) for identity in by_namespace}
+        return by_namespace
 
     def _read_shared(
         self,
@@ -348,13 +348,16 @@ class Sockets:
         foreign: AmbiguousEndpoints = {}
         owned = []
         for identity, shared in together.items():
-            found = self._query(shared.nodes[0], lambda sock, s=shared: rows(sock, self._buffer, s.ports))  # type: ignore[misc]
-            owner = self._owners[identity].of(shared.nodes, {row.inode for row in found})
-            foreign |= ambiguous_endpoints(found, owner, index)
-            owned.append((found, owner))
+            socket_rows = self._query(
+                shared.nodes[0],
+                lambda sock, s=shared: rows(sock, self._buffer, s.ports),  # type: ignore[misc]
+            )
+            owner = self._owners[identity].of(shared.nodes, {row.inode for row in socket_rows})
+            foreign |= ambiguous_endpoints(socket_rows, owner, index)
+            owned.append((socket_rows, owner))
         ends: dict[End, tuple[int, int]] = {}
-        for found, owner in owned:
-            ends |= endpoints_of(found, owner, index, foreign, strays)
+        for socket_rows, owner in owned:
+            ends |= endpoints_of(socket_rows, owner, index, foreign, strays)
         return foreign, ends
 
     def _dump(

@@ -36,9 +36,9 @@ _RECEIVE_TIMEOUT = struct.pack("ll", 2, 0)
 
 
 def _dump_request(*states: int) -> bytes:
-    wanted = sum(1 << state for state in states)
+    state_mask = sum(1 << state for state in states)
     return struct.pack("=IHHII", 76, _GETSOCK, _REQUEST_DUMP, 1, 0) + struct.pack(
-        "=BBBB48xII", socket.AF_INET, 0, 0, 1 << (_INFO - 1), wanted, 0
+        "=BBBB48xII", socket.AF_INET, 0, 0, 1 << (_INFO - 1), state_mask, 0
     )
 
 
@@ -92,15 +92,15 @@ def address_ids(nodes: Iterable[WatchedNode]) -> dict[bytes, int]:
 
     A secondary address that several nodes share, such as a bridge inside each container, is omitted.
     """
-    found: dict[bytes, int] = {}
+    ids: dict[bytes, int] = {}
     further: dict[bytes, int] = {}
     for node in nodes:
         first = node.index << SHIFT
-        found |= dict.fromkeys(_encodings(node.address), first)
+        ids |= dict.fromkeys(_encodings(node.address), first)
         for i, address in enumerate(node.others[: _UNKNOWN - 1], 1):
             for key in _encodings(address):
                 further[key] = _SEVERAL if key in further else first + i
-    return {key: number for key, number in further.items() if number != _SEVERAL} | found
+    return {key: number for key, number in further.items() if number != _SEVERAL} | ids
 
 
 _SEVERAL = 1 << 62
@@ -153,16 +153,16 @@ def dump(
 
 def rows(sock: socket.socket, buffer: bytearray, listening: set[int]) -> list[Row]:
     """Return a namespace's established sockets and fill in ``listening``. Raises Refused."""
-    found: list[Row] = []
-    _request_dump(sock, buffer, lambda length: _read_whole(buffer, length, found, listening))
-    return found
+    result: list[Row] = []
+    _request_dump(sock, buffer, lambda length: _read_whole(buffer, length, result, listening))
+    return result
 
 
 def closed_rows(sock: socket.socket, buffer: bytearray) -> list[Row]:
     """Return the connections that a namespace closed in the last minute. Raises Refused."""
-    found: list[Row] = []
-    _request_dump(sock, buffer, lambda n: _read_whole(buffer, n, found, set()), _dump_request(TIME_WAIT))
-    return found
+    result: list[Row] = []
+    _request_dump(sock, buffer, lambda n: _read_whole(buffer, n, result, set()), _dump_request(TIME_WAIT))
+    return result
 
 
 def _request_dump(
@@ -223,7 +223,7 @@ def _read(
     return False
 
 
-def _read_whole(buffer: bytearray, length: int, found: list[Row], listening: set[int]) -> bool:
+def _read_whole(buffer: bytearray, length: int, result: list[Row], listening: set[int]) -> bool:
     offset, info = 0, 0
     while offset < length:
         size, kind = _HEAD.unpack_from(buffer, offset)
@@ -237,7 +237,7 @@ def _read_whole(buffer: bytearray, length: int, found: list[Row], listening: set
         else:
             info = _info(buffer, offset, size, info)
             *seen, received = _FLOW.unpack_from(buffer, offset + info + _ACKED_AT) if info else (0, 0, 0)
-            found.append(Row(source, port, target, peer_port, inode, (seen[0], seen[1]), received))
+            result.append(Row(source, port, target, peer_port, inode, (seen[0], seen[1]), received))
         offset += size + 3 & ~3
     return False
 
@@ -254,12 +254,12 @@ def _info(buffer: bytearray, offset: int, size: int, guess: int) -> int:
         length, kind = unpack(buffer, offset + guess - 4)
         if kind == _INFO and length >= _INFO_LEAST:
             return guess
-    place = 16 + 72
-    while place + 4 <= size:
-        length, kind = unpack(buffer, offset + place)
+    position = 16 + 72
+    while position + 4 <= size:
+        length, kind = unpack(buffer, offset + position)
         if kind == _INFO and length >= _INFO_LEAST:
-            return place + 4
+            return position + 4
         if length < 4:
             break
-        place += length + 3 & ~3
+        position += length + 3 & ~3
     return 0

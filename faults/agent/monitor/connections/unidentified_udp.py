@@ -91,9 +91,9 @@ class UnidentifiedFlows:
         """Return the ports of the node's own UDP sockets, without those of other programs on its host."""
         with self._nodes.inside(node):
             ports = {i: p for i, p in bound_ports().items() if not self._is_ignored(node, p)}
-        own = state.owners.of([node], set(ports)) if node.shared or node.pids else ports
+        owners = state.owners.of([node], set(ports)) if node.shared or node.pids else ports
         declared = self._nodes.ports_of(node.name).values()
-        return {port for inode, port in ports.items() if inode in own or port in declared}
+        return {port for inode, port in ports.items() if inode in owners or port in declared}
 
     def _is_ignored(self, node: WatchedNode, port: int) -> bool:
         is_system = port in _SYSTEM_PORTS and port not in self._nodes.ports_of(node.name).values()

@@ -30,17 +30,17 @@ def connected(sock: socket.socket, buffer: bytearray) -> dict[int, int]:
 
     The result is empty if the kernel lacks unix_diag. Raises Refused if the kernel does not respond.
     """
-    found: dict[int, int] = {}
+    peers: dict[int, int] = {}
     try:
         sock.send(_DUMP_REQUEST)
-        while _read(buffer, sock.recv_into(buffer), found):
+        while _read(buffer, sock.recv_into(buffer), peers):
             pass
     except OSError as error:
         raise Refused(f"Unix sockets cannot be read: {error.strerror or error}", "failed") from None
-    return found
+    return peers
 
 
-def _read(buffer: bytearray, length: int, found: dict[int, int]) -> bool:
+def _read(buffer: bytearray, length: int, peers: dict[int, int]) -> bool:
     """Parse one part of the dump and return whether more follows."""
     offset = 0
     while offset < length:
@@ -48,15 +48,15 @@ def _read(buffer: bytearray, length: int, found: dict[int, int]) -> bool:
         if kind in (_DONE, _ERROR):
             return False
         (inode,) = _SOCKET.unpack_from(buffer, offset + 16)
-        place, named, peer = offset + 32, False, None
-        while place + _ATTRIBUTE.size <= offset + size:
-            width, what, value = _ATTRIBUTE.unpack_from(buffer, place)
+        position, named, peer = offset + 32, False, None
+        while position + _ATTRIBUTE.size <= offset + size:
+            width, what, value = _ATTRIBUTE.unpack_from(buffer, position)
             named = named or what == _NAME
             peer = value if what == _PEER else peer
             if width < 4:
                 raise OSError(errno.EBADMSG, "the kernel's sock_diag response is malformed")
-            place += width + 3 & ~3
+            position += width + 3 & ~3
         if named and peer is not None:
-            found[inode] = peer
+            peers[inode] = peer
         offset += size + 3 & ~3
     return True

@@ -48,10 +48,10 @@ def parse_timestamp(stamp: str) -> float | None:
     if parts is None:
         return None
     try:
-        whole = datetime.fromisoformat(parts[1] + parts[3].replace("Z", "+00:00"))
+        whole_seconds = datetime.fromisoformat(parts[1] + parts[3].replace("Z", "+00:00"))
     except ValueError:
         return None
-    return whole.timestamp() + float(parts[2] or 0)
+    return whole_seconds.timestamp() + float(parts[2] or 0)
 
 
 def read(line: bytes) -> Entry:
@@ -118,8 +118,8 @@ def files(path: str) -> list[str]:
         return [resolve_symlinks(path)]
     folder, _, _ = path.partition("*")
     folder = folder.rpartition("/")[0]
-    found = glob(resolve_symlinks(folder) + path[len(folder) :])
-    return [resolve_symlinks(one) for one in sorted(found, key=lambda name: (len(name), name))]
+    paths = glob(resolve_symlinks(folder) + path[len(folder) :])
+    return [resolve_symlinks(one) for one in sorted(paths, key=lambda name: (len(name), name))]
 
 
 def size(path: str) -> int:

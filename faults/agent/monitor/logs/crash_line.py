@@ -24,8 +24,8 @@ def crash_line(path: str, start: int = 0) -> str:
     size = container_logs.size(path)
     left, data = min(_TAIL_BYTES, size - start if 0 <= start <= size else size), b""
     for one in reversed(container_logs.files(path)):
-        if wanted := min(left - len(data), container_logs.size_of(one)):
-            data = _tail(one, wanted) + data
+        if length := min(left - len(data), container_logs.size_of(one)):
+            data = _tail(one, length) + data
     entries = (container_logs.strip_escapes(container_logs.read(line).text) for line in data.split(b"\n"))
     return excerpt(_last_fatal([entry.decode(errors="replace") for entry in entries]), _MAX_CHARS)
 

@@ -79,18 +79,18 @@ class Pattern:
 
 def compile_patterns(described: Mapping[str, Any]) -> dict[str, Pattern]:
     """Compile ``{id: {"text": …} | {"match": …} | "regex"}``. Raises Refused for anything else."""
-    out = {}
+    compiled = {}
     for name, pattern in described.items():
         if isinstance(pattern, str):
             pattern = {"match": pattern}
         try:
             source = re.escape(str(pattern["text"])) if "text" in pattern else str(pattern["match"])
-            out[name] = Pattern(source, facts=bool(pattern.get("facts")), ids=bool(pattern.get("ids")))
+            compiled[name] = Pattern(source, facts=bool(pattern.get("facts")), ids=bool(pattern.get("ids")))
         except (KeyError, TypeError):
             raise Refused(f"pattern {name}: give a 'text' or a 'match'") from None
         except re.error as error:
             raise Refused(f"pattern {name}: not a regular expression: {error}") from None
-    return out
+    return compiled
 
 
 def search(block: Block, patterns: Mapping[str, Pattern]) -> Iterator[tuple[str, Sequence[str] | None]]:
@@ -159,8 +159,8 @@ class Splitter:
         if self._partial_line.text and b"\n" in data:
             end, _, data = data.partition(b"\n")
             first, self._partial_line = self._partial_line, _Partial()
-            whole = first.add(end, written)
-            yield from self._entry(first.text, whole, first.matched)
+            complete_line = first.add(end, written)
+            yield from self._entry(first.text, complete_line, first.matched)
         lines, newline, rest = data.rpartition(b"\n")
         if container_logs.may_be_framed(lines):
             for line in lines.split(b"\n"):
@@ -175,8 +175,8 @@ class Splitter:
         if not entry.ends:
             yield from _extend(self._streams.setdefault(entry.stream, _Partial()), entry.text, written)
         elif begun := self._streams.pop(entry.stream, None):
-            whole = begun.add(entry.text, written)
-            yield Block(begun.text, whole, begun.matched | matched)
+            complete_line = begun.add(entry.text, written)
+            yield Block(begun.text, complete_line, begun.matched | matched)
         else:
             yield Block(entry.text, written, matched, entry.stamp)
 
@@ -198,7 +198,7 @@ class Splitter:
 
 
 def _extend(partial: _Partial, text: bytes, written: Interval) -> Iterator[Block]:
-    whole = partial.add(text, written)
+    line = partial.add(text, written)
     if len(partial.text) > MAX_LINE:
-        yield Block(partial.text + _CUT, whole, partial.matched, cut=True)
+        yield Block(partial.text + _CUT, line, partial.matched, cut=True)
         partial.text, partial.unsearched = _CUT + partial.text[-_OVERLAP:], written

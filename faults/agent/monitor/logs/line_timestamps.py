@@ -60,11 +60,11 @@ def _field_values(line: str) -> Iterator[str]:
 
 def _timestamp(match: re.Match[str]) -> Timestamp:
     if match["minute"]:
-        whole, fraction = 60 * int(match["minute"]) + int(match["second"]), match["fraction"]
+        whole_seconds, fraction = 60 * int(match["minute"]) + int(match["second"]), match["fraction"]
     elif match["unix"]:
-        whole, fraction = int(match["unix"]), match["decimals"] or match["subunits"]
+        whole_seconds, fraction = int(match["unix"]), match["decimals"] or match["subunits"]
     else:
         digits = match["mantissa"].replace(".", "")
-        whole, fraction = int(digits[:10]), digits[10:]
+        whole_seconds, fraction = int(digits[:10]), digits[10:]
     fraction = (fraction or "")[:6].rstrip("0")
-    return Timestamp(whole % ZONE_STEP_S + float(f"0.{fraction}"), len(fraction))
+    return Timestamp(whole_seconds % ZONE_STEP_S + float(f"0.{fraction}"), len(fraction))

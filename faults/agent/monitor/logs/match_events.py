@@ -94,7 +94,7 @@ class Matches:
         for match in (match for line in lines for match in pattern.regex.finditer(line) if match[1]):
             ids.setdefault(match[1], (match.string, match.start(1)))
         self._ids[node, name] += len(ids)
-        if self._ids[node, name] > MAX_IDS or any(len(found) > MAX_ID_LENGTH for found in ids):
+        if self._ids[node, name] > MAX_IDS or any(len(message_id) > MAX_ID_LENGTH for message_id in ids):
             self.gap(node, written, "flood", name)
         elif ids:
             stamps = self._stamps((node, name), ids.values(), written.end)
@@ -102,13 +102,13 @@ class Matches:
 
     def _stamps(self, key: tuple[str, str], lines: Iterable[tuple[str, int]], at: float) -> dict[str, Any]:
         """Return the event fields with the lines' timestamps, relative to the host's wall clock at ``at``."""
-        found = [timestamp_of(line, position) for line, position in lines]
-        self._decimals[key] = max([self._decimals[key], *(stamp.decimals for stamp in found if stamp)])
-        if self._decimals[key] < MIN_DECIMALS or not any(found):
+        stamps = [timestamp_of(line, position) for line, position in lines]
+        self._decimals[key] = max([self._decimals[key], *(stamp.decimals for stamp in stamps if stamp)])
+        if self._decimals[key] < MIN_DECIMALS or not any(stamps):
             return {}
         wall = self._wall_offset() + at
         return {
-            "stamps_s": [round(nearest(stamp.seconds - wall), 6) if stamp else None for stamp in found],
+            "stamps_s": [round(nearest(stamp.seconds - wall), 6) if stamp else None for stamp in stamps],
             "resolution_s": 10.0 ** -self._decimals[key],
         }
 

@@ -235,8 +235,8 @@ class NodeLog:
         siblings = [(name, status) for name, status in _siblings(path) if name not in self._reserved]
         versions = {_version(status) for _, status in siblings}
         known = self._accounted[path] = self._accounted.get(path, versions) & versions
-        held = {_identity(file.status) for file in self._files if file.path}
-        new = [(n, s) for n, s in siblings if _version(s) not in known and _identity(s) not in held]
+        open_files = {_identity(file.status) for file in self._files if file.path}
+        new = [(n, s) for n, s in siblings if _version(s) not in known and _identity(s) not in open_files]
         return sorted(new, key=lambda sibling: sibling[1].st_mtime_ns)
 
     def _retire(self) -> None:

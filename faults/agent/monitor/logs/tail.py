@@ -52,22 +52,22 @@ class Tail:
         ``keep`` is the size in bytes of the excerpt to keep of each log.
         """
         self._patterns = compile_patterns(patterns)
-        wanted = {str(node): str(path) for node, path in files.items()}
+        paths = {str(node): str(path) for node, path in files.items()}
         self._paths.clear()
-        self._paths.update(wanted.values())
-        for node in wanted:
+        self._paths.update(paths.values())
+        for node in paths:
             if keep > 0:
                 self._excerpts.setdefault(node, LogExcerpt(keep))
             if node not in self._logs:
                 self._logs[node] = NodeLog(self._clock, partial(self._matches.gap, node), self._paths)
         for node, log in self._logs.items():
-            if log.path != wanted.get(node, ""):
-                log.move(wanted.get(node, ""), existing)
+            if log.path != paths.get(node, ""):
+                log.move(paths.get(node, ""), existing)
                 log.poll()
         if self._logs and not self._running:
             self._running = True
             self._loop.task(self._work(), lambda _: None, self._failed)
-        return [node for node in wanted if not self._logs[node].found]
+        return [node for node in paths if not self._logs[node].found]
 
     def excerpts(self, now: float) -> dict[str, list[dict[str, Any]]]:
         """Return the kept lines of each node, with their ages at the time ``now``."""
@@ -157,13 +157,13 @@ class Tail:
                 self._logs.pop(node).close()
                 self._search(node, log.flush(at))
         self._matches.flush()
-        found = {node: log for node, log in self._logs.items() if log.found}
-        lags = {node: round(at - log.read_until(), 6) for node, log in found.items()}
+        with_matches = {node: log for node, log in self._logs.items() if log.found}
+        lags = {node: round(at - log.read_until(), 6) for node, log in with_matches.items()}
         self._emit(
             {
                 "event": "log_read",
                 "at": at,
-                "nodes": {node: log.bytes_read for node, log in found.items()},
+                "nodes": {node: log.bytes_read for node, log in with_matches.items()},
                 "behind": {node: lag for node, lag in lags.items() if lag > 0},
                 "absent": [node for node, log in self._logs.items() if log.path and not log.found],
             }

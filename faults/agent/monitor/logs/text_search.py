@@ -79,14 +79,14 @@ def _has(lines: bytes, text: str) -> bool:
     """Return whether any of these lines contains the text."""
     plain = text.encode()
     for written in dict.fromkeys((plain, *_in_json(text))):
-        place = lines.find(written)
-        while place >= 0:
-            begin = lines.rfind(b"\n", 0, place) + 1
-            end = lines.find(b"\n", place)
+        offset = lines.find(written)
+        while offset >= 0:
+            begin = lines.rfind(b"\n", 0, offset) + 1
+            end = lines.find(b"\n", offset)
             end = len(lines) if end < 0 else end
             if plain in container_logs.read(lines[begin:end]).text:
                 return True
-            place = lines.find(written, end)
+            offset = lines.find(written, end)
     if b"\x1b" not in lines and b"\\u001b" not in lines:
         return False
     return any(

@@ -60,11 +60,11 @@ class Flow:
 
     def _count_reordered(self) -> int:
         """Count reordered packets: those that arrived before a packet sent earlier."""
-        least, found = float("inf"), 0
+        lowest, reordered = float("inf"), 0
         for number in reversed(self.order):
-            found += number > least
-            least = min(least, number)
-        return found
+            reordered += number > lowest
+            lowest = min(lowest, number)
+        return reordered
 
 
 def packet(head: bytes, size: int) -> bytes:

@@ -43,8 +43,8 @@ class Pair:
         self, mark: str | int, a: str, b: str, patience: tuple[float, int], way: PortProbe | None = None
     ) -> None:
         self.a, self.b, self.way = a, b, way
-        which = "" if way is None else f" {way.port} {way.name}"
-        self.key = random.Random(f"{mark} {a} {b}{which}").getrandbits(64)
+        suffix = "" if way is None else f" {way.port} {way.name}"
+        self.key = random.Random(f"{mark} {a} {b}{suffix}").getrandbits(64)
         """The pair's ID in heartbeats. All hosts derive the same ID from the same ``mark``."""
         self.destination = ("", 0)
         self.route: Route | None = None
@@ -73,8 +73,8 @@ class Pair:
         """Return the event fields that identify this pair."""
         if self.way is None:
             return {"event": "beat", "pair": [self.a, self.b]}
-        which = {"port": self.way.port, "way": self.way.name}
-        return {"event": "port_beat", "pair": [self.a, self.b], **which}
+        port_fields = {"port": self.way.port, "way": self.way.name}
+        return {"event": "port_beat", "pair": [self.a, self.b], **port_fields}
 
     def forget(self) -> None:
         """Discard the pending heartbeats."""
@@ -100,27 +100,27 @@ class Pair:
 
     def arrive(self, number: int) -> None:
         """Record the arrival of a heartbeat sent from this host."""
-        place = number - self.first
-        if 0 <= place < len(self.waiting):
-            self.waiting[place].arrived = True
+        offset = number - self.first
+        if 0 <= offset < len(self.waiting):
+            self.waiting[offset].arrived = True
 
     def arrive_remote(self, number: int, sent: float, own: float, period: float) -> None:
         """Record the arrival of a remote heartbeat and resynchronise the expected schedule."""
         if sent == self.latest:
             return  # a copy that took another path
         self.latest = sent
-        place = number - self.first
-        if self.next_sent is not None and place < 0 and sent < self.next_sent - LOST_AFTER_S - self.slack:
+        offset = number - self.first
+        if self.next_sent is not None and offset < 0 and sent < self.next_sent - LOST_AFTER_S - self.slack:
             return  # too late: it was already counted as lost
-        if self.next_sent is None or place < 0:  # the first arrival, or the sender stalled
-            self.first, place = number, 0
+        if self.next_sent is None or offset < 0:  # the first arrival, or the sender stalled
+            self.first, offset = number, 0
             self.waiting.clear()
-        newest = all(not beat.arrived for i, beat in enumerate(self.waiting) if i > place)
-        while len(self.waiting) <= place:
-            self.waiting.append(Heartbeat(sent - (place - len(self.waiting)) * period, own))
-        self.waiting[place].arrived, self.waiting[place].sent = True, sent
+        newest = all(not beat.arrived for i, beat in enumerate(self.waiting) if i > offset)
+        while len(self.waiting) <= offset:
+            self.waiting.append(Heartbeat(sent - (offset - len(self.waiting)) * period, own))
+        self.waiting[offset].arrived, self.waiting[offset].sent = True, sent
         if newest:
-            while len(self.waiting) > place + 1:
+            while len(self.waiting) > offset + 1:
                 self.waiting.pop()
             self.sequence = number + 1
             self._next(own, sent, period)

@@ -230,23 +230,23 @@ class Heartbeats:
                 if end := self._open_endpoint(key):
                     self._ends[key] = end
             except (Refused, OSError) as error:
-                gone = [p for p in self._pairs if key in ((p.a, p.protocol), (p.b, p.protocol))]
-                self._pairs = [p for p in self._pairs if p not in gone]
+                affected = [p for p in self._pairs if key in ((p.a, p.protocol), (p.b, p.protocol))]
+                self._pairs = [p for p in self._pairs if p not in affected]
                 self._emit({"event": "problem", "at": monotonic(), "text": f"heartbeats: {error}"})
         self._index()
 
     def _index(self) -> None:
-        far = self._nodes.far
+        remote = self._nodes.far
         for pair in self._pairs:
             pair.destination = self._destination(pair.b)
-            if pair.protocol and pair.a not in far:
+            if pair.protocol and pair.a not in remote:
                 pair.paths = self._paths(pair)
             pair.due = max(pair.due, self._own_s)
         self._stale = False
         self._needed = len(self._local_endpoints(self._pairs))
         self._by_key = {p.key: p for p in self._pairs}
-        self._sent = [p for p in self._pairs if p.a not in far]
-        self._judged = [p for p in self._pairs if p.b not in far]
+        self._sent = [p for p in self._pairs if p.a not in remote]
+        self._judged = [p for p in self._pairs if p.b not in remote]
         receivers = dict.fromkeys((p.b, p.protocol) for p in self._judged)
         self._receivers = [(key, self._ends[key].sock) for key in receivers if key in self._ends]
 
@@ -295,7 +295,7 @@ class Heartbeats:
             pair.forget()
 
     def _drain(self) -> None:
-        by_key, far = self._by_key, self._nodes.far
+        by_key, remote = self._by_key, self._nodes.far
         for (name, protocol), sock in self._receivers:
             for packet in queued_packets(sock):
                 data = port_packets.probe_payload(protocol, sock.family, packet) if protocol else packet
@@ -305,7 +305,7 @@ class Heartbeats:
                 pair = by_key.get(key)
                 if pair is None or pair.b != name:
                     continue  # the intended receiver is gone, and another node has its address
-                if pair.a in far:
+                if pair.a in remote:
                     pair.arrive_remote(number, sent, self._own_s, self._period)
                 else:
                     pair.arrive(number)

@@ -67,7 +67,7 @@ class MeasurementRequest:
         """Parse a request's fields. Raises Refused, KeyError, TypeError or ValueError."""
         pairs = tuple(dict.fromkeys((str(a), str(b)) for a, b in fields["pairs"]))
         rate = fields.get("rate")
-        wanted = cls(
+        request = cls(
             pairs,
             int(fields.get("count") or 400),
             float(fields.get("over") or 2.0),
@@ -79,13 +79,13 @@ class MeasurementRequest:
         for a, b in pairs:
             if a == b:
                 raise Refused(f"measure: a pair needs two nodes, not {a} twice")
-        if not 1 <= wanted.count <= MAX_COUNT:
+        if not 1 <= request.count <= MAX_COUNT:
             raise Refused(f"measure: 'count' must be between 1 and {MAX_COUNT}")
-        if not 0.01 <= wanted.over_s <= 600 or not 0 <= wanted.wait_s <= 600:
+        if not 0.01 <= request.over_s <= 600 or not 0 <= request.wait_s <= 600:
             raise Refused("measure: 'over' must be between 0.01 and 600 s, 'wait' at most 600 s")
-        if wanted.rate is not None and not wanted.rate >= 1000:
+        if request.rate is not None and not request.rate >= 1000:
             raise Refused("measure: 'rate' must be at least 1000 bits/s")
-        return wanted
+        return request
 
 
 class Measurer:
@@ -107,12 +107,12 @@ class Measurer:
         self._running.add(one)
 
         def ended(call: Callable[[Any], Any]) -> Callable[[Any], None]:
-            def then(value: Any) -> None:
+            def resume(value: Any) -> None:
                 self._running.discard(one)
                 one.close()
                 call(value)
 
-            return then
+            return resume
 
         self._loop.task(one.task(), ended(done), ended(failed))
 
@@ -131,11 +131,11 @@ class Measurer:
 class _Measurement:
     """A running measurement."""
 
-    def __init__(self, loop: MonitorLoop, nodes: WatchedNodes, wanted: MeasurementRequest) -> None:
-        self._loop, self._wanted = loop, wanted
-        self.names = {n for pair in wanted.pairs for n in pair}
+    def __init__(self, loop: MonitorLoop, nodes: WatchedNodes, request: MeasurementRequest) -> None:
+        self._loop, self._wanted = loop, request
+        self.names = {n for pair in request.pairs for n in pair}
         self.broken = False
-        self._flows = [Flow(i, a, b) for i, (a, b) in enumerate(wanted.pairs)]
+        self._flows = [Flow(i, a, b) for i, (a, b) in enumerate(request.pairs)]
         self._steady, self._trains = os.urandom(8), os.urandom(8)  # IDs for the packet headers
         self._late: list[float] = []
         self._stalls: list[tuple[float, float]] = []
@@ -224,12 +224,12 @@ class _Measurement:
 
     def _limit_stream(self) -> tuple[int, float]:
         """Return the packets per pair and the duration. Shrink the stream to fit a bandwidth limit."""
-        count, over, rate = self._wanted.count, self._wanted.over_s, self._wanted.rate
+        count, duration_s, rate = self._wanted.count, self._wanted.over_s, self._wanted.rate
         if rate is not None:
-            room = rate * _SHARE * over / 8  # bytes
-            self._size = int(max(LEAST, min(_USUAL, room / count - self._overhead)))
-            count = max(1, min(count, int(room / (self._size + self._overhead))))
-        return count, over
+            budget_bytes = rate * _SHARE * duration_s / 8  # bytes
+            self._size = int(max(LEAST, min(_USUAL, budget_bytes / count - self._overhead)))
+            count = max(1, min(count, int(budget_bytes / (self._size + self._overhead))))
+        return count, duration_s
 
     def _send(self, flow: Flow, number: int) -> None:
         head = HEAD.pack(self._steady, flow.index, number, monotonic())

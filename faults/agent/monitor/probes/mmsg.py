@@ -99,13 +99,13 @@ class Receiver:
 
     def receive(self, fd: int) -> list[int]:
         """Return all integers queued at ``fd``. A datagram of another size yields an arbitrary value."""
-        out: list[int] = []
+        received: list[int] = []
         while True:
             # Clear the buffer, so that a short datagram cannot expose an earlier value.
             ctypes.memset(self._bytes, 0, len(self._bytes))
             got = _libc.recvmmsg(fd, self._messages, _BATCH, socket.MSG_DONTWAIT, None)
             if got <= 0:
-                return out
-            out += self._view[:got].tolist()
+                return received
+            received += self._view[:got].tolist()
             if got < _BATCH:
-                return out
+                return received

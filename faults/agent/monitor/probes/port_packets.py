@@ -67,11 +67,11 @@ class Path(NamedTuple):
         data = prefix + data
         if self.protocol == TCP:
             ports, acknowledged = (self.from_port, self.to_port), int(self.flags == _ACK)
-            made = struct.pack(">HHIIBBHHH", *ports, 1, acknowledged, 5 << 4, self.flags, 1024, 0, 0)
-            return made[:16] + self._checksum(made + data) + made[18:] + data
-        made = struct.pack(">HHHH", self.from_port, self.to_port, 8 + len(data), 0)
-        (right,) = struct.unpack(">H", self._checksum(made + data))
-        return made[:6] + struct.pack(">H", right ^ _CORRUPTION_MASK or 1) + data
+            header = struct.pack(">HHIIBBHHH", *ports, 1, acknowledged, 5 << 4, self.flags, 1024, 0, 0)
+            return header[:16] + self._checksum(header + data) + header[18:] + data
+        header = struct.pack(">HHHH", self.from_port, self.to_port, 8 + len(data), 0)
+        (right,) = struct.unpack(">H", self._checksum(header + data))
+        return header[:6] + struct.pack(">H", right ^ _CORRUPTION_MASK or 1) + data
 
     def _checksum(self, packet: bytes) -> bytes:
         """Compute the TCP or UDP checksum, including the pseudo-header."""
@@ -112,10 +112,10 @@ def open_raw_socket(
 
 def _attach_probe_filter(sock: socket.socket, protocol: int, prefix: bytes) -> None:
     """Attach a BPF filter that accepts only probes. Raw IPv4 sockets also see the IP header."""
-    place, (mark,) = _HEAD[protocol], struct.unpack(">I", prefix)
-    load = [(0x20, 0, 0, place)]  # ld [place]
+    offset, (mark,) = _HEAD[protocol], struct.unpack(">I", prefix)
+    load = [(0x20, 0, 0, offset)]  # ld [place]
     if sock.family == socket.AF_INET:
-        load = [(0xB1, 0, 0, 0), (0x40, 0, 0, place)]  # ldx 4*([0]&0xf); ld [x + place]
+        load = [(0xB1, 0, 0, 0), (0x40, 0, 0, offset)]  # ldx 4*([0]&0xf); ld [x + place]
     program = [*load, (0x15, 0, 1, mark), (0x06, 0, 0, 0xFFFF), (0x06, 0, 0, 0)]  # jeq, ret all, ret nothing
     code = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *one) for one in program))
     filled = struct.pack("@HP", len(program), ctypes.addressof(code))

@@ -111,14 +111,14 @@ class ReachabilityScanner:
             self._loop.task(self._task(chosen, wait_s, mark, at), finished(done), finished(failed))
 
         def finished(call: Callable[[Any], Any]) -> Callable[[Any], None]:
-            def then(value: Any) -> None:
+            def resume(value: Any) -> None:
                 self._busy = False
                 self._raw.close()
                 call(value)
                 if self._waiting and not self._busy:
                     self._waiting.pop(0)()
 
-            return then
+            return resume
 
         if self._busy:
             self._waiting.append(start)
@@ -136,14 +136,14 @@ class ReachabilityScanner:
             self._socks.pop(name).close()
 
     def _group(self, names: list[str] | None) -> _Group:
-        far = self._nodes.far
-        nodes = self._nodes.select(None if names is None else [n for n in names if n not in far])
-        nodes += [n for n in far.values() if names is None or n.name in names]
+        remote = self._nodes.far
+        nodes = self._nodes.select(None if names is None else [n for n in names if n not in remote])
+        nodes += [n for n in remote.values() if names is None or n.name in names]
         key = tuple(n.name for n in nodes)
         known = self._groups.get(key)
         if known is None or known.socks.count(None) > len(known.far):
             for node in nodes:
-                if node.name not in self._socks and node.name not in far:
+                if node.name not in self._socks and node.name not in remote:
                     with contextlib.suppress(
                         AddressUnavailable
                     ):  # the node is unreachable in both directions
@@ -243,12 +243,12 @@ class ReachabilityScanner:
 class _Arrivals:
     """The senders (``numbers``) still missing at each receiver, except the receivers in ``far``."""
 
-    def __init__(self, numbers: Sequence[int], far: Container[int], mark: int) -> None:
+    def __init__(self, numbers: Sequence[int], remote: Container[int], mark: int) -> None:
         self._mark = (mark & 0x7FFFFFFF) + 1 << 32
         self._positions = {number: i for i, number in enumerate(numbers)}
         self._numbers = [self._mark | number for number in numbers]
         everybody = set(self._numbers)
-        self._lack = [set() if j in far else everybody - {own} for j, own in enumerate(self._numbers)]
+        self._lack = [set() if j in remote else everybody - {own} for j, own in enumerate(self._numbers)]
 
     def number(self, i: int) -> int:
         """Return the value that sender ``i`` sends."""
@@ -268,5 +268,5 @@ class _Arrivals:
 
     def missing(self) -> list[tuple[int, int]]:
         """Return the (sender, receiver) pairs whose datagram has not arrived."""
-        places = self._positions
-        return [(places[number & 0xFFFFFFFF], j) for j, lack in enumerate(self._lack) for number in lack]
+        positions = self._positions
+        return [(positions[number & 0xFFFFFFFF], j) for j, lack in enumerate(self._lack) for number in lack]

@@ -41,14 +41,14 @@ def probe(
         sock.close()
         done({"open": False, "why": _WHY.get(code, "unreachable")})
         return
-    own = node.name, sock.getsockname()[1]
-    nodes.own.add(own)
+    local_end = node.name, sock.getsockname()[1]
+    nodes.own.add(local_end)
 
     def end(why: str | None) -> None:
         timer.cancel()
         loop.forget(sock.fileno())
         sock.close()
-        nodes.own.discard(own)
+        nodes.own.discard(local_end)
         done({"open": why is None, "why": why})
 
     def ready(events: int) -> None:

@@ -26,8 +26,8 @@ class _Call(Exchange):
 
 
 class _GrpcConnection(Connection):
-    def __init__(self, fetcher: HttpClient, place: Endpoint) -> None:
-        super().__init__(fetcher, place)
+    def __init__(self, fetcher: HttpClient, endpoint: Endpoint) -> None:
+        super().__init__(fetcher, endpoint)
         self._session = GrpcSession()
 
     @property

@@ -105,8 +105,8 @@ class GrpcSession:
             self._out += frame(DATA, 0 if self._unsent else END_STREAM, self._stream, part)
             self._window -= size
             self._stream_window -= size
-        out, self._out = bytes(self._out), bytearray()
-        return out
+        data, self._out = bytes(self._out), bytearray()
+        return data
 
     def cancel(self, outcome: Outcome) -> None:
         """End the call before the server does."""

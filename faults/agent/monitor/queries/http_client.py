@@ -237,8 +237,8 @@ class HttpClient:
         except Refused:
             exchange.settle(QueryResult(monotonic(), why="unreachable"))
             return
-        place = exchange.question.endpoint
-        kept = self._idle.setdefault(place, [])
+        endpoint = exchange.question.endpoint
+        kept = self._idle.setdefault(endpoint, [])
         for connection in [c for c in kept if c.lost]:
             connection.close()
         for connection in () if exchange.question.once else kept:
@@ -251,7 +251,7 @@ class HttpClient:
         if len(kept) >= _MOST_CONNECTIONS:
             exchange.settle(QueryResult(monotonic(), why="timeout"))
             return
-        connection = self.connection_type(self, place)
+        connection = self.connection_type(self, endpoint)
         kept.append(connection)
         connection.ask(node, exchange)
 
@@ -262,8 +262,8 @@ class HttpClient:
             kept.remove(connection)
 
     def _replaced(self, names: frozenset[str]) -> None:
-        for place, kept in list(self._idle.items()):
-            if place[0] in names:
+        for endpoint, kept in list(self._idle.items()):
+            if endpoint[0] in names:
                 for connection in list(kept):
                     if connection.next is not None:
                         connection.next.settle(QueryResult(monotonic(), why="reset"))
@@ -271,4 +271,4 @@ class HttpClient:
 
     def close(self) -> None:
         """Close all connections."""
-        self._replaced(frozenset(place[0] for place in self._idle))
+        self._replaced(frozenset(endpoint[0] for endpoint in self._idle))

@@ -152,21 +152,21 @@ class Response:
 
     def _chunks(self) -> bool:
         """Move whole chunks from the data to the body; True after the last one and its trailer."""
-        data, place = self._data, 0
-        while (size := _CHUNK.match(data, place)) is not None:
+        data, offset = self._data, 0
+        while (size := _CHUNK.match(data, offset)) is not None:
             length, start = int(size[1], 16), size.end()
             self._bounded(self._size + length)
             if length == 0:
-                self._data = data[place:]
-                return self._trailer(start - place)
+                self._data = data[offset:]
+                return self._trailer(start - offset)
             if len(data) < start + length + 2:
                 break
             if data[start + length : start + length + 2] != b"\r\n":
                 raise MalformedResponse("an HTTP chunk is longer than its declared size")
             self._body.append(data[start : start + length])
             self._size += length
-            place = start + length + 2
-        self._data = data = data[place:]
+            offset = start + length + 2
+        self._data = data = data[offset:]
         if size is None and (b"\n" in data[:_MOST_SIZE] or len(data) >= _MOST_SIZE):
             raise MalformedResponse("an HTTP chunk has no valid size")
         return False

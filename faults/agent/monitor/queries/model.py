@@ -265,8 +265,8 @@ def read_request(
     headers = described.get("headers") or {}
     if not isinstance(headers, Mapping):
         raise Refused(f"node {node}: 'headers' must map names to strings")
-    own = {str(k).lower() for k in headers}
-    lines = {k: v for k, v in lines.items() if k.lower() not in own} | {
+    header_names = {str(k).lower() for k in headers}
+    lines = {k: v for k, v in lines.items() if k.lower() not in header_names} | {
         str(k): str(v) for k, v in headers.items()
     }
     head = "".join(f"{k}: {v}\r\n" for k, v in lines.items())

@@ -71,11 +71,11 @@ class QueryRouter:
 
             return settle
 
-        def over() -> None:
+        def finish() -> None:
             for exchange in exchanges:
                 exchange.expire()
 
-        timer = self._loop.at(monotonic() + timeout, over)
+        timer = self._loop.at(monotonic() + timeout, finish)
         if not entries:
             timer.cancel()
             done({})

@@ -77,10 +77,10 @@ class Schema:
     def _repair(self, file: FileDescriptorProto) -> None:
         """Import the types that a file uses without an import, and drop fields whose type is unavailable."""
         messages = dict(_messages(f".{file.package}" if file.package else "", file.message_type))
-        own = {*messages, *(f"{name}.{e.name}" for name, m in messages.items() for e in m.enum_type)}
-        own |= {f".{file.package}.{e.name}".replace("..", ".") for e in file.enum_type}
+        defined = {*messages, *(f"{name}.{e.name}" for name, m in messages.items() for e in m.enum_type)}
+        defined |= {f".{file.package}.{e.name}".replace("..", ".") for e in file.enum_type}
         for message in messages.values():
-            for field in [f for f in message.field if f.type_name[:1] == "." and f.type_name not in own]:
+            for field in [f for f in message.field if f.type_name[:1] == "." and f.type_name not in defined]:
                 if source := self._file_of(field.type_name[1:]):
                     file.dependency.extend({source} - {*file.dependency})
                 elif message.options.map_entry or field.HasField("oneof_index"):
