@@ -41,14 +41,20 @@ def explore(
     ],
     budget: Annotated[
         str,
-        typer.Option("--budget", metavar="N|DURATION", help="Number of schedules to try, or a time limit."),
+        typer.Option(
+            "--budget",
+            metavar="N|DURATION",
+            help="Number of schedules to try, or a time limit. Shrinking and confirmation may exceed it.",
+        ),
     ] = "40",
     faults: Annotated[
         Path | None,
         typer.Option(
             "--faults",
             metavar="FILE",
-            help="File of candidate steps; {any: [...]} lists alternative values.",
+            help="File of candidate steps without start times; {any: [...]} lists alternative values, "
+            "simplest first. A step or value that can never be planned is refused with its line number. "
+            "Combinations that the planner rejects, for example because of limits.hit, are skipped.",
             show_default=False,
         ),
     ] = None,
@@ -67,19 +73,26 @@ def explore(
             min=1,
             max=50,
             help="Number of schedules that one trial runs in turn. Default: 10; 1 on an existing "
-            "network or with limits.time.",
+            "network or with limits.time. A missed deadline moves the remaining schedules to the next "
+            "trial. A lasting fault, such as an upgrade or a wipe, ends its trial.",
             show_default=False,
         ),
     ] = None,
     keep_going: Annotated[
-        bool, typer.Option("--keep-going", help="Continue after a finding, and group duplicates.")
+        bool,
+        typer.Option(
+            "--keep-going",
+            help="Spend the whole budget, and write further findings to found-2.yaml and so on. "
+            "Failures with the same cause, apart from heights, keys and numbers, count as duplicates "
+            "and are not shrunk again.",
+        ),
     ] = False,
     reset: Annotated[
         str,
         typer.Option(
             "--reset",
             metavar="COMMAND",
-            help="Command that resets an existing network between trials.",
+            help="Command that resets an existing network between trials. Default: it keeps its state.",
             show_default=False,
         ),
     ] = "",
@@ -97,7 +110,8 @@ def explore(
 ) -> None:
     """Run random fault schedules until one violates an expectation, then shrink that schedule.
 
-    The scenario's 'before', 'after' and 'always' expectations are checked. Progress goes to standard error.
+    The scenario's 'before', 'after' and 'always' expectations are checked. Progress goes to standard error,
+    after each trial and every 25 s.
     """
     from runner.api import searches
 

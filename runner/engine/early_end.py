@@ -9,10 +9,11 @@ from runner.engine.end_time import closes_at
 from runner.judge.early_result import is_proved
 from runner.judge.judge import judge
 from runner.judge.live import LiveJudge
+from runner.judge.outcome import UNVERIFIED
 from runner.judge.state.occurrences import Event
 from runner.plan.model import Plan
 from runner.predicates.predicate import Answer
-from runner.records.verdict import FaultVerdict
+from runner.records.verdict import FaultVerdict, Verdict
 from runner.scenario.model import Scenario
 
 EarlyEndMode = Literal["", "violated", "decided"]
@@ -23,6 +24,8 @@ AFTER_S = 2.0
 """Time allowed after the last fault for verifying its heal."""
 EVIDENCE_S = 4.0
 """Time after a fault's end in which evidence of its effect may still arrive."""
+HEAL_EVIDENCE_S = 10.0
+"""Time after the last fault in which evidence of a heal may still arrive."""
 UNREPORTED_S = 1.0
 """A host stall is reported this much later, so a liveness failure that is more recent is not certain."""
 
@@ -50,29 +53,36 @@ class EarlyEnd:
         over = closes_at(plan, ())
         windows = [p for p in pending if p.phase == "after"]
         awaited = {e.name for e in self._scenario.expect if e.phase == "after"} - {p.name for p in windows}
-        is_held = not awaited and all(p.state == "held" for p in windows)
+        is_finished = not awaited and all(p.state in ("held", "closed") for p in windows)
         is_over = self._early == "decided" and over is not None and at > over + AFTER_S
-        if not lost and not (is_held and is_over):
+        if not lost and not (is_finished and is_over):
             return ""
         # Confirm with the full judge: unlike the live watch, it shifts windows for late restarts.
-        found = judge(self._scenario, events, unreported_s=UNREPORTED_S if lost else 0.0)
+        found = judge(self._scenario, events, unreported_s=UNREPORTED_S if lost else 0.0, stages=False)
         if any(e.verdict == "violated" for e in found.expectations):
             return "violated"
-        held = all(e.verdict == "held" for e in found.expectations if e.phase == "after")
-        if (
-            not lost
-            and is_held
-            and is_over
-            and held
-            and all(_is_settled(fault, at) for fault in found.faults)
-        ):
+        may_fail = any(p.phase == "always" for p in lost)
+        if is_finished and is_over and not may_fail and _is_certain(found, at, at - (over or 0.0)):
             return "decided"
         self._every_s = min(2 * self._every_s, MAX_INTERVAL_S)  # judging a large network is slow
         return ""
 
 
-def _is_settled(fault: FaultVerdict, at: float) -> bool:
-    """Return whether waiting cannot change a fault's result: it is verified, or it ended without effect."""
-    if fault.effective or fault.healed is False:
-        return is_proved(fault)
+def _is_certain(found: Verdict, at: float, quiet_s: float) -> bool:
+    """Return whether waiting cannot change the verdict, ``quiet_s`` after the last fault has ended.
+
+    A missed deadline that an unverified fault made unknown is as final as a recovery.
+    """
+    after = (e for e in found.expectations if e.phase == "after")
+    if not all(e.verdict == "held" or e.remedy == UNVERIFIED for e in after):
+        return False
+    unverified = [fault for fault in found.faults if not is_proved(fault)]
+    no_effect = [fault for fault in unverified if not fault.effective]
+    if any(fault.healed is False for fault in found.faults) or not all(_is_past(f, at) for f in no_effect):
+        return False
+    return not unverified or bool(no_effect) or quiet_s > HEAL_EVIDENCE_S
+
+
+def _is_past(fault: FaultVerdict, at: float) -> bool:
+    """Return whether no more evidence of a fault's effect can arrive."""
     return all(one.ended_s is not None and one.ended_s + EVIDENCE_S < at for one in fault.intervals)

@@ -82,6 +82,8 @@ class RunOptions:
     """Whether a deployed network outlives a run that did not hold, until ``seatrial heal``."""
     blind_spots: bool = False
     """Whether a held run is analysed for blind spots even if it is large."""
+    skip_blind_spots: bool = False
+    """Whether to omit that analysis, which can take as long as a short trial."""
 
 
 def plan_of(scenario: Scenario, options: RunOptions) -> Plan:
@@ -164,7 +166,7 @@ def run_scenario(
             if live.journal_containers():
                 verdict = judge(live.judged, live.record)
         _write(live, scenario, directory, verdict)  # Being killed during the analysis must not lose it.
-        if verdict.verdict == "held":
+        if verdict.verdict == "held" and not options.skip_blind_spots:
             verdict = with_blind_spots(verdict, live.judged, live.record, requested=options.blind_spots)
             _write(live, live.judged, directory, verdict)
         if kept:

@@ -44,6 +44,7 @@ from runner.records.journal import JournalError, Reader, Upgraded
 from runner.records.verdict import BoundDistance, CoverageCount, ExpectationVerdict, Verdict
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Scenario
+from runner.scenario.windows import within_and_hold
 
 
 @dataclass
@@ -93,6 +94,8 @@ def judge(
     journal = events if isinstance(events, Reader) else Upgraded(events)
     index, count = index_of(journal)
     units = {**scenario.network.units, **(index.header.get("units") or {})}
+    deadlines = (within_and_hold(e, units)[0] for e in scenario.expect if e.phase == "after")
+    index.loads.recovery_s = max(deadlines, default=0.0)
     proofs = prove(index)
     if index.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
         scenario = replace(scenario, expect=tuple(e for e in scenario.expect if e.phase != "during"))

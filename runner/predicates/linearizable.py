@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from itertools import pairwise
 from math import inf
 from typing import ClassVar
@@ -12,9 +12,10 @@ from typing import ClassVar
 from faults.agent.workload.register_operations import OK, READ, origin
 from runner.predicates import workload_coverage as rules
 from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.predicates.recovering_reads import recoveries, recovery_caveats
 from runner.predicates.share import names
 from runner.predicates.view import View
-from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S, subtract
+from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S, Span, subtract
 from runner.predicates.workload import WorkloadPredicate
 from runner.records.cause import Cause
 from runner.workload.history import WorkloadHistory
@@ -42,8 +43,21 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
     effect at one instant between its request and its response. This finds stale reads and lost updates.
 
     An operation without a definite response may take effect at any later time, or never. The whole run is
-    checked, at its end. The result is unknown if a running node with a quorum serves no read for more than
-    2 s while writes succeed.
+    checked at its end, including nodes without a quorum. Without an anomaly, the result is unknown unless:
+
+    A read returned a written value, a compare-and-set succeeded, and one that expected an unwritten value was
+    rejected. A request that fails this control proves no anomaly either.
+
+    Each node with 30 reads or more returned a value that was written at another node. Slow responses overlap,
+    and could hide separate stores.
+
+    Every operation was recorded, and requests were sent during each fault of 1 s or longer.
+
+    No running node with a quorum failed its reads for more than 2 s and two turns while writes succeeded. All
+    nodes get 10 s after a fault begins or ends. A node that was stopped or had no quorum has until the
+    longest ``after`` deadline.
+
+    The hosts' clocks agree within 2 s.
     """
 
     cumulative: ClassVar[bool] = True
@@ -80,6 +94,12 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
     unrecorded = Gap(f"{sent - recorded} operations were not recorded", rules.CHECK_AGENT)
     unread = [node for node in load.streams if node not in readers]
     caveats = [f"{names(unread)} served no read"] if unread else []
+    reads: dict[str, list[float]] = {node: [] for node in load.streams}
+    for one in done:
+        if one.kind == READ:
+            reads[one.node].append(one.start)
+    recovering = {node: recoveries(view.memory.loads, node, times) for node, times in reads.items()}
+    caveats += recovery_caveats(recovering)
     if not history.has_cas:
         caveats.append("the workload has no 'register.cas', so lost updates were not checked")
     if history.clock_error_s:
@@ -94,7 +114,11 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
             Coverage("nodes", len(load.streams) - len(unread), len(load.streams), minimum=0),
             *rules.per_fault("successful operations", during),
         ),
-        gaps=(*_failed_controls(load, history), *_unshared(load, done), *_silences(load, done, view)),
+        gaps=(
+            *_failed_controls(load, history),
+            *_unshared(load, done),
+            *_silences(load, done, view, reads, recovering),
+        ),
         caveats=tuple(caveats),
         distance=0.0,
         unit="keys",
@@ -144,7 +168,13 @@ def _unshared(load: WorkloadHistory, done: list[Operation]) -> Iterator[Gap]:
             yield Gap(f"{node} never returned a value that was written at another node", remedy)
 
 
-def _silences(load: WorkloadHistory, done: list[Operation], view: View) -> Iterator[Gap]:
+def _silences(
+    load: WorkloadHistory,
+    done: list[Operation],
+    view: View,
+    reads: Mapping[str, list[float]],
+    recovering: Mapping[str, list[Span]],
+) -> Iterator[Gap]:
     """Yield the intervals in which writes succeeded, but a node that had to serve completed no read.
 
     A fault's start or end may cause an election, after which any node may need time to serve again.
@@ -152,14 +182,12 @@ def _silences(load: WorkloadHistory, done: list[Operation], view: View) -> Itera
     loads = view.memory.loads
     elections = [(t, t + STARTUP_GRACE_S) for fault in loads.faults.values() for t in fault]
     writes = [one.start for one in done if one.kind != READ]
-    reads: dict[str, list[float]] = {node: [] for node in load.streams}
-    for one in done:
-        if one.kind == READ:
-            reads[one.node].append(one.start)
     span = min(view.zero, load.ready or view.zero), load.stopped
     longest = RESOLUTION_S + 2 * READ_TURNS * load.every
     for node, times in reads.items():
-        for start, end in subtract(span, sorted([*elections, *loads.excused.get(node, ())])):
+        for start, end in subtract(
+            span, sorted([*elections, *loads.excused.get(node, ()), *recovering[node]])
+        ):
             for a, b in pairwise([start, *times[bisect_left(times, start) : bisect_right(times, end)], end]):
                 first, last = bisect_left(writes, a), bisect_right(writes, b) - 1
                 if first < last and writes[last] - writes[first] > longest:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from itertools import pairwise
-from math import ceil
+from math import ceil, inf
 from typing import TYPE_CHECKING
 
 from runner.predicates.evidence import Coverage, Evidence, Gap
-from runner.predicates.visibility import RESOLUTION_S, Span, subtract
+from runner.predicates.recovering_reads import recoveries, recovery_caveats
+from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S, Span, subtract
 from runner.predicates.workload_coverage import STOPPED_S, faults_within, per_fault, sending_remedy
 
 if TYPE_CHECKING:
@@ -38,8 +39,9 @@ def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
     possible = sum(_readers_of(load, writer) for writer in load.streams)
     covered = Coverage("writer-reader pairs", len(pairs), possible, minimum=0)
     # While the run goes on, the latest reads are still in flight.
-    gap = next(_unread_pairs(load, view), None) if load.whole else None
-    caveats = []
+    recovering = {reader: _recoveries(load, view, reader) for reader in reads.readers if load.whole}
+    gap = next(_unread_pairs(load, view, recovering), None) if load.whole else None
+    caveats = recovery_caveats(recovering)
     if len(pairs) < possible and not gap:
         caveats.append("pairs with a stopped node, without a quorum or with too few writes were not read")
     if reads.rotation_s:
@@ -52,7 +54,18 @@ def _readers_of(load: WorkloadHistory, writer: str) -> int:
     return max(1, len(load.reads.readers) - (writer in load.reads.readers))
 
 
-def _unread_pairs(load: WorkloadHistory, view: View) -> Iterator[Gap]:
+def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
+    """Return the excused recoveries of a reader that overlap the window."""
+    loads = view.memory.loads
+    if loads.recovery_s <= STARTUP_GRACE_S or reader not in loads.excused:
+        return []
+    served = sorted(
+        t for times in load.reads.answered.get(reader, {}).values() for t in times.times(-inf, inf)
+    )
+    return [(a, b) for a, b in recoveries(loads, reader, served) if a < view.now.t and b > view.since]
+
+
+def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, list[Span]]) -> Iterator[Gap]:
     """Yield each interval in which two reads of a writer's keys were due but the reader never responded."""
     reads = load.reads
     for writer, stream in load.streams.items():
@@ -62,7 +75,7 @@ def _unread_pairs(load: WorkloadHistory, view: View) -> Iterator[Gap]:
         for reader in reads.readers:
             if reader == writer and len(reads.readers) > 1:
                 continue
-            for start, end in _silences(load, view, writer, reader):
+            for start, end in _silences(load, view, writer, reader, recovering[reader]):
                 edges = start + _EDGE_S, end - _EDGE_S - reads.rotation_s
                 if stream.acknowledged_between(*edges) >= needed:
                     why = f" ({reads.failures[reader]})" if reader in reads.failures else ""
@@ -73,13 +86,16 @@ def _unread_pairs(load: WorkloadHistory, view: View) -> Iterator[Gap]:
                     )
 
 
-def _silences(load: WorkloadHistory, view: View, writer: str, reader: str) -> Iterator[Span]:
+def _silences(
+    load: WorkloadHistory, view: View, writer: str, reader: str, recovering: list[Span]
+) -> Iterator[Span]:
     """Yield the long intervals in which an available reader read none of a writer's keys.
 
     Intervals no longer than the time resolution are ignored.
     """
     times = load.reads.answered.get(reader, {}).get(writer)
-    for start, end in subtract((view.since, view.now.t), view.memory.loads.excused.get(reader, ())):
+    excused = sorted([*view.memory.loads.excused.get(reader, ()), *recovering])
+    for start, end in subtract((view.since, view.now.t), excused):
         for a, b in pairwise([start, *(times.times(start, end) if times else ()), end]):
             if b - a > RESOLUTION_S + load.reads.rotation_s:
                 yield a, b

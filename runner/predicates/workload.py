@@ -196,7 +196,8 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
     other nodes.
 
     It uses the workload's 'read', across all writer-reader pairs. A failed read is not stale, but the result
-    is unknown if a running node with a quorum answers no read of a pair for more than 2 s.
+    is unknown if a running node with a quorum answers no read of a pair for more than 2 s. A node that was
+    stopped or had no quorum has 10 s to serve again, or until the longest ``after`` deadline.
     """
 
     cumulative: ClassVar[bool] = True

@@ -11,7 +11,7 @@ Defect = Literal[
 ]
 DEFECTS: tuple[Defect, ...] = get_args(Defect)
 AnalysisStatus = Literal["", "complete", "skipped", "failed"]
-"""Empty if the run did not hold, or is from a version without the analysis."""
+"""Empty if the run did not hold, is a trial of a search, or is from a version without the analysis."""
 ALWAYS = "always"
 """The period that stands for all periods of a run."""
 

@@ -210,11 +210,15 @@ class CasFields(RequestFields):
 class RegisterFields(Values):
     """Makes a workload read, write and compare-and-set a few shared keys, for ``linearizable``.
 
-    ``send`` is then the write of ``$value`` (or ``$value_base64``) to ``$key``. No value is written twice.
+    ``send`` is then the write of ``$value`` (or ``$value_base64``) to ``$key``. Keys are new in each run,
+    and no value is written twice. Each node's client alternates between reading a random key and changing it,
+    by a write or by a compare-and-set that expects the value last read. These fields override those of a
+    preset. ``serves`` and the statistics count a failed comparison as acknowledged.
 
-    If ``send`` is a ``program``, it gets all operations, as the lines ``read ID KEY``, ``write ID KEY VALUE``
-    and ``cas ID KEY EXPECTED VALUE``. It replies with ``ID ok``, ``ID found VALUE``, ``ID missing``, ``ID
-    conflict`` (the comparison failed) or ``ID unknown WHY``.
+    If ``send`` is a ``program``, one process per node gets all operations on standard input, as the lines
+    ``read ID KEY``, ``write ID KEY VALUE`` and ``cas ID KEY EXPECTED VALUE``. It replies in any order with
+    ``ID found VALUE`` or ``ID missing`` to a read, ``ID ok`` to a change, ``ID conflict`` if the comparison
+    failed, or ``ID unknown WHY``. It must not retry a change that may have been applied.
     """
 
     keys: Annotated[int, Field(ge=1, le=MAX_KEYS)] = 3

@@ -342,3 +342,5 @@ class WorkloadHistories(dict[str, WorkloadHistory]):
     """The start and end of each fault, once the journal is complete."""
     excused: Mapping[str, Sequence[tuple[float, float]]] = MappingProxyType({})
     """Node → the intervals in which it is stopped, starting or without a quorum."""
+    recovery_s: float = 0.0
+    """The scenario's longest recovery deadline, counted from the end of a fault."""

@@ -19,7 +19,7 @@ SMALL = {
     "cluster": "4",
     "deploy": "--trials 2 --pause 3",
     "explore": "forgets-peers --budget 1 --jobs 1",
-    "fault_rate": "1",
+    "fault_rate": "1 --mix short",
     "graph": "100",
     "journal": "--nodes 20",
     "judged_load": "--minutes 1",

@@ -12,6 +12,7 @@ from runner.judge.early_result import is_proved
 from runner.records.verdict import ExpectationVerdict, FaultVerdict
 
 FILE = "search.json"
+MAX_MISSES = 2
 
 
 @dataclass(frozen=True)
@@ -87,7 +88,9 @@ class Coverage:
     schedules: int = 0
     faults: dict[str, FaultCoverage] = field(default_factory=dict)
     skipped: list[str] = field(default_factory=list)
-    """Why default faults were left out."""
+    """Why faults were left out."""
+    no_effect: dict[str, int] = field(default_factory=dict)
+    """How often each kind of fault ran as planned without a verified effect."""
 
     def add(self, schedules: int, faults: Collection[FaultVerdict]) -> None:
         """Count the schedules and faults that a trial started."""
@@ -95,9 +98,22 @@ class Coverage:
         for fault in faults:
             row = self.faults.setdefault(fault.kind, FaultCoverage())
             row.injected += 1
+            if not fault.effective and fault.ended_by == "plan":
+                self.no_effect[fault.kind] = self.no_effect.get(fault.kind, 0) + 1
             if is_proved(fault):
                 row.verified += 1
                 row.nodes = sorted({*row.nodes, *fault.targets})
+
+    def why_useless(self, kind: str, *, is_requested: bool) -> str:
+        """Return why a kind of fault is not worth further attempts, or "".
+
+        A kind that mostly works stays, since overlapping faults can hide an effect. So does a requested kind
+        that has worked once.
+        """
+        misses, row = self.no_effect.get(kind, 0), self.faults.get(kind, FaultCoverage())
+        if misses < MAX_MISSES or row.verified >= (1 if is_requested else misses):
+            return ""
+        return f"{kind}: it did not take effect in {misses} of {row.injected} attempts"
 
     def unverified(self) -> dict[str, int]:
         """Count the unverified faults by kind."""

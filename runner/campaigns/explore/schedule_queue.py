@@ -9,8 +9,10 @@ from dataclasses import dataclass, replace
 
 from runner.campaigns.explore.documents import plan_timeline
 from runner.campaigns.explore.hazards import cuts_power, hazardous_defaults, hazards, power_loss_defaults
+from runner.campaigns.explore.pace import Pace
 from runner.campaigns.explore.search_space import Schedule, SearchSpace, in_rounds, kind_of
 from runner.campaigns.explore.trials import SearchError
+from runner.plan.model import Plan
 from runner.scenario.model import Scenario
 
 MAX_GENERATION_ATTEMPTS = 200
@@ -41,9 +43,10 @@ class Budget:
     seconds: float | None
     now: Callable[[], float]
 
-    def left(self, used: int) -> float:
-        """Estimate how many more schedules fit."""
-        by_time = math.inf if self.seconds is None else (self.seconds - self.now()) / TYPICAL_SCHEDULE_S
+    def left(self, used: int, scale: int = 1) -> float:
+        """Estimate how many more schedules fit, if their durations are multiplied by ``scale``."""
+        left_s = math.inf if self.seconds is None else self.seconds - self.now()
+        by_time = left_s / (TYPICAL_SCHEDULE_S * scale)
         return min(by_time, math.inf if self.schedules is None else self.schedules - used)
 
     def spent(self, used: int) -> float:
@@ -54,7 +57,10 @@ class Budget:
 class ScheduleQueue:
     """The source of a search's distinct, plannable random schedules."""
 
-    def __init__(self, scenario: Scenario, space: SearchSpace, seed: int, budget: Budget) -> None:
+    def __init__(
+        self, scenario: Scenario, space: SearchSpace, seed: int, budget: Budget, pace: Pace | None = None
+    ) -> None:
+        self._pace = pace or Pace()
         self._scenario, self._space, self._seed, self._budget = scenario, space, seed, budget
         self._rng = random.Random(seed)
         self._seen: set[str] = set()
@@ -78,7 +84,7 @@ class ScheduleQueue:
         while True:
             rounds: list[Schedule] = []
             self._left_out = self._random_subset() if self._space.defaults else set()
-            most = min(size, FIRST_TRIAL + self._used, self._budget.left(self._used))
+            most = min(size, FIRST_TRIAL + self._used, self._budget.left(self._used, self._pace.scale()))
             while len(rounds) < most and (schedule := self._next()):
                 self._used += 1
                 if {self._space.name(s) for r in rounds for s in r} & set(map(self._space.name, schedule)):
@@ -89,7 +95,18 @@ class ScheduleQueue:
                     break
             if not rounds:
                 return
-            yield in_rounds(sorted(rounds, key=lambda steps: (steps in self._final, steps[0].aged)))
+            rounds.sort(key=lambda steps: (steps in self._final, steps[0].aged))
+            yield in_rounds([self._scaled(steps) for steps in rounds])
+
+    def _scaled(self, steps: Schedule) -> Schedule:
+        """Stretch a schedule, unless that exceeds the scenario's limits. This draws no random number."""
+        scaled = self._pace.scaled(steps, self._space)
+        return scaled if scaled == steps or self._plan(scaled)[0] else steps
+
+    def _plan(self, schedule: Schedule) -> tuple[Plan | None, str]:
+        # Roles are resolved at run time, so an arbitrary node stands in for the check.
+        timeline = self._space.timeline(tuple(replace(step, role="") for step in schedule))
+        return plan_timeline(self._scenario, timeline, self._seed)
 
     def _random_subset(self) -> set[int]:
         """Choose the default templates that a trial leaves out."""
@@ -101,7 +118,7 @@ class ScheduleQueue:
     def put_back(self, schedules: Sequence[Schedule]) -> None:
         """Queue schedules again that their trial did not reach."""
         self._used -= len(schedules)
-        self._returned += [in_rounds([schedule]) for schedule in schedules]
+        self._returned += [tuple(replace(step, round=0, scale=1) for step in steps) for steps in schedules]
 
     def _next(self) -> Schedule | None:
         while self._returned:
@@ -143,9 +160,7 @@ class ScheduleQueue:
 
     def _admit(self, schedule: Schedule) -> str:
         """Register a new schedule, or return why it cannot be used."""
-        # Roles are resolved at run time, so an arbitrary node stands in for the check.
-        timeline = self._space.timeline(tuple(replace(step, role="") for step in schedule))
-        plan, why = plan_timeline(self._scenario, timeline, self._seed)
+        plan, why = self._plan(schedule)
         if plan is None:
             return why
         key = repr(
@@ -154,7 +169,7 @@ class ScheduleQueue:
         if key in self._seen:
             return "it is a duplicate"
         self._seen.add(key)
-        if hazards(timeline) or any(
+        if hazards(map(self._space.written, schedule)) or any(
             s.lasting == "rest" or s.fault.stays or s.fault.timed or "started" in s.fault.claims()
             for s in plan.scenario.timeline
         ):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import random
 from collections.abc import Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, field, replace
 from itertools import chain, islice
 from pathlib import Path
@@ -20,6 +20,7 @@ from runner.campaigns.explore.hazards import (
     power_loss_defaults,
     twin_hazards,
 )
+from runner.campaigns.explore.pace import Pace, measure
 from runner.campaigns.explore.progress_timer import repeating
 from runner.campaigns.explore.schedule_queue import (
     HAZARDS_FROM,
@@ -36,13 +37,13 @@ from runner.campaigns.gate.folder import TRIALS
 from runner.engine.clock import RunClock
 from runner.judge.early_result import is_proved
 from runner.plan.model import Plan
+from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory
 
 __all__ = ["FOUND", "MAX_GENERATION_ATTEMPTS", "Counterexample", "Interrupted", "Search", "SearchError"]
 
 FOUND = "found.yaml"
 CONFIRMATION_RUNS = 3
-MAX_MISSES = 2
 PROGRESS_EVERY_S = 25.0
 MAX_SHRINKING_TRIALS = 20
 NEED_DISK_USE = ("crash_point", "fsync", "power_loss")
@@ -61,6 +62,7 @@ class Search(TrialRunner):
     coverage: Coverage = field(default_factory=Coverage)
     unresolved: list[str] = field(default_factory=list)
     """Failed recoveries in trials with unverified faults, which no rerun turned into a violation."""
+    pace: Pace = field(default_factory=Pace, kw_only=True)
     _clock: RunClock = field(default_factory=RunClock)
     _failures: dict[Schedule, Trial] = field(default_factory=dict)
     """The latest violated trial of each schedule that failed."""
@@ -78,7 +80,8 @@ class Search(TrialRunner):
             raise SearchError(
                 "the scenario has no 'after' expectation; add one so that recovery can be checked"
             )
-        queue = ScheduleQueue(self.scenario, self.space, self.seed, Budget(most, within_s, self._clock.now))
+        budget = Budget(most, within_s, self._clock.now)
+        queue = ScheduleQueue(self.scenario, self.space, self.seed, budget, self.pace)
         hints = self._simulated_failures(rehearsals if can_simulate(self.scenario.network) else 0)
         with repeating(self._note_progress, PROGRESS_EVERY_S):
             while self.keep_going or not any(map(self._ends_search, self.findings)):
@@ -98,6 +101,7 @@ class Search(TrialRunner):
         return {
             "findings": [finding.to_json() for finding in self.findings],
             "coverage": asdict(self.coverage),
+            "pace": self.pace.to_json(),
             "unresolved": self.unresolved,
             "took_s": round(self._clock.now(), 1),
         }
@@ -140,6 +144,7 @@ class Search(TrialRunner):
                     queue.put_back(rounds_of(trial.schedule)[reached:])
                 self.coverage.add(reached, trial.faults)
                 self._skip_useless_faults(trial, queue)
+                self._measure_pace(trial)
                 self._save()
                 if trial.failed or trial.uncounted_failure:
                     queue.put_back([steps for schedule in unfinished for steps in rounds_of(schedule)])
@@ -163,18 +168,34 @@ class Search(TrialRunner):
         return in_rounds(rounds_of(tuple(step for step in steps if self.space.name(step) not in unverified)))
 
     def _skip_useless_faults(self, trial: Trial, queue: ScheduleQueue) -> None:
-        """Drop default faults that a host refuses, or that need disk accesses which the nodes never make."""
+        """Drop the default faults that a host refuses, and the kinds of fault that have no effect."""
         useless = dict(trial.unsupported)
-        for template in self.space.defaults:
-            kind = kind_of(self.space.templates[template])
-            row = self.coverage.faults.get(kind)
-            if kind in self.speculative_kinds() and row and row.injected >= MAX_MISSES and not row.verified:
-                useless[template] = f"{kind}: it did not take effect in {row.injected} attempts"
+        for template, step in enumerate(self.space.templates):
+            if why := self.coverage.why_useless(
+                kind_of(step), is_requested=template not in self.space.defaults
+            ):
+                useless[template] = why
         for template in sorted(useless.keys() - queue.excluded):
             queue.excluded.add(template)
             if useless[template] not in self.coverage.skipped:
                 self.coverage.skipped.append(useless[template])
-                self.note(f"skipping a default fault: {useless[template]}")
+                self.note(f"skipping a fault: {useless[template]}")
+
+    def _measure_pace(self, trial: Trial) -> None:
+        """Time the recoveries and elections of a trial, until the pace of the default faults is settled."""
+        is_final = self.pace.is_final(has_leader=self.space.election_s is not None)
+        if is_final or trial.failed or not (self.space.defaults and trial.faults and trial.result.run):
+            return
+        rounds = [set(map(self.space.name, steps)) for steps in rounds_of(trial.ran)]
+        faults = [[f for f in trial.faults if f.name.partition(".")[0] in names] for names in rounds]
+        before = self.pace.scale()
+        with suppress(OSError, JournalError):  # the trial's result already reports a damaged journal
+            journal = Reader(RunDirectory(self.folder / TRIALS / trial.result.run).journal)
+            self.pace.add(measure(self.scenario, journal, faults))
+        if self.pace.scale() != before:
+            self.note(
+                f"multiplying durations by {self.pace.scale()} to suit the network's recoveries and elections"
+            )
 
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
         """Record a failure as a duplicate, or shrink and confirm it."""
@@ -202,8 +223,17 @@ class Search(TrialRunner):
             queue.rare |= power_loss_defaults(self.space)
 
     def _without_hazards(self, failure: Trial) -> Trial | None:
-        """Rerun a failure without its steps beyond the fault model, and return that trial if it fails too."""
-        steps = tuple(step for step in failure.ran if not hazards([self.space.written(step)]))
+        """Rerun a failure without its steps beyond the fault model, and return that trial if it fails too.
+
+        If the failure ended its trial, the earlier rounds had passed, unless it was in the workload's data.
+        """
+        is_in_data = failure.violation and any(cause.key for cause in failure.violation.causes)
+        suspects = (
+            rounds_of(failure.ran)[-1]
+            if failure.result.ended in ("violated", "abort") and not is_in_data
+            else failure.ran
+        )
+        steps = tuple(step for step in suspects if not hazards([self.space.written(step)]))
         self._outcomes.clear()
         self._must_not_recover = False
         found = self._first_failure([in_rounds(rounds_of(steps))] if steps else [])
@@ -225,7 +255,7 @@ class Search(TrialRunner):
         # A fresh network may elect another leader, so the role is tried before the name.
         variants = (self.space.aimed_at_leader(suspect), suspect)
         narrowed = self._first_failure([variant for variant in variants if variant != broken])
-        least = shrink_schedule(narrowed or broken, self._first_failure)
+        least = shrink_schedule(narrowed or broken, self._first_failure, self.parallel)
         broke = self._confirm(least)
         # Simpler values can turn a certain failure into a rare one.
         stronger = next(s for s in (broken, *self._outcomes.values()) if s and len(s) == len(least))

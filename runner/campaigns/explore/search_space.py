@@ -52,6 +52,8 @@ class GeneratedStep:
     """Rounds are schedules that run on one network, each after recovery from the previous one."""
     aged: bool = False
     """Whether the step's round waits until the network has run for ``AGE_S``."""
+    scale: int = 1
+    """Multiplies the step's start time and durations, for a slow network."""
 
 
 Schedule = tuple[GeneratedStep, ...]
@@ -194,8 +196,22 @@ class SearchSpace:
     def _seconds(self, duration: Any) -> float:
         return 0.0 if duration in (None, "rest") else parse_duration(duration).seconds(self.units)
 
+    def duration_s(self, step: GeneratedStep) -> float:
+        """Return a step's duration before scaling; 0 if it has none."""
+        return self._seconds(self.written(step).get("for"))
+
     def _end_s(self, step: GeneratedStep) -> float:
-        return step.at_s + self._seconds(self.written(step).get("for"))
+        return step.at_s + self.duration_s(step)
+
+    def _scaled(self, fields: Mapping[str, Any], scale: int) -> dict[str, Any]:
+        """Multiply the durations of a step, or of its ``flap``."""
+        scaled = dict(fields)
+        for key, value in fields.items() if scale > 1 else ():
+            if key in ("for", "every") and (seconds := self._seconds(value)):
+                scaled[key] = f"{seconds * scale:g}s"
+            elif key == "flap" and isinstance(value, Mapping):
+                scaled[key] = self._scaled(value, scale)
+        return scaled
 
     def written(self, step: GeneratedStep) -> dict[str, Any]:
         """Return a step's template with its choices made."""
@@ -215,15 +231,15 @@ class SearchSpace:
         for number, steps in enumerate(rounds_of(schedule)):
             first = steps[0]
             for step in steps:
-                start: dict[str, Any] = {"at": f"{step.at_s + AGE_S * step.aged:g}s"}
+                start: dict[str, Any] = {"at": f"{step.at_s * step.scale + AGE_S * step.aged:g}s"}
                 if after_heal := self._after_heal(step, steps):
                     start = {"at": after_heal}
                 elif step is not first and (number or first.role):
-                    start = {"at": f"{self.name(first)} + {step.at_s - first.at_s:g}s"}
+                    start = {"at": f"{self.name(first)} + {(step.at_s - first.at_s) * step.scale:g}s"}
                 elif number:
                     start["after_recovery"] = True
                 name = {"name": self.name(step)} if step.tag else {}
-                timeline.append({**start, **self._targeted(step, steps), **name})
+                timeline.append({**start, **self._scaled(self._targeted(step, steps), step.scale), **name})
         return timeline
 
     def _after_heal(self, step: GeneratedStep, steps: Schedule) -> str:
@@ -232,7 +248,7 @@ class SearchSpace:
             delay_s = round(step.at_s - self._end_s(other), 3)
             is_plain = self.written(other).keys() == {"for", self.kind(other)}
             if other.tag and is_plain and self._end_s(other) > other.at_s and delay_s in AFTER_HEAL_S:
-                return f"end of {self.name(other)} + {delay_s:g}s"
+                return f"end of {self.name(other)} + {delay_s * step.scale:g}s"
         return ""
 
     def _targeted(self, step: GeneratedStep, steps: Schedule) -> dict[str, Any]:
@@ -246,7 +262,7 @@ class SearchSpace:
         if source and (victim := self._victim_of(source)):
             return {**written, kind: {**settings, **victim}}
         if step.role:
-            within_s = (self.election_s or 0) + max(map(self._end_s, steps))
+            within_s = (self.election_s or 0) + max(map(self._end_s, steps)) * step.scale
             elected = {"when": {"is": "leader", "share": "any"}, "within": f"{within_s:.0f}s"}
             where = "leader" if step.role == "leader" else {"not": "leader"}
             return {**elected, **written, kind: {**fault, "pick": 1, "where": where}}

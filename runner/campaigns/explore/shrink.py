@@ -7,21 +7,28 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import combinations
 
 from runner.campaigns.explore.search_space import GeneratedStep, Schedule, from_start, in_rounds, rounds_of
 
 MAX_SHRUNK_ROUNDS = 3
 
+Edit = Callable[[Schedule], Schedule]
 FailureFinder = Callable[[Sequence[Schedule]], "Schedule | None"]
 """Runs schedules, in parallel if possible, and returns the first that breaks the network."""
 
 
-def shrink_schedule(schedule: Schedule, breaks: FailureFinder) -> Schedule:
-    """Return the smallest variant of a schedule that was seen to break the network."""
+def shrink_schedule(schedule: Schedule, breaks: FailureFinder, jobs: int = 1) -> Schedule:
+    """Return the smallest variant of a schedule that was seen to break the network.
+
+    ``jobs`` is the number of variants that ``breaks`` can run at once.
+    """
     schedule = _fewer_rounds(schedule, breaks)
     if len(rounds_of(schedule)) > 1:
-        return _fewer_steps_across_rounds(schedule, breaks)
+        is_affordable = len(rounds_of(schedule)) <= MAX_SHRUNK_ROUNDS
+        removals = [partial(_without, tag=step.tag) for step in schedule if is_affordable]
+        return _apply(removals, schedule, breaks, jobs)
     for size in range(1, len(schedule)):
         found = breaks(list(combinations(schedule, size)))
         if found is not None:
@@ -31,10 +38,8 @@ def shrink_schedule(schedule: Schedule, breaks: FailureFinder) -> Schedule:
     found = breaks([simple]) if simple != schedule else None
     if found is not None:
         return found
-    for number in range(len(schedule)):
-        for choice in range(len(schedule[number].picks)):
-            if schedule[number].picks[choice]:
-                schedule = breaks([_simpler(schedule, number, choice)]) or schedule
+    choices = [(number, choice) for number, step in enumerate(schedule) for choice in range(len(step.picks))]
+    schedule = _apply([partial(_simpler, number=n, choice=c) for n, c in choices], schedule, breaks, jobs)
     at_once = from_start(schedule)
     return (breaks([at_once]) if at_once != schedule else None) or schedule
 
@@ -52,14 +57,18 @@ def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
     return schedule
 
 
-def _fewer_steps_across_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
-    """Try to remove each step once, unless the schedule is too long for that to be affordable."""
-    if len(rounds_of(schedule)) <= MAX_SHRUNK_ROUNDS:
-        for tag in [step.tag for step in schedule]:
-            rest = tuple(step for step in schedule if step.tag != tag)
-            if 0 < len(rest) < len(schedule):
-                schedule = breaks([rest]) or schedule
+def _apply(edits: Sequence[Edit], schedule: Schedule, breaks: FailureFinder, jobs: int) -> Schedule:
+    """Keep each edit after which the schedule still fails. Try ``jobs`` edits at a time."""
+    while edits := [edit for edit in edits if edit(schedule) not in ((), schedule)]:
+        schedule = breaks([edit(schedule) for edit in edits[:jobs]]) or schedule
+        # The edits beside a successful one may have been cancelled, so they are tried again.
+        if not any(edit(schedule) == schedule for edit in edits[:jobs]):
+            edits = edits[jobs:]
     return schedule
+
+
+def _without(schedule: Schedule, tag: int) -> Schedule:
+    return tuple(step for step in schedule if step.tag != tag)
 
 
 def _simpler(schedule: Schedule, number: int, choice: int) -> Schedule:

@@ -190,7 +190,9 @@ class TrialRunner:
         file.parent.mkdir(exist_ok=True)
         file.write_text(trial_text(self.scenario, self.space.timeline(schedule), self.seed), encoding="utf-8")
         name = f"{folder_name(f'{self.scenario.name}-explored')}-{number}"
-        options = RunOptions(seed=self.seed, early="decided", name=name, allow_exec=self.allow_exec)
+        options = RunOptions(
+            seed=self.seed, early="decided", name=name, allow_exec=self.allow_exec, skip_blind_spots=True
+        )
         return TrialRequest(str(file), str(self.folder / TRIALS), options)
 
     def _accept(self, schedule: Schedule, result: Result, ended: ProcessExit[Any]) -> Trial:

@@ -95,6 +95,18 @@ def test_shrinking_keeps_a_choice_that_the_failure_needs():
     assert step.picks == (0, 1)
 
 
+@pytest.mark.parametrize("jobs", [1, 3])
+def test_shrinking_simplifies_as_many_choices_at_once_as_there_are_jobs(jobs):
+    offered = []
+
+    def breaks(schedules):
+        offered.append(len(schedules))
+        return next((s for s in reversed(schedules) if s[0].picks[1]), None)
+
+    (step,) = shrink_schedule((GeneratedStep(0, (1, 1, 1, 1), 0),), breaks, jobs)
+    assert (step.picks, max(offered)) == ((0, 1, 0, 0), jobs)
+
+
 def test_shrinking_keeps_a_start_time_that_the_failure_needs():
     def breaks(schedules):
         return next((s for s in schedules if any(step.template == 1 and step.at_s >= 4 for step in s)), None)
@@ -438,7 +450,9 @@ def test_crash_points_are_dropped_if_the_nodes_never_reach_them(tmp_path):
     one = Search(load(MISSING).scenario, space, tmp_path, 7)
     queue = queued(one.scenario, space, 4)
     for excluded in (set(), {1}):
-        one.coverage.add(1, [FaultVerdict(kind, kind, ("n1",)) for kind in ("kill", "crash_point")])
+        one.coverage.add(
+            1, [FaultVerdict(k, k, ("n1",), effective=k == "kill") for k in ("kill", "crash_point")]
+        )
         one._skip_useless_faults(Trial((), (), Result(GateTrial("explore", 1), "", "inconclusive")), queue)
         assert queue.excluded == excluded
     assert kinds(space.timeline(next(queue.trials(4, 1)))) == {"kill"}

@@ -5,30 +5,63 @@ from types import SimpleNamespace
 import pytest
 
 from runner.engine import early_end
+from runner.judge.outcome import UNVERIFIED
 from runner.predicates.predicate import Answer
 from runner.records.verdict import FaultVerdict, Interval
 from tests.builders.journals import expect, scenario
 
 
+def fault(effective, healed):
+    return FaultVerdict("f", "pause", ("n1",), (Interval(1.0, None, 2.0),), "plan", effective, healed)
+
+
+def window(state="held", answer=Answer.HELD, verdict="held", remedy="", phase="after"):
+    """Return one expectation's live state and its result from the full judge."""
+    return SimpleNamespace(
+        name="after faults", phase=phase, state=state, answer=answer, verdict=verdict, remedy=remedy
+    )
+
+
+@pytest.fixture
+def check(monkeypatch):
+    def at_time(at, faults, windows):
+        verdict = SimpleNamespace(expectations=windows, faults=faults)
+        monkeypatch.setattr(early_end, "judge", lambda *_, **__: verdict)
+        monkeypatch.setattr(early_end, "closes_at", lambda *_: 2.0)
+        watch = SimpleNamespace(pending=lambda now: windows)
+        end = early_end.EarlyEnd("decided", scenario(expect("after", "up", of="faults")), watch)
+        return end.check(None, at, at, [])
+
+    return at_time
+
+
 @pytest.mark.parametrize(
-    ("effective", "healed", "at", "result"),
+    ("faults", "at", "result"),
     [
-        (True, True, 5.0, "decided"),
-        (None, None, 5.0, ""),
-        (None, None, 9.0, "decided"),
-        (False, True, 9.0, "decided"),
-        (True, None, 9.0, ""),
-        (None, False, 9.0, ""),
+        ([(True, True)], 5.0, "decided"),
+        ([(None, None)], 5.0, ""),
+        ([(None, None)], 9.0, "decided"),
+        ([(False, True)], 9.0, "decided"),
+        ([(True, None)], 9.0, ""),
+        ([(True, None)], 13.0, "decided"),
+        ([(True, None), (None, True)], 9.0, "decided"),
+        ([(None, False)], 60.0, ""),
+        ([(True, False), (None, True)], 60.0, ""),
     ],
 )
-def test_only_evidence_that_may_still_come_is_awaited(monkeypatch, effective, healed, at, result):
-    fault = FaultVerdict("f", "pause", ("n1",), (Interval(1.0, None, 2.0),), "plan", effective, healed)
-    recovered = SimpleNamespace(
-        name="after faults", phase="after", state="held", answer=Answer.HELD, verdict="held"
-    )
-    verdict = SimpleNamespace(expectations=[recovered], faults=[fault])
-    monkeypatch.setattr(early_end, "judge", lambda *_, **__: verdict)
-    monkeypatch.setattr(early_end, "closes_at", lambda *_: 2.0)
-    watch = SimpleNamespace(pending=lambda now: [recovered])
-    check = early_end.EarlyEnd("decided", scenario(expect("after", "up", of="faults")), watch)
-    assert check.check(None, at, at, []) == result
+def test_only_evidence_that_may_still_come_is_awaited(check, faults, at, result):
+    assert check(at, [fault(*one) for one in faults], [window()]) == result
+
+
+@pytest.mark.parametrize(
+    ("other", "result"),
+    [
+        (window("closed", Answer.VIOLATED, "unknown", UNVERIFIED), "decided"),
+        (window("closed", Answer.VIOLATED, "unknown"), ""),
+        (window("open", Answer.VIOLATED, "unknown"), ""),
+        (window("open", Answer.VIOLATED, "unknown", phase="always"), ""),
+    ],
+    ids=["missed after an unverified fault", "extended by the judge", "open", "a failing invariant"],
+)
+def test_a_run_continues_while_it_can_still_be_violated(check, other, result):
+    assert check(30.0, [fault(None, True)], [window(), other]) == result

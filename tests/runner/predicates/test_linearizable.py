@@ -125,6 +125,15 @@ def test_a_node_with_a_quorum_must_serve_reads(silent, start, end, verdict):
     assert always(recorded(change)).verdict == verdict
 
 
+@pytest.mark.parametrize(
+    ("end", "within", "verdict"), [(38.5, "20s", "held"), (38.5, "12s", "unknown"), (99, "90s", "unknown")]
+)
+def test_a_recovering_node_has_until_the_deadline_to_serve_reads(end, within, verdict):
+    change = editing(lambda node, t, kind: (node, kind) == ("n4", "read") and 15 < t < end, outcome="unknown")
+    wanted = expect("always", "linearizable"), expect("after", "up", of="faults", within=within)
+    assert judge(scenario(*wanted), recorded(change).events()).expectations[0].verdict == verdict
+
+
 def test_an_unrecorded_write_is_a_gap_and_no_anomaly():
     assert always(recorded(editing(lambda node, t, kind: node == "n1" and 30 < t < 31))).verdict == "unknown"
 

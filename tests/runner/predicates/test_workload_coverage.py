@@ -10,10 +10,12 @@ N = names(4)
 AUDITED = {"audits": True, "values": ["find", "read"], "read_at": N, "fanout": 3}
 
 
-def recorded(*, finds_written=True, rejects_unsent=True, reads=lambda writer, reader, due: True, **more):
-    """Return a run in which n4 is cut off from 15 s to 25 s; ``reads`` selects the reads that succeed."""
+def recorded(
+    *, finds_written=True, rejects_unsent=True, reads=lambda writer, reader, due: True, heal=25, **more
+):
+    """Return a run in which n4 is cut off from 15 s to ``heal``; ``reads`` selects the successful reads."""
     load = Load(list(N), **{"until": 39.5, "header": AUDITED, **more})
-    journal = load.write(Journal(World(list(N)), until=40.0).split(15, 25, [N[:3], N[3:]]))
+    journal = load.write(Journal(World(list(N)), until=40.0).split(15, heal, [N[:3], N[3:]]))
     results = {"finds_written": finds_written, "rejects_unsent": rejects_unsent}
     sent = range(int((load.until - load.at) / load.every))
     for reader in N:
@@ -97,6 +99,25 @@ def test_a_rate_that_skips_a_fault_is_a_gap():
 )
 def test_failed_reads_are_a_gap_unless_they_are_excused(fails, verdict):
     assert always(recorded(reads=lambda *read: not fails(*read)), "no_stale_read").verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("node", "silences", "within", "verdict"),
+    [
+        ("n4", [(15, 34)], "20s", "held"),
+        ("n4", [(15, 34)], "15s", "unknown"),
+        ("n4", [(15, 99)], "90s", "unknown"),
+        ("n4", [(15, 31), (33, 38)], "90s", "unknown"),
+        ("n2", [(17, 34)], "90s", "unknown"),
+    ],
+    ids=["in time", "late", "never back", "silent again", "a bystander"],
+)
+def test_a_recovering_node_has_until_the_deadline_to_serve_reads(node, silences, within, verdict):
+    journal = recorded(heal=17, reads=lambda _, n, t: n != node or not any(a < t < b for a, b in silences))
+    wanted = expect("always", "no_stale_read"), expect("after", "up", of="faults", within=within)
+    found = judge(scenario(*wanted), journal.events()).expectations[0]
+    assert found.verdict == verdict
+    assert verdict != "held" or any("n4" in caveat and "17 s" in caveat for caveat in found.caveats)
 
 
 def test_a_wrong_value_counts_even_if_the_read_back_is_incomplete():
