@@ -141,8 +141,8 @@ def test_troubleshooting_messages_exist_in_the_source():
     """In a quoted message, ``…`` stands for a variable part."""
     source = "\n".join(p.read_text() for room in ("runner", "faults") for p in ROOT.glob(f"{room}/**/*.py"))
     source = re.sub(r'"\s*\n\s*f?"', "", source)
-    tables = (ROOT / "docs/troubleshooting.md").read_text().split("## Unexpected verdicts")[0]
-    quoted = re.findall(r"^\| `([^`]+)`", tables, re.M)
+    lists = (ROOT / "docs/troubleshooting.md").read_text().split("## Unexpected verdicts")[0]
+    quoted = re.findall(r"^- `([^`]+)`", lists, re.M)
     assert quoted
     for message in quoted:
         for part in message.split("…"):

@@ -1,4 +1,9 @@
-# Nine nodes of the built-in network. Build the image with "python -m runner.devnet.image" and load it on every cluster node.
+# Nine nodes of the built-in network. Every host needs the image. To try it in a kind cluster:
+#   python -m runner.devnet.image > image.tar && kind load image-archive image.tar
+#   kubectl create namespace seatrial && kubectl create namespace devnet
+#   kubectl annotate namespace devnet seatrial.dev/allow=true
+#   kubectl -n devnet apply -f scenarios/kubernetes/devnet.yaml
+#   seatrial run scenarios/halves.yaml --network scenarios/kubernetes/network.yaml --set network.context=kind-kind
 apiVersion: v1
 kind: Service
 metadata: {name: devnet}

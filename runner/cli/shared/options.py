@@ -99,7 +99,8 @@ PodTemplate = Annotated[
     typer.Option(
         "--pod-template",
         metavar="FILE",
-        help="Pod manifest with resources, tolerations, pull secrets and the like, for --in-cluster.",
+        help="Pod manifest with resources, tolerations, pull secrets and the like, for --in-cluster. Its one "
+        "container is the runner, which requests 250m of CPU by default. It does not apply to agent pods.",
     ),
 ]
 PodTimeout = Annotated[

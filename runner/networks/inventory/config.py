@@ -34,7 +34,12 @@ HostField = Annotated[Host, BeforeValidator(_by_name, json_schema_input_type=str
 class TerraformState(Values):
     """A Terraform or OpenTofu state to read hosts from.
 
-    The machine types of common providers are recognized. For other types, set ``resources`` and ``address``.
+    The machine types of common providers are recognized (``runner/networks/inventory/machines.yaml``), and
+    public addresses are preferred, including an attached ``aws_eip``. For other types, set ``resources`` and
+    ``address``.
+
+    A group's ``host`` can select tags, labels (``role=validator``), modules (``module.eu`` or
+    ``module.eu["a"]``) and resources (``aws_instance.node``).
     """
 
     path: Text
@@ -44,7 +49,8 @@ class TerraformState(Values):
     address: Text | None = None
     """Attribute that holds a machine's address, such as ``network.0.ip``."""
     name: Text | None = None
-    """Attribute that holds a machine's name, such as ``tags.Name``."""
+    """Attribute that holds a machine's name, such as ``tags.Name``. An ``allow`` pattern that matches no such
+    name is matched against the default names."""
     zone: Text | None = None
     """Attribute that holds a machine's zone."""
     user: UserField | None = None
@@ -55,7 +61,9 @@ class ConsulService(Values):
     """A Consul service whose nodes are used as hosts."""
 
     address: Annotated[Text, AfterValidator(_plain_address)]
-    """Address of Consul's HTTP API, such as ``https://consul:8501``."""
+    """Address of Consul's HTTP API, such as ``https://consul:8501``. TLS follows this address and the
+    variables ``CONSUL_HTTP_SSL``, ``CONSUL_CACERT``, ``CONSUL_CAPATH``, ``CONSUL_CLIENT_CERT`` and
+    ``CONSUL_CLIENT_KEY``."""
     service: Text
     """Name of the service in the catalog."""
     datacenter: Text | Annotated[list[Text], Field(min_length=1)] | None = None
@@ -87,7 +95,11 @@ class SshSettings(DriverKeys):
     where = "on these hosts"
 
     inventory: Annotated[list[HostField], Field(min_length=1)] | Text | None = None
-    """List of hosts, or the path of an Ansible inventory."""
+    """List of hosts, or the path of an Ansible inventory. If ``ansible-inventory`` is installed, it resolves
+    the path, which may then also be TOML or a directory, and reads encrypted files with
+    ``ANSIBLE_VAULT_PASSWORD_FILE``. Otherwise, or if it fails, a built-in parser reads INI and YAML, and
+    skips encrypted files. Playbook variables are not read, and ``ansible.cfg`` applies only if
+    ``ANSIBLE_CONFIG`` names it."""
     terraform: (
         Annotated[TerraformState, BeforeValidator(_by_path, json_schema_input_type=str | TerraformState)]
         | None

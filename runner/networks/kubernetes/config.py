@@ -39,8 +39,12 @@ class PodFind(Values):
     pod: Text | None = None
     """Pod name. A trailing ``*`` matches a prefix: ``chain-*``."""
     container: Text | None = None
-    """Container that is the node, in a pod with several containers. Faults then spare the others. By default,
-    faults apply to the whole pod, and Seatrial infers the container whose exits are crashes."""
+    """Container that is the node, in a pod with several containers. Faults then spare the others. Without it,
+    faults apply to the whole pod, and the node is the one container that is named by the annotation
+    ``kubectl.kubernetes.io/default-container``; else that has an image from the repository of one of the
+    group's ``versions``; else that has the workload's name or its ending (``geth`` in ``testnet-geth``); else
+    that is named by the label ``app`` or ``app.kubernetes.io/name``. Init containers and native sidecars
+    never qualify."""
 
 
 class Pods(DiscoveredGroup):
@@ -49,6 +53,11 @@ class Pods(DiscoveredGroup):
     Example: ``{group: miners, find: {labels: {app: miner}}, stake: {annotation: example.org/stake}}``. If a
     pod lacks the label for ``zone`` or ``stake``, the label of its host is used, such as
     ``topology.kubernetes.io/zone``.
+
+    A Deployment's nodes are named ``NAME-1``, ``NAME-2``, … in order of age, and a DaemonSet's after their
+    hosts. Other pods keep their names, and a replacement pod inherits the node's name. Container output is
+    the node's log, also after restarts. A ``hostNetwork`` pod must declare ``ports``, and partitions block
+    only those; each host may have one such node.
     """
 
     one, example, starred = "pod", "{statefulset: validator}", "pod"
@@ -89,7 +98,8 @@ class KubernetesSettings(DriverKeys):
     stays_down = "{who} cannot be restarted: that requires restartPolicy Always; use 'isolate' or 'pause'"
 
     context: Text | None = None
-    """Kubeconfig context of the target cluster. Required, except in a pod without a kubeconfig."""
+    """Kubeconfig context of the target cluster. Required, except in a pod without a kubeconfig. Contexts that
+    use impersonation (``as:``) are rejected."""
     namespace: Annotated[Text, AfterValidator(_reject_system_namespace)] | None = None
     """Namespace of the pods; required. It must have the annotation ``seatrial.dev/allow=true``."""
     agent: Agent | None = None
