@@ -66,6 +66,8 @@ FULL_ONLY = (
         "one_shot-upgrade sidecar-deployment sidecar-fault",
     ),
     "system/test_compose_failures.py::test_an_allowed",
+    "system/test_compose_failures.py::test_stop_hooks*[passes]",
+    "system/test_compose_failures.py::test_the_run_waits*[passes]",
     "system/test_compose_failures.py::test_a_service_outlasts",
     "system/test_compose_failures.py::test_an_optional",
     "system/test_compose_starts.py::test_a_partition",

@@ -161,8 +161,14 @@ class Gate:
         """
         self.wait("container", lambda event: event["name"] == "genesis" and not event["failed"])
         began = self._project.events("model")[-1]["t"]
-        self.wait("sample", lambda event: event["t"] > began + MIN_FAULT_S)
-        self._execute("validator", "echo finish > /proc/1/fd/1")
+        events = self._project.events
+
+        def has_lasted() -> bool:  # a node's crash ends the timeline early
+            return bool(events("heal")) or any(one["t"] > began + MIN_FAULT_S for one in events("sample"))
+
+        wait_until(has_lasted, self._process)
+        if not events("heal"):
+            self._execute("validator", "echo finish > /proc/1/fd/1")
         self.wait("heal")
         if seed and not any(event["name"] == "seed" for event in self._project.events("container")):
             self._execute("seed", f"kill -{seed} 1")

@@ -169,3 +169,23 @@ def test_an_optional_dependency_and_an_unhealthy_helper_are_no_node_crash(docker
     found = result.verdict["containers"]
     assert {(one["name"], one["code"]) for one in found} == {("seed", 2), ("indexer", None)}
     assert "no seed" in found[0]["text"]
+
+
+@pytest.mark.parametrize(("code", "names"), [(0, []), (5, ["one"])], ids=["passes", "fails"])
+def test_stop_hooks_run_at_the_teardown(docker, trial, tmp_path, code, names):
+    hook = {"pre_stop": [{"command": ["sh", "-c", f"exit {code}"]}]}
+    other = {"pre_stop": [{"command": ["sh", "-c", ":"]}]}
+    project = {"one": {**SERVICE, **hook, "deploy": {"replicas": 2}}, "two": {**SERVICE, **other}}
+    wipe = [{"at": "1s", "for": "2s", "kill": {"of": "one-2", "wipe": True}}]
+    result = trial(write(tmp_path, {"services": project}, wipe), "--json").end(WITHIN_S)
+    assert result.code == (3 if names else 0), result
+    assert sorted({one["name"] for one in result.verdict.get("containers", ())}) == names
+
+
+@pytest.mark.parametrize(("check", "names"), [(":", []), ("exit 1", ["db"])], ids=["passes", "fails"])
+def test_the_run_waits_for_the_first_health_result(docker, trial, tmp_path, check, names):
+    health = {"test": ["CMD", "sh", "-c", check], "interval": "8s", "retries": 2}
+    project = {"one": SERVICE, "db": {"image": GOOD, "command": ["sleep", "3600"], "healthcheck": health}}
+    result = trial(write(tmp_path, {"services": project}, []), "--json").end(WITHIN_S)
+    assert [one["name"] for one in result.verdict.get("containers", ())] == names, result
+    assert result.code == (3 if names else 0), result

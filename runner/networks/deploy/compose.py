@@ -43,6 +43,7 @@ class ComposeBackend(Backend):
         self._project: ComposeProject
         self._tasks: Mapping[str, bool] = {}
         """The services that the end of the run waits for, once the deployment is complete."""
+        self._is_deployed = False
         self._driver: ComposeDriver | None = None
 
     @property
@@ -108,7 +109,7 @@ class ComposeBackend(Backend):
         self._start_all_but(late | compose_model.sidecars(model, late), meanwhile)
         if crash := self.crash():
             raise crash
-        self._tasks = compose_model.tasks(self._merged)
+        self._tasks, self._is_deployed = compose_model.tasks(self._merged), True
 
     def _start_all_but(self, late: set[str], meanwhile: Meanwhile) -> None:
         try:
@@ -162,12 +163,19 @@ class ComposeBackend(Backend):
             self._driver.cancel_starts()
 
     def uninstall(self, logs: Path) -> None:
-        """Record the last exits that the removal does not cause."""
-        if self._is_created:
-            try:
-                self._project.exits.audit(self._project.containers())
-            finally:
-                self._project.close()
+        """Record the last exits that the removal does not cause, and run the ``pre_stop`` hooks."""
+        if not self._is_created:
+            return
+        try:
+            self._project.exits.audit(self._project.containers())
+        finally:
+            self._project.close()
+        if self._is_deployed and not self.is_abandoned():
+            self._project.run_stop_hooks(self._raise_if_abandoned)
+
+    def _raise_if_abandoned(self) -> None:
+        if self.is_abandoned():
+            raise NetworkError("'docker compose stop' was ended, because the run was aborted")
 
     def close_ledger(self) -> None:
         """Stop recording exits."""

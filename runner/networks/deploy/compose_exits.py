@@ -15,12 +15,14 @@ from typing import NamedTuple
 from runner.networks.deploy import ledger
 from runner.networks.deploy.compose_model import Model, restart_policy, service_of
 from runner.networks.docker.engine import HOOK, PROJECT, Container, DockerEngine
-from runner.records.containers import ContainerKind
+from runner.records.containers import TASKS, ContainerKind
 
 EVENT_WITHIN_S = 10.0
 """How long the event of an exit that ``docker inspect`` shows is awaited."""
 RECONNECT_S = 0.5
 _SIGKILL = 137
+_ALWAYS = ("always", "unless-stopped")
+"""The restart policies of containers that must keep running, whatever their exit code."""
 _TOGETHER_NS = 5 * 10**9
 """The longest time between the exit of a PID namespace's owner and the exits that it causes."""
 _AMBIGUOUS = (
@@ -39,6 +41,11 @@ class _Exit(NamedTuple):
 def start_of(container: Container) -> ledger.Container:
     """Return the ledger's entry for Compose's start of a container, which includes its hooks."""
     return ledger.Container(service_of(container.labels), "init", f"{container.name} start")
+
+
+def stop_of(container: Container) -> ledger.Container:
+    """Return the ledger's entry for the ``pre_stop`` hooks of a container."""
+    return ledger.Container(service_of(container.labels), "init", f"{container.name} stop")
 
 
 class ExitRecorder:
@@ -121,14 +128,18 @@ class ExitRecorder:
             if one.state == "running" and {one.name, service_of(one.labels)} & words:
                 self._ledger.failed(start_of(one), code=None, text=error)
 
-    def finish(self, containers: Sequence[Container], *, within_s: float = EVENT_WITHIN_S) -> None:
+    def finish(
+        self, containers: Sequence[Container], *, within_s: float = EVENT_WITHIN_S, is_cut_short: bool = False
+    ) -> None:
         """Audit all containers, and record the unhealthy ones and the kills that no node's exit explains."""
         self.audit(containers, within_s=within_s)
         for one in containers:
-            if one.is_unhealthy and one.name not in self._nodes:
+            if (one.is_unhealthy or one.is_health_pending) and one.name not in self._nodes:
                 entry = self._entry(one.labels, one.id)
                 entry = replace(entry, kind="service") if entry.kind == "one_shot" else entry
-                self._ledger.failed(entry, code=None, text="it is unhealthy")
+                text = "it is unhealthy" if one.is_unhealthy else "its health check has not passed"
+                may_retry = is_cut_short and one.is_health_pending
+                self._ledger.failed(entry, code=None, text=text, may_retry=may_retry)
         with self._changed:
             self._changed.wait_for(lambda: all(map(self._died_with_node, self._killed)), within_s)
             for ended in self._killed:
@@ -166,12 +177,13 @@ class ExitRecorder:
 
     def _report(self, ended: _Exit) -> None:
         entry = self._entry(ended.labels, ended.container)
-        if ended.code == 0:
+        policy = restart_policy(self._services.get(entry.name, {}))
+        if ended.code == 0 and (entry.kind in TASKS or policy not in _ALWAYS):
             self._ledger.succeeded(entry)
             return
         if ended.container not in self._causes:  # once, so that a crash loop costs no further requests
             self._causes[ended.container] = self._output(ended.container, ended.at_ns)
-        may_retry = entry.kind == "one_shot" and restart_policy(self._services.get(entry.name, {})) != "no"
+        may_retry = entry.kind == "one_shot" and policy != "no"
         self._ledger.failed(entry, code=ended.code, text=self._causes[ended.container], may_retry=may_retry)
 
     def _entry(self, labels: Mapping[str, str], container: str) -> ledger.Container:
@@ -181,7 +193,7 @@ class ExitRecorder:
         kind: ContainerKind = "one_shot"
         if HOOK in labels:
             kind = "init"
-        elif restart_policy(service) in ("always", "unless-stopped"):
+        elif restart_policy(service) in _ALWAYS:
             kind = "service"
         if kind != "init" and service.get("network_mode", "").startswith("service:"):
             kind = kind if restart_policy(service) == "on-failure" else "sidecar"

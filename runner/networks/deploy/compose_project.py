@@ -14,10 +14,10 @@ from pathlib import Path
 from runner.networks.base import Meanwhile, NetworkError, nothing
 from runner.networks.deploy import compose_model
 from runner.networks.deploy.backend import LABEL, Backend, Replacement
-from runner.networks.deploy.compose_exits import ExitRecorder, ProjectEvents
+from runner.networks.deploy.compose_exits import ExitRecorder, ProjectEvents, stop_of
 from runner.networks.deploy.compose_model import Model, service_of
 from runner.networks.deploy.compose_storage import ComposeStorage
-from runner.networks.deploy.tools import last_line
+from runner.networks.deploy.tools import ToolResult, last_line
 from runner.networks.docker.discovery import node_name
 from runner.networks.docker.engine import COMMAND_TIMEOUT_S, PROJECT, SERVICE, Container, DockerEngine
 
@@ -95,13 +95,15 @@ class ComposeProject:
                 backend.report(f"waiting for {', '.join(sorted(awaited))} to finish or become healthy")
                 reported |= awaited
             time.sleep(SETTLE_POLL_S)
-        self.exits.finish(found)
+        self.exits.finish(found, is_cut_short=bool(awaited))
         for key, one in others:
             if key in tasks and one.state in _UNFINISHED:
                 self.exits.record_unfinished(one, is_task=tasks[key], is_cut_short=key in awaited)
 
     def _wait_limit_s(self, container: Container, is_task: bool | None) -> float:
         """Return how long the end of the run waits for a container. None stands for a long-running one."""
+        if container.is_health_pending:
+            return self._backend.deploy.within.seconds()
         if is_task is None or container.state not in _UNFINISHED:
             return HEALTHY_WITHIN_S if container.is_unhealthy else 0.0
         if is_task:
@@ -119,14 +121,47 @@ class ComposeProject:
         return ""
 
     def up(self, *words: str, model: Model | None = None, meanwhile: Meanwhile = nothing) -> None:
-        """Run ``docker compose up``. The model may hold secrets, so it is passed on stdin."""
-        argv = [*self._compose, "--project-name", self._name, "--file", "-", "up", "--remove-orphans=false"]
-        stdin, log = json.dumps(model or self._model), self._logs / "deploy.log"
-        result = self._backend.tool([*argv, *words], stdin=stdin, log=log, meanwhile=meanwhile)
+        """Run ``docker compose up``."""
+        result = self._run(model or self._model, ("up", "--remove-orphans=false", *words), meanwhile)
         try:
             result.checked("'docker compose up'")
         except NetworkError as error:
             raise ComposeFailure(str(error)) from None
+
+    def run_stop_hooks(self, meanwhile: Meanwhile) -> None:
+        """Let Compose stop the containers that have ``pre_stop`` hooks, and record a failure."""
+        hooked = [
+            one
+            for one in self.containers()
+            if one.state == "running" and self._model["services"][service_of(one.labels)].get("pre_stop")
+        ]
+        # A recreated replica is a service of its own, and only in the model from which it was created.
+        models = {one.labels[SERVICE]: self._replaced.get(one.name, self._model) for one in hooked}
+        services = {key: model["services"][key] for key, model in models.items()}
+        volumes = {
+            name: volume
+            for model in (self._model, *models.values())
+            for name, volume in model.get("volumes", {}).items()
+        }
+        merged = {**self._model, "services": self._model["services"] | services, "volumes": volumes}
+        output = ""
+        try:
+            if hooked:
+                result = self._run(merged, ("stop", "--timeout=0", *services), meanwhile)
+                output = result.out + result.err
+                result.checked("its pre_stop hook or 'docker compose stop'")
+        except NetworkError as error:
+            running = {one.id for one in self.containers() if one.state == "running"}
+            blamed = [one for one in hooked if f"{one.name} Error" in output]
+            for one in blamed or [one for one in hooked if one.id in running] or hooked:
+                may_retry = self._backend.is_abandoned()
+                self._backend.ledger.failed(stop_of(one), code=None, text=str(error), may_retry=may_retry)
+
+    def _run(self, model: Model, words: Sequence[str], meanwhile: Meanwhile) -> ToolResult:
+        """Run a Compose command. The model may hold secrets, so it is passed on stdin."""
+        argv = [*self._compose, "--project-name", self._name, "--file", "-", *words]
+        log = self._logs / "deploy.log"
+        return self._backend.tool(argv, stdin=json.dumps(model), log=log, meanwhile=meanwhile)
 
     def replace(self, name: str, *, image: str | None, wipe: bool) -> Replacement:
         """Recreate a node's container and its sidecars, which must join its new namespaces. Start none."""

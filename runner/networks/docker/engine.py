@@ -60,6 +60,8 @@ class Container:
     """The number of starts by its restart policy."""
     is_unhealthy: bool = False
     """Whether it runs, and its health check has failed."""
+    is_health_pending: bool = False
+    """Whether it runs, and its last health check has not passed, but Docker has not given up yet."""
 
 
 class DockerEngine:
@@ -148,6 +150,7 @@ class DockerEngine:
 def _read(raw: Mapping[str, Any]) -> Container:
     state, mode = raw["State"], str(raw["HostConfig"].get("NetworkMode", ""))
     started = state.get("StartedAt")
+    health = (state.get("Health") or {}) if state["Status"] == "running" else {}
     return Container(
         id=raw["Id"],
         name=raw["Name"].lstrip("/"),
@@ -161,8 +164,9 @@ def _read(raw: Mapping[str, Any]) -> Container:
         image_id=raw.get("Image", ""),
         started_ns=int(datetime.fromisoformat(started).timestamp() * 1e9) if started else 0,
         restarts=raw.get("RestartCount", 0),
-        is_unhealthy=state["Status"] == "running"
-        and (state.get("Health") or {}).get("Status") == "unhealthy",
+        is_unhealthy=health.get("Status") == "unhealthy",
+        is_health_pending=health.get("Status") == "starting"
+        or (health.get("Status") == "healthy" and bool(health.get("FailingStreak"))),
         passing=bool(raw["HostConfig"].get("AutoRemove")),
         mounts=tuple(
             Mount(m["Source"], m["Destination"], m.get("Name", ""), m["RW"])

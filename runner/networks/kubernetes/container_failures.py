@@ -147,7 +147,7 @@ class ContainerFailures:
                     yield container
 
     def unstarted(self, events: Sequence[Json]) -> Iterator[tuple[Container, str]]:
-        """Yield the containers that should run but have not started, each with the cause.
+        """Yield the containers that should run but have not started or are not ready, each with the cause.
 
         ``events`` are the namespace's. Only they show that a controller cannot create a pod.
         """
@@ -157,12 +157,16 @@ class ContainerFailures:
             pod = pods.read(item)
             if pod.leaving or pod.is_held:
                 continue
-            is_idle = not (pod.containers or pod.init_images or self._group_of(pod))
+            group = self._group_of(pod)
+            is_idle = not (pod.containers or pod.init_images or group)
+            may_be_node = group is not None and node_container.identify(group, pod) is None
             for container, spec, status in self._containers(item):
                 if cause := _start_error(spec, status):
                     yield container, cause
                 elif is_idle and spec["name"] in pod.declared_images:
                     yield container, f"it has not started: {latest.get(uid, {}).get('message', pod.wrong)}"
+                elif container.kind not in TASKS and not may_be_node and _fails_its_probe(spec, status):
+                    yield container, "it is not ready: its readiness or startup probe does not pass"
         refused = {e["involvedObject"].get("uid"): e for e in warnings if e.get("reason") == "FailedCreate"}
         for uid, event in refused.items():
             if _last_seen(event) > self._last_created.get(uid, ""):
@@ -215,10 +219,11 @@ class ContainerFailures:
         history.seen |= set(map(_id, fresh))
         count = pods.exits_of(status)[0] if fresh else history.exits
         skipped, history.exits = count - history.exits - len(fresh), max(count, history.exits)
+        is_restarted = container.kind not in TASKS and _always_restarts(item, container)
         failures = [
             record
             for record in fresh
-            if record["exitCode"]
+            if (record["exitCode"] or is_restarted)  # many programs exit with 0 when a probe stops them
             and self._teardown.precedes(item, record.get("finishedAt"))
             and not _was_shut_down(item, container, record, record is current)
         ]
@@ -230,7 +235,7 @@ class ContainerFailures:
             self._fail(container, None, "it was restarted, and Kubernetes no longer has its exit code")
         for record in failures:
             # No status has shown this instance, so only the signal can show that it was outdated.
-            is_stop = record["exitCode"] in SIGNALLED and record.get("reason") != "OOMKilled"
+            is_stop = record["exitCode"] in (0, *SIGNALLED) and record.get("reason") != "OOMKilled"
             if _id(record) in stopped or (history.outdated is not None and is_stop and record is not current):
                 continue
             self._fail(container, record["exitCode"], self._cause(item, container, record, record is current))
@@ -249,6 +254,8 @@ class ContainerFailures:
             history.outdated = status.get("imageID", "") if is_gone else None
 
     def _cause(self, item: Json, container: Container, record: Json, is_current: bool) -> str:
+        if not record["exitCode"]:
+            return "it must keep running: check its command and its liveness probe"
         if record.get("reason") == "OOMKilled" or container in self._failed[container.instance]:
             return str(record.get("reason", ""))
         return record.get("message") or self._output(item["metadata"]["name"], container.name, not is_current)
@@ -307,6 +314,17 @@ def _start_error(spec: Json, status: Json) -> str:
         return ""
     found = obstacle({"status": {"containerStatuses": [{**spec, "state": state}]}})
     return found.text if found else ""
+
+
+def _fails_its_probe(spec: Json, status: Json) -> bool:
+    has_probe = "readinessProbe" in spec or "startupProbe" in spec
+    return has_probe and "running" in status.get("state", {}) and not status.get("ready")
+
+
+def _always_restarts(item: Json, container: Container) -> bool:
+    """Check whether the kubelet restarts a long-running container also after an exit with code 0."""
+    spec = next(one for one in pods.containers_of(item) if one["name"] == container.name)
+    return bool(spec.get("restartPolicy", item["spec"].get("restartPolicy", "Always")) == "Always")
 
 
 def _has_succeeded(status: Json) -> bool:

@@ -99,14 +99,18 @@ UPGRADE = [
 HISTORIES = {
     "sidecar": ([node(exited(2)), node(running(1, last=2))], [("sidecar", 2, "")]),
     "native sidecar": ([node(running(1, last=137), where="native")], [("sidecar", 137, "")]),
-    "clean exit": ([node(running(1, last=0))], []),
+    "clean exit after a failed liveness probe": ([node(running(1, last=0))], [("sidecar", 0, "")]),
+    "clean exit of a native sidecar": ([node(exited(0), where="native")], [("sidecar", 0, "")]),
+    "clean exit through a fault": (["id0", node(running(1, last=0))], []),
+    "clean exit of an init container": ([node(exited(0), where="init")], []),
+    "clean exit of a Job's sidecar": ([attempt(exited(0), where="native", main=exited(0))], []),
     "the node's own exit": ([node(running(), main=exited(2))], []),
     "killed by a fault": (["id0", node(exited(1)), node(running(1, last=1))], []),
     "fails after a fault": (
         ["id0", node(running(1, last=137)), node(exited(137, 1))],
         [("sidecar", 137, "")],
     ),
-    "skipped status": ([node(running(2, last=0))], [("sidecar", None, "")]),
+    "skipped status": (["id1", node(running(2, last=0))], [("sidecar", None, "")]),
     "skipped status of a fault": (["id0", "id1", node(running(2, last=137))], []),
     "follows an upgrade": ([node(running()), node(running(), image="a:2"), node(exited(1), image="a:2")], []),
     "fails after an upgrade": (
@@ -149,7 +153,7 @@ HISTORIES = {
     "job's deadline": ([attempt(exited(137), meta=DELETED), job("FailureTarget")], [("job", None, "")]),
     "finished job's sidecar": ([attempt(exited(143), where="native", main=exited(0))], []),
     "running job's sidecar": ([attempt(exited(143), where="native")], [("sidecar", 143, "")]),
-    "created after a clean exit": ([node({**running(1, last=0), **waiting("ContainerCreating")})], []),
+    "created after a fault": (["id0", node({**running(1, last=0), **waiting("ContainerCreating")})], []),
     "cannot restart": (
         ["id0", node({**exited(137), "lastState": ended(0, 137), **waiting("CreateContainerConfigError")})],
         [("sidecar", None, "")],
@@ -182,6 +186,18 @@ def test_status_histories(history, expected):
     for container, _ in failures.unstarted([]):
         ledger.failed(container, code=None)
     assert [(one.kind, one.code, one.excuse) for one in judged(ledger)] == expected
+
+
+@pytest.mark.parametrize("probe", ["readinessProbe", "startupProbe"])
+@pytest.mark.parametrize("owner", ["StatefulSet/chain", "ReplicaSet/db-5f7"])
+@pytest.mark.parametrize(("ready", "names"), [(False, ["c"]), (True, [])])
+def test_a_container_must_be_ready_at_the_end(probe, owner, ready, names):
+    failures = ContainerFailures(ContainerLedger(), [GROUP], flush=list, output=lambda *_: "")
+    item = pod(owner, running() | {"ready": ready})
+    for spec in item["spec"]["containers"]:  # the expectations judge the node's own readiness
+        spec[probe] = {"tcpSocket": {"port": 80}}
+    failures.update_pod(item, False)
+    assert [container.name for container, _ in failures.unstarted([])] == names
 
 
 def test_a_job_with_the_labels_of_the_nodes_is_no_node():

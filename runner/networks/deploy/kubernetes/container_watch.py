@@ -21,11 +21,13 @@ from runner.networks.kubernetes.object_watch import ObjectWatch
 from runner.networks.kubernetes.teardown_clock import TeardownClock
 
 START_WITHIN_S = 60.0
-"""How long the end of a run waits for pods that have not started, so that a slow pull is no failure."""
+"""How long the end of a run waits for pods that are not ready yet, so that a slow pull is no failure."""
 _QUIET_S = 3.0
 """The least time from the end of a run to the teardown, so that timestamps in seconds can order the two."""
 _POLL_S = 1.0
 _FORBIDDEN = 403
+_NO_LOG = b"unable to retrieve container logs"
+"""What the kubelet returns as the log of a container that it has removed."""
 
 
 class ContainerWatch:
@@ -139,4 +141,4 @@ class ContainerWatch:
             )
         except NetworkError:
             return ""  # the pod may be gone already
-        return last_line(log.decode(errors="replace"))
+        return "" if log.startswith(_NO_LOG) else last_line(log.decode(errors="replace"))

@@ -73,8 +73,15 @@ def test_the_success_of_a_replacement_is_no_retry(project):
     assert project.finish() == [("tracer", "one_shot", 1)]
 
 
-def test_an_unhealthy_helper_has_failed(project):
-    found = [container(name, "running", is_unhealthy=True) for name in ("node", "migrate")]
+def test_a_clean_exit_fails_only_a_service_that_always_restarts(project):
+    for name in ("db", "exporter", "seed"):
+        project.die(name, 0)
+    assert project.finish() == [("db", "service", 0)]
+
+
+@pytest.mark.parametrize("health", ["is_unhealthy", "is_health_pending"])
+def test_a_helper_that_is_not_healthy_has_failed(project, health):
+    found = [container(name, "running", **{health: True}) for name in ("node", "migrate")]
     assert project.finish(*found) == [("migrate", "service", None)]
 
 
