@@ -32,6 +32,10 @@ def _crashes(index: JournalIndex) -> Iterator[Incident]:
         when = f"at {at_s:.1f} s" if at_s >= 0 and index.zero is not None else "before the steady state"
         count = f" {len(later) + 1} times, first" if later else ""
         yield Incident("crash", at_s, (node,), f"{node} crashed{count} {when} ({first.how})", first.text)
+    for node in sorted(index.processes.deployment_exits - by_node.keys()):
+        yield Incident(
+            "crash", -index.start, (node,), f"{node} exited and was restarted during its deployment"
+        )
 
 
 def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Iterator[Incident]:

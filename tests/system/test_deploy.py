@@ -163,6 +163,7 @@ def test_a_crash_during_the_deployment_is_not_hidden(docker, trial, tmp_path):
     result = trial(write(tmp_path, {"services": services}, timeline), "--json").end(WITHIN_S)
     assert result.code == 3, result
     assert "exited during the deployment" in result.verdict["reasons"][0]
+    assert [(one["kind"], one["nodes"]) for one in result.verdict["incidents"]] == [("crash", ["one-1"])]
 
 
 def test_ctrl_c_while_a_node_is_down_leaves_no_fault(docker, trial, tmp_path):

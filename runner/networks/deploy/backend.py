@@ -45,12 +45,16 @@ class Backend(abc.ABC):
     def __init__(self, network: Network, *, name: str, folder: Path) -> None:
         assert network.deploy is not None
         self.network, self.deploy, self.name, self.folder = network, network.deploy, name, folder.absolute()
-        self.ledger = ContainerLedger()
+        self.ledger = ContainerLedger(self.masked)
         """Receives the failures of the containers that are not nodes, from ``create`` to ``close_ledger``."""
         self.is_abandoned: Callable[[], bool] = bool
         """Returns whether the run is ending early. ``sync_ledger`` must call it while it waits for long."""
         self.report: Report = lambda text: None
         """Shows progress."""
+
+    def masked(self, text: str) -> str:
+        """Return a message without the secrets in the deployment's files."""
+        return text
 
     def expand(self, text: str) -> str:
         """Expand ``$deployment`` and ``$$`` in a value of ``deploy``, or in a version's image."""

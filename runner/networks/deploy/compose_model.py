@@ -7,6 +7,7 @@ and the user's own instance, would share.
 from __future__ import annotations
 
 import copy
+import re
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,9 @@ Model = dict[str, Any]
 ORIGIN = "seatrial.dev/service"
 """The label with the service of a replica that was recreated as a service of its own."""
 _NAMESPACES = ("network_mode", "pid", "ipc")
+_TEXT_KEYS = (
+    "command", "entrypoint", "environment", "healthcheck", "pre_start", "post_start", "pre_stop", "content",
+)  # fmt: skip
 _SHARED_STATE = ("/run", "/var/run", "/dev/shm")
 
 
@@ -44,7 +48,24 @@ def isolate(model: Model, name: str) -> Model:
             _add_aliases(service, [fixed])
         elif replicas(service) == 1:
             _add_aliases(service, [f"{model['name']}-{key}-1"])
+        else:  # all replicas would share an alias
+            _rename_hosts(out, f"{model['name']}-{key}-", f"{name}-{key}-")
     return out
+
+
+def _rename_hosts(model: Model, old: str, new: str) -> None:
+    """Replace the prefix of the replicas' host names wherever a container may read one."""
+    pattern = re.compile(rf"(?<![\w.-]){re.escape(old)}(?=[\d$])")
+
+    def renamed(value: Any) -> Any:
+        if isinstance(value, dict):
+            return {key: renamed(inner) for key, inner in value.items()}
+        if isinstance(value, list):
+            return list(map(renamed, value))
+        return pattern.sub(new, value) if isinstance(value, str) else value
+
+    for holder in (*model["services"].values(), *model.get("configs", {}).values()):
+        holder.update({key: renamed(holder[key]) for key in _TEXT_KEYS if key in holder})
 
 
 def _shared_resources(model: Model) -> Iterator[str]:

@@ -17,7 +17,7 @@ from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS, Fleet
 from runner.networks.agents.link import LinkError, OnEvent
 from runner.networks.base import Meanwhile, NetworkError, Report, group_of, nothing
 from runner.networks.command_variables import UnknownVariable
-from runner.networks.deploy.backend import backend_of
+from runner.networks.deploy.backend import Backend, backend_of
 from runner.networks.deploy.records import DeploymentRecord
 from runner.networks.deploy.setup_steps import DeployedSetup
 from runner.networks.deploy.turns import wait_for_turn
@@ -53,7 +53,7 @@ class DeployedDriver:
         try:
             self._turn = wait_for_turn(backend.exclusive_resources(), self._run.parent, report, meanwhile)
         except OSError as error:
-            raise _failure(error) from None
+            raise _failure(error, backend) from None
         began = time.monotonic()
         self._record = DeploymentRecord(
             self.name, backend.deploy.kind, backend.undo_record(), run=folder.name, owner_folder=folder
@@ -63,10 +63,10 @@ class DeployedDriver:
         (self._logs / "deploy.log").write_text(f"deployment {self.name}\n", encoding="utf-8")
         report(f"deploying {self.name}")
         try:
-            backend.create(folder.resolve(), report, meanwhile)
+            backend.create(folder.resolve(), lambda text: report(backend.masked(text)), meanwhile)
             digests = backend.version_digests()
         except (NetworkError, OSError) as error:
-            raise _failure(error) from None
+            raise _failure(error, backend) from None
         self._took_s = time.monotonic() - began
         self._attached.later_programs = [
             replace(fingerprints.of_image(group.name, image, digests.get(image, "")), version=version)
@@ -81,7 +81,7 @@ class DeployedDriver:
         try:
             self._attached.open(folder, run=run, lease_s=lease_s, on_event=self._handle_event)
         except NetworkError as error:  # a missing node is not bad input here, and its logs are needed
-            raise _failure(self._backend.crash() or error) from None
+            raise _failure(self._backend.crash() or error, self._backend) from None
         finally:
             self.nodes, self.link = self._attached.nodes, self._attached.link
         self._setup = DeployedSetup(self._backend, lambda: self.nodes, run=folder.resolve(), link=self.link)
@@ -202,9 +202,10 @@ class DeployedDriver:
             self.link.request("replaced", node=node, gone=result.wiped, why=result.why)
         except Exception as error:  # the executor would discard it
             cause = error if isinstance(error, NetworkError | LinkError | OSError) else repr(error)
-            self._on_event({"event": "driver_error", "text": f"{node} could not be replaced: {cause}"})
+            text = self._backend.masked(f"{node} could not be replaced: {cause}")
+            self._on_event({"event": "driver_error", "text": text})
 
 
-def _failure(error: NetworkError | OSError) -> NetworkError:
+def _failure(error: NetworkError | OSError, backend: Backend) -> NetworkError:
     cause = error.cause if isinstance(error, NetworkError) else ""
-    return NetworkError(f"the deployment failed: {error}").caused_by(cause)
+    return NetworkError(backend.masked(f"the deployment failed: {error}")).caused_by(cause)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
+from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from typing import Any
 
@@ -26,10 +27,11 @@ class Container:
 class ContainerLedger:
     """A thread-safe queue of ``container`` and ``container_gap`` events; ``judge.containers`` has the rule.
 
-    Back ends record every exit that Seatrial did not cause.
+    Back ends record every exit that Seatrial did not cause. ``mask`` removes their secrets from a text.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, mask: Callable[[str], str] = str) -> None:
+        self._mask = mask
         self._lock = threading.Lock()
         self._events: list[dict[str, Any]] = []
         self._failing: set[Container] = set()
@@ -75,5 +77,5 @@ class ContainerLedger:
         return events
 
     def _add(self, event: str, text: str, **fields: Any) -> None:
-        text = redact(" ".join(text.split()))[:MAX_TEXT]
+        text = redact(" ".join(self._mask(text).split()))[:MAX_TEXT]
         self._events.append({"event": event, "at": time.monotonic(), **fields, "text": text})

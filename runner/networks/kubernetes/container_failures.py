@@ -44,7 +44,8 @@ class ContainerFailures:
     """Records failures in a ledger. It is not thread-safe, except for ``signalled``.
 
     ``flush`` waits for the agents' pending events. ``output(pod, container, is_previous)`` returns a
-    container's last line. Once ``teardown`` has begun, only exits from before it count.
+    container's last line. Once ``teardown`` has begun, only exits from before it count, and those of the
+    sidecars in a pod for which ``is_delete_hook``: Helm reports only the result of a hook's task.
     """
 
     def __init__(
@@ -55,8 +56,9 @@ class ContainerFailures:
         flush: Callable[[], None],
         output: Callable[[str, str, bool], str],
         teardown: TeardownClock | None = None,
+        is_delete_hook: Callable[[Json], bool] = lambda pod: False,
     ) -> None:
-        self._teardown = teardown or TeardownClock()
+        self._teardown, self._is_delete_hook = teardown or TeardownClock(), is_delete_hook
         self._ledger, self._groups, self._flush, self._output = ledger, groups, flush, output
         self.sees_jobs = True
         """False without the permission to watch Jobs; their results are then inferred from their pods."""
@@ -220,11 +222,12 @@ class ContainerFailures:
         count = pods.exits_of(status)[0] if fresh else history.exits
         skipped, history.exits = count - history.exits - len(fresh), max(count, history.exits)
         is_restarted = container.kind not in TASKS and _always_restarts(item, container)
+        is_hook_sidecar = container.kind == "sidecar" and self._is_delete_hook(item)
         failures = [
             record
             for record in fresh
             if (record["exitCode"] or is_restarted)  # many programs exit with 0 when a probe stops them
-            and self._teardown.precedes(item, record.get("finishedAt"))
+            and (is_hook_sidecar or self._teardown.precedes(item, record.get("finishedAt")))
             and not _was_shut_down(item, container, record, record is current)
         ]
         key = item["metadata"]["uid"], container.name

@@ -11,6 +11,7 @@ from runner.networks import drivers
 from runner.networks.base import Missing, NetworkError, nothing
 from runner.networks.deploy.kubernetes import objects, storage
 from runner.networks.deploy.kubernetes.rollout import Rollout
+from runner.networks.description import Group
 from runner.networks.kubernetes.pod_status import obstacle
 from runner.scenario import load
 from runner.scenario.referenced_files import references
@@ -198,9 +199,12 @@ def test_a_failed_rollout_has_a_typed_cause(status, cause):
     }
     cluster = SimpleNamespace(log=lambda *_, lines: [], find=lambda *_: pod)
     namespace = SimpleNamespace(name="n", cluster=cluster, pods=lambda: [pod], wait=wait)
-    with pytest.raises(NetworkError) as raised:
-        Rollout(namespace, [], print, nothing).wait_for_completion("Pod", "a-0")
-    assert raised.value.cause == cause
+    pod["metadata"]["labels"] = {"role": "node"}
+    for role, expected in (("node", cause), ("other", "")):  # only a node's crash is typed as one
+        groups = [Group("nodes", (), find={"labels": {"role": role}})]
+        with pytest.raises(NetworkError) as raised:
+            Rollout(namespace, groups, print, nothing).wait_for_completion("Pod", "a-0")
+        assert raised.value.cause == expected
 
 
 @pytest.mark.parametrize(("last", "completed"), [("Complete", True), ("Failed", False), (None, False)])

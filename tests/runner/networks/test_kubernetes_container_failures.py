@@ -9,6 +9,7 @@ from runner.judge.containers import container_failures
 from runner.networks.deploy.config import Deploy
 from runner.networks.deploy.kubernetes.container_watch import ContainerWatch
 from runner.networks.deploy.kubernetes.delete_hooks import UNINSTALL, DeleteHooks
+from runner.networks.deploy.kubernetes.tool_errors import ToolErrors
 from runner.networks.deploy.ledger import ContainerLedger
 from runner.networks.description import Group
 from runner.networks.kubernetes.api_client import JOBS, ApiError, Unreachable
@@ -259,6 +260,38 @@ def test_the_teardown_reveals_only_earlier_exits(skew_s, second, codes):
     failures.update_pod(node(exited(1, second=100 + second + skew_s), conditions=EVICTED), True)
     failures.update_job(job("Failed"), True)
     assert [one.code for one in judged(ledger)] == codes
+
+
+@pytest.mark.parametrize(
+    ("hook", "status", "main", "codes"),
+    [
+        ("pre-delete", running(1, last=8), None, [8]),
+        ("pre-delete", exited(143), exited(0), []),
+        ("", running(1, last=8), None, []),
+    ],
+    ids=["crashes", "stopped with its task", "no hook"],
+)
+def test_the_sidecar_of_a_delete_hook_counts_during_the_teardown(hook, status, main, codes):
+    ledger, clock, hooks = ContainerLedger(), TeardownClock(), DeleteHooks()
+    failures = ContainerFailures(
+        ledger, [GROUP], flush=list, output=lambda *_: "", teardown=clock, is_delete_hook=hooks.has_created
+    )
+    clock.begin()
+    hooks.update({"metadata": {"name": "seed", "uid": "seed", "annotations": {"helm.sh/hook": hook}}})
+    failures.update_pod(attempt(status, where="native", main=main), False)
+    assert [one.code for one in judged(ledger)] == codes
+
+
+def test_a_failure_quotes_no_secret_but_keeps_the_image():
+    errors, image = ToolErrors(), "registry.example/chain:1"
+    errors.hide({"password": "hunter2hunter2", "repository": "registry.example/chain"})
+    errors.hide_secrets([{"kind": "Pod", "spec": {"containers": [{"name": "c", "image": image}]}}])
+    ledger = ContainerLedger(errors.masked)
+    failures = ContainerFailures(ledger, [GROUP], flush=list, output=lambda *_: "")
+    failures.update_pod(attempt(exited(128, message=f'{image}: exec: "cli hunter2hunter2"')), False)
+    (failure,) = judged(ledger)
+    assert "hunter2" not in failure.text
+    assert image in failure.text
 
 
 def test_the_failed_delete_hook_is_named():

@@ -51,6 +51,10 @@ class NamespaceBackend(Backend):
     def render(self, resources: ApiResources, meanwhile: Meanwhile) -> Iterator[Json]:
         """Yield the deployment's objects. ``resources`` is empty during planning, which needs no cluster."""
 
+    def masked(self, text: str) -> str:
+        """Mask chart values and Secrets, which the kubelet quotes when it cannot run a command."""
+        return self._errors.masked(text)
+
     def survey(self) -> Mapping[str, tuple[NodeInfo, ...]]:
         """Predict the nodes from the rendered StatefulSets, Deployments and Pods."""
         return workloads.predict(
@@ -113,7 +117,7 @@ class NamespaceBackend(Backend):
     def collect_logs(self, logs: Path) -> None:
         """Store the output of all pods, and the namespace's events."""
         with (logs / "deploy.log").open("a", encoding="utf-8") as file:
-            file.writelines(f"{event}\n" for event in self._namespace.events())
+            file.writelines(f"{self.masked(event)}\n" for event in self._namespace.events())
         self._save_pod_logs(logs)
 
     def _save_pod_logs(self, logs: Path) -> None:

@@ -44,7 +44,12 @@ class ContainerWatch:
         self._lock = threading.Lock()
         self._teardown, self._hooks, self._quiet_until = TeardownClock(), DeleteHooks(), 0.0
         self.failures = ContainerFailures(
-            ledger, groups, flush=flush, output=self._last_output, teardown=self._teardown
+            ledger,
+            groups,
+            flush=flush,
+            output=self._last_output,
+            teardown=self._teardown,
+            is_delete_hook=self._hooks.has_created,
         )
         self._watches: list[ObjectWatch] = []
         try:

@@ -20,13 +20,18 @@ class DeleteHooks:
         """Record a version from after the start of the teardown."""
         self._objects[item["metadata"]["uid"]] = item
 
+    def has_created(self, pod: Json) -> bool:
+        """Check whether a pod is a delete hook, or belongs to one."""
+        owners = [self._objects.get(owner["uid"]) for owner in pod["metadata"].get("ownerReferences", ())]
+        return any(_is_delete_hook(one) for one in (pod, *owners) if one)
+
     def culprit(self) -> tuple[Container, int | None]:
         """Return the container of the hook that did not succeed, and its exit code if there is one.
 
         Helm runs one hook at a time, and stops at the first failure.
         """
         for uid, hook in reversed(self._objects.items()):
-            if any(event.endswith("-delete") for event in hooks_of(hook)) and not _has_succeeded(hook):
+            if _is_delete_hook(hook) and not _has_succeeded(hook):
                 spec, owner = hook["spec"].get("template", hook)["spec"], hook["metadata"]["name"]
                 name, code = self._failed_container(uid) or (spec["containers"][0]["name"], None)
                 return Container(name, "job", uid, owner), code
@@ -42,6 +47,10 @@ class DeleteHooks:
                     if code:
                         return status["name"], code
         return None
+
+
+def _is_delete_hook(item: Json) -> bool:
+    return any(event.endswith("-delete") for event in hooks_of(item))
 
 
 def _has_succeeded(hook: Json) -> bool:

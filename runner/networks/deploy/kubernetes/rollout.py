@@ -159,9 +159,13 @@ class Rollout:
         try:
             yield
         except NetworkError as error:
-            if any(found.crashed for found in filter(None, map(obstacle, self._pods))):
+            if any(found.crashed for found in filter(None, map(obstacle, filter(self._is_node, self._pods)))):
                 error.caused_by("node_exited")
             raise
+
+    def _is_node(self, item: Json) -> bool:
+        pod = pods.read(item)
+        return pod.workload[0] != "Job" and any(pods.matching([pod], group.find) for group in self._groups)
 
     def _warnings(self) -> list[str]:
         """Return warning events: only they explain a rejected pod, a missing volume or a failing probe."""

@@ -1,10 +1,10 @@
-"""Reports the errors of Helm and kubectl without the secrets that they may quote."""
+"""Reports the errors of Helm, kubectl and the kubelet without the secrets that they may quote."""
 
 from __future__ import annotations
 
 import base64
 import binascii
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -23,26 +23,34 @@ class ToolErrors:
 
     def __init__(self) -> None:
         self._values: set[str] = set()
+        self._public: set[str] = set()
+        """The names of objects, and the images. A message is useless without them."""
 
     def hide(self, value: Any) -> None:
         """Mask the strings in nested mappings and lists, line by line."""
         lines = (line.strip() for text in _strings(value) for line in text.splitlines())
         self._values.update(line for line in lines if len(line) >= MIN_LENGTH)
 
-    def hide_secrets(self, objects: Iterable[Json]) -> None:
-        """Mask the contents of the Secrets among these objects."""
+    def hide_secrets(self, objects: Sequence[Json]) -> None:
+        """Mask the contents of the Secrets among these objects, but no object's name or image."""
+        self._public |= {str((one.get("metadata") or {}).get("name")) for one in objects}
+        self._public |= {container["image"] for container in _containers(list(objects))}
         for secret in (one for one in objects if one["kind"] == "Secret"):
             self.hide([secret.get("data"), secret.get("stringData")])
             for encoded in _strings(secret.get("data")):
                 with suppress(binascii.Error, ValueError):
                     self.hide(base64.b64decode(encoded).decode())
 
+    def masked(self, text: str) -> str:
+        """Return a text without the hidden values."""
+        for value in sorted(self._values, key=len, reverse=True):
+            if value in text and not any(value in name for name in self._public):
+                text = text.replace(value, MASK)
+        return text
+
     def checked(self, what: str, result: ToolResult, log: Path | None = None) -> str:
         """Append a tool's stderr to ``log``, and return its stdout. Raises Missing if the tool failed."""
-        errors = result.err
-        for value in sorted(self._values, key=len, reverse=True):
-            errors = errors.replace(value, MASK)
-        errors = redact(errors)
+        errors = redact(self.masked(result.err))
         if log is not None:
             with suppress(OSError), log.open("a", encoding="utf-8") as file:
                 file.write(errors)
@@ -51,6 +59,14 @@ class ToolErrors:
             lines = [line.strip() for line in errors.splitlines() if not line.startswith(noise)]
             raise Missing(f"{what} failed: {' '.join(filter(None, lines))[:500]}")
         return result.out
+
+
+def _containers(value: Any) -> Iterator[Json]:
+    if isinstance(value, dict) and "name" in value and isinstance(value.get("image"), str):
+        yield value
+    elif isinstance(value, dict | list) and not (isinstance(value, dict) and value.get("kind") == "Secret"):
+        for inner in value.values() if isinstance(value, dict) else value:
+            yield from _containers(inner)
 
 
 def _strings(value: Any) -> Iterator[str]:

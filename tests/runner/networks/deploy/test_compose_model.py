@@ -154,3 +154,11 @@ def test_a_sidecar_follows_the_first_replica_into_its_own_service():
 )
 def test_which_services_are_tasks(service, other, is_task):
     assert tasks({"services": {"a": service, "b": other}}).get("a") is is_task
+
+
+def test_the_host_names_of_replicas_follow_the_project():
+    peers = {"PEERS": "mine-a-1:80,http://mine-a-2", "OTHER": "not-mine-a-1 mine-a-data"}
+    written = model(scale=2, environment=peers, command=["ping", "mine-a-$$i"])
+    service = isolate(written, "trial")["services"]["a"]
+    assert service["environment"] == {**peers, "PEERS": "trial-a-1:80,http://trial-a-2"}
+    assert service["command"] == ["ping", "trial-a-$$i"]
