@@ -21,6 +21,7 @@ from mkdocs.exceptions import MkDocsException
 
 ROOT = Path(__file__).resolve().parents[1]
 INDEX = "docs/README.md"
+STYLE = ROOT / "docs/site.css"
 PAGES = ("*.md", "docs/**/*.md", "scenarios/**/*.md", "tests/bench/README.md")
 UNLISTED = "/docs/contributing/\n/scenarios/\n/tests/"
 """The pages that need no entry in the index."""
@@ -65,6 +66,7 @@ def build_site(root: Path, folder: Path) -> None:
             copy = pages / source.relative_to(root)
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(source, copy)
+        shutil.copyfile(STYLE, pages / STYLE.name)
         config.write_text("site_name: Seatrial\n")
         build(
             load_config(
@@ -76,6 +78,7 @@ def build_site(root: Path, folder: Path) -> None:
                 strict=True,
                 use_directory_urls=False,
                 theme={"name": "readthedocs", "highlightjs": False},  # highlighting would load from a CDN
+                extra_css=[STYLE.name],
                 markdown_extensions=[{"toc": {"slugify": anchor}}],
                 validation=dict.fromkeys(("omitted_files", "unrecognized_links", "anchors"), "warn"),
             )

@@ -24,6 +24,10 @@ class Activity(Fault, ActivityFields, kind="activity", momentary=True):
     An action fails if its program exits with a non-zero code or its HTTP status is 400 or higher, although
     Chaos Toolkit itself only warns. A failed activity makes the run inconclusive. Seatrial verifies only that
     the activity succeeded; use expectations to check its effect on the network.
+
+    ``SEATRIAL_RUN`` identifies the run. The output goes to ``logs/activities.log``, with secrets redacted. A
+    program may print 10 MB, and a Python function may use 500 MB of memory. Child processes are killed at the
+    timeout, and at the end of the run.
     """
 
     beside: ClassVar[bool] = True

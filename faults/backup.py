@@ -11,7 +11,8 @@ from faults.model import NetworkModel, NodeStatus, Status
 class Backup(Fault, Targets, kind="backup", short="of"):
     """Kills the targets, copies their data folders, and restarts them when the step ends.
 
-    A later ``damage: {restore: true}`` rolls a node back to its copy. It requires ``driver: local``.
+    A later ``damage: {restore: true}`` rolls a node back to its copy, which is kept in the run's
+    ``data/.backups``. It requires ``driver: local``.
     """
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:

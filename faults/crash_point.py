@@ -19,6 +19,13 @@ class CrashPoint(Fault, Targets, kind="crash_point", short="of"):
 
     The fault is unverified if a target does not reach that point during the step. It requires
     ``driver: local``.
+
+    Except with ``log``, it needs Linux 5.9, and the targets run under a seccomp filter from their start: each
+    sync call and ``rename`` waits for the agent, even outside the step. ``call: fsync`` counts only ``fsync``
+    and ``fdatasync``. A rename matches by its source or its target.
+
+    With ``then: pause``, the call executes, but returns only after the pause. Such a step cannot overlap an
+    ``fsync`` fault on the same node.
     """
 
     call: Literal["fsync", "rename"] = "fsync"

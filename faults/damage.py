@@ -17,6 +17,9 @@ class Damage(Fault, Targets, kind="damage"):
     """Kills the targets, damages their data, and restarts them when the step ends.
 
     The damage is permanent, and a correct node may refuse to start. It requires ``driver: local``.
+
+    Trailing zeros count as preallocated space and are skipped, as are symbolic and hard links. The offsets
+    depend on the seed and the file's size, and the journal's ``storage`` event records them.
     """
 
     files: FilesField = "*"

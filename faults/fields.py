@@ -489,7 +489,9 @@ class Targets(Values):
     by: CriterionField | None = None
     """With ``stake``, measures percentages and keywords such as ``minority`` by stake, not by node count.
     With ``degree`` or ``betweenness``, ``pick`` takes the most central nodes of the live peer graph.
-    ``cut_vertex`` keeps only nodes whose loss splits that graph. ``degree in mesh`` names another graph.
+    ``cut_vertex`` keeps only nodes whose loss splits that graph. ``degree in mesh`` names another graph. The
+    graph is undirected and has no helpers. The other filters only narrow the candidates, and the seed breaks
+    ties. With ``repeat: {redraw: true}``, each occurrence reads the graph again.
     """
 
 

@@ -18,6 +18,12 @@ class Fsync(Fault, Targets, kind="fsync"):
 
     The fault is unverified if a target makes no matching call during the step, or if it writes to a matching
     file with ``O_SYNC`` or ``O_DSYNC`` instead. It requires ``driver: local``.
+
+    It affects ``fsync`` and ``fdatasync``; ``msync``, ``sync_file_range`` and ``pwritev2`` if they wait for
+    the disk; and ``syncfs`` and ``sync``, whatever ``files`` is. ``sync`` cannot fail. Like ``crash_point``,
+    it needs Linux 5.9 and a seccomp filter, but not root.
+
+    A failed call drops no dirty pages. Many programs then exit on purpose; set ``restarts: always`` for them.
     """
 
     files: FilesField = "*"

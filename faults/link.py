@@ -27,6 +27,8 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
 
     ``onset``, ``heal`` and ``roll`` apply link by link (both directions together with ``between``). With
     target fields they apply node by node, and a link between two targets changes with its sender.
+
+    A step whose values are all zero injects nothing, and ``plan`` warns about it. Sweeps use it as a control.
     """
 
     @model_validator(mode="after")

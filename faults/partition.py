@@ -104,7 +104,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     ``c``. ``minority`` has ``small`` (just under half) and ``big``. ``zones`` has one side per zone, named
     after the zone. ``bridge`` has ``a``, ``b``, and the side ``bridge``, which reaches both. In
     ``majorities_ring``, every node reaches a different majority. ``min_cut`` has ``small`` and ``big``, and
-    cuts the fewest edges that split the live peer graph.
+    cuts the fewest edges that split the live peer graph of the selected nodes; stopped nodes join ``big``.
 
     Sides consist of whole participants: a client follows its partners, unless ``sides`` or its zone places it
     elsewhere. If ``of`` covers only some layers, the clients of the other layers reach every side.

@@ -12,6 +12,11 @@ class PowerLoss(Fault, Targets, kind="power_loss", short="of"):
     """Kills the targets and discards their unsynced writes, then restarts them when the step ends.
 
     Unlike ``kill``, this loses the page cache of the data folder. It requires ``driver: local`` and root.
+
+    Each target's data folder is a 1 GiB ext4 volume on a loop device, so ``mkfs.ext4`` must be installed. The
+    fault is verified if a synced canary file survives, an unsynced one is lost, and the node keeps its data
+    in that folder. Files from ``files`` and ``setup`` always survive. Do not overlap it with a ``starve`` of
+    the same disk: mounting the volume again can remove that limit.
     """
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:

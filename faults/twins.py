@@ -21,6 +21,9 @@ class Twins(Fault, kind="twins", timed=True):
     Side ``a`` has the originals and half of the other nodes, rounded down. Side ``b`` has the twins and the
     remaining nodes. The twins start one second after the partition. They keep running after it heals, unless
     a ``kill`` step stops them. ``plan`` reports whether the twins exceed f. Requires ``driver: local``.
+
+    A spare is cut off only when its twin starts, so the summary shows a leak of one second. The step cannot
+    be repeated, injected into a live network, or exported to Chaos Toolkit.
     """
 
     of: NamesField

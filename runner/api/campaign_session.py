@@ -26,7 +26,7 @@ Outcome = TypeVar("Outcome")
 
 
 class CampaignOptions(TypedDict, total=False):
-    """The options of every campaign. Each matches a flag, except for the last two."""
+    """The options of ``sweep``, ``gate`` and ``explore``. Each matches a flag, except for the last two."""
 
     network: arguments.File | None
     out: arguments.File
@@ -36,13 +36,17 @@ class CampaignOptions(TypedDict, total=False):
     progress: bool
     """Whether to print a line per trial to standard error. Default: True."""
     stop: threading.Event | None
-    """Setting this event, from any thread, heals and ends the running trials."""
+    """Setting this event heals and ends the running trials; the call then returns with exit code 4.
+
+    Use it outside the main thread, to which Python delivers no signals.
+    """
 
 
 class CampaignResult(Campaign):
-    """A campaign that has run. ``ended_by`` says why it is incomplete; ``exit_code`` is the command's.
+    """A sweep, gate or search that has run. It is true only if ``exit_code``, the command's code, is 0.
 
-    It is true only for exit code 0.
+    ``ended_by`` says why the campaign was stopped early. A sweep measures and does not judge: its code is 0
+    if every combination had a conclusive trial, even a violated one, and 3 otherwise.
     """
 
     def __init__(self, folder: Path, exit_code: int, ended_by: str) -> None:

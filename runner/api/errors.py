@@ -21,7 +21,8 @@ _ARGUMENTS = {
 class SeatrialError(Exception):
     """The base of all exceptions. ``folder`` is the run directory, if there is one.
 
-    ``problems`` are the reasons that begin with a position in a file.
+    ``reasons`` lists the causes, and ``problems`` those that begin with a position in a file. ``exit_code``
+    is the code with which the command line reports the error.
     """
 
     exit_code = exit_codes.ABORTED
@@ -48,7 +49,7 @@ class InputError(SeatrialError, ValueError):
 
 
 class MissingExtraError(SeatrialError, ImportError):
-    """An optional dependency is not installed."""
+    """An optional dependency, such as pandas, is not installed."""
 
 
 class RunError(SeatrialError):
@@ -72,13 +73,16 @@ class ViolatedError(NotHeldError):
 
 
 class InconclusiveError(NotHeldError):
-    """An expectation could not be judged, or a fault was not verified."""
+    """An expectation could not be judged, a fault was not verified, or there was no steady state."""
 
     exit_code = exit_codes.INCONCLUSIVE
 
 
 class CampaignInterrupt(KeyboardInterrupt):
-    """A signal ended a gate, sweep or search, and its trials have healed. ``result`` has them."""
+    """A signal ended a gate, sweep or search, and its trials have healed. ``result`` has them.
+
+    It is raised after Ctrl-C, Jupyter's stop button, SIGTERM and SIGHUP.
+    """
 
     def __init__(self, result: Any) -> None:
         super().__init__(f"the finished trials are in {result.folder}")

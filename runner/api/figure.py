@@ -11,7 +11,11 @@ from runner.api.errors import InputError
 
 @dataclass(frozen=True)
 class Figure:
-    """An SVG document, and a caption that explains its marks and gives the numbers of trials."""
+    """An SVG document, and a caption that explains its marks and gives the numbers of trials.
+
+    It displays in a notebook. Each panel is 89 mm wide, one journal column, and is legible in greyscale. For
+    LaTeX, convert the file with ``rsvg-convert -f pdf``.
+    """
 
     svg: str = field(repr=False)
     caption: str

@@ -71,6 +71,8 @@ def gate(
     """Run a gate file, or resume a gate's folder, until the decision is certain.
 
     Raises InputError or RunError. KeyboardInterrupt propagates after the heal.
+
+    ``run_all`` is the flag ``--all``.
     """
     session, source, key = Session(options), arguments.path(file), arguments.path(sign) if sign else None
     if in_cluster and keep_failed:

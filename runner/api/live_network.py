@@ -34,8 +34,9 @@ EVIDENCE_WITHIN_S = 15.0
 def network(source: Source, **options: Unpack[Options]) -> Network:
     """Start or attach to the network of a scenario or network file, and wait for its steady state.
 
-    The file's timeline and its ``during`` and ``after`` expectations are ignored. Raises InputError,
-    RunError, or InconclusiveError if there is no steady state.
+    A scenario's workloads, ``limits``, ``abort``, and ``before`` and ``always`` expectations apply. Its
+    timeline and its other expectations are ignored. Raises InputError, RunError, or InconclusiveError if
+    there is no steady state.
     """
     __tracebackhide__ = True
     process = start(source, options, led=True)
@@ -55,7 +56,10 @@ def network(source: Source, **options: Unpack[Options]) -> Network:
 
 @dataclass(frozen=True)
 class InjectedFault:
-    """An injected fault. As a context manager, it is healed at the end of the block."""
+    """An injected fault. As a context manager, it is healed at the end of the block.
+
+    It has the step's ``name``, and the nodes in ``targets`` and ``sides``.
+    """
 
     name: str
     targets: tuple[str, ...]
@@ -105,9 +109,11 @@ class Network:
         return Run(self._process.run)
 
     def inject(self, *, lasting: str | float | None = None, **step: Any) -> InjectedFault:
-        """Inject a fault, written as a timeline step, and wait for evidence of its effect.
+        """Inject a fault, written as a timeline step, and wait up to 15 s for evidence of its effect.
 
-        ``lasting`` is the step's ``for``; by default, the fault lasts until it is healed. Raises InputError.
+        ``lasting`` is the step's ``for``; by default, the fault lasts until it is healed. A partition across
+        hosts takes 5 s to verify. Activities, admin requests, twins and storage faults need preparation, so
+        they work only in a timeline. Raises InputError.
         """
         __tracebackhide__ = True
         faults = catalogue()
@@ -141,11 +147,24 @@ class Network:
         name: str | None = None,
         brief: bool = False,
     ) -> ExpectationVerdict:
-        """Require a condition to be met ``within`` a time, and to last for ``hold``.
+        """Require a condition to be met ``within`` a time and to last for ``hold``, and return the result.
 
-        ``within`` counts from the last start or end of a fault, however late the call. Without it, the
-        condition must be met 2 s after the call.
-        The whole window is watched for a relapse; with ``brief``, a recovery returns once it has lasted.
+        ``that`` is any value of a scenario's ``that``, except log patterns, probes and end-of-run checks such
+        as ``nothing_lost``, which belong in the file's ``always``. Every fault so far must be verified.
+
+        - While a fault is active, the call is judged like ``during``: the condition must be true from
+          ``within`` after the last start or heal of a fault. The default ``hold`` is 6 s, or longer for slow
+          blocks.
+        - Otherwise it is judged like ``after``, and ``within`` counts from the last heal, or from the call if
+          there was no fault. The default ``hold`` is 3 s, or longer for slow blocks.
+        - Without ``within``, the condition must be met 2 s after the call, and ``recovery_s`` counts from the
+          call.
+
+        A late call does not extend the deadline, because the time since the fault is judged from the journal.
+        The call watches the network for ``within`` plus ``hold``. With ``brief``, it returns once a recovery
+        has lasted for ``hold`` and that long has passed since the call; ``close`` raises a later relapse in
+        the window.
+
         Raises ViolatedError, InconclusiveError or InputError.
         """
         __tracebackhide__ = True

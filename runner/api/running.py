@@ -22,9 +22,13 @@ Source = str | os.PathLike[str] | Mapping[str, Any]
 
 
 class Options(TypedDict, total=False):
-    """The options that ``run`` and ``network`` share. Each matches the flag of ``seatrial run``."""
+    """The options of ``run`` and ``network``. Most match a flag of ``seatrial run``.
+
+    A duration is a string, or a number of seconds.
+    """
 
     params: Mapping[str, object]
+    """Values by parameter, like ``--param``."""
     overrides: Mapping[str, object]
     """Values by path, like ``--set``: ``{"network.nodes.count": 20}``."""
     network: str | os.PathLike[str] | None
@@ -34,7 +38,7 @@ class Options(TypedDict, total=False):
     lease: str | float | None
     allow_exec: bool
     progress: bool
-    """Whether to print progress lines to standard error."""
+    """Whether to print progress lines to standard error. Default: False."""
 
 
 def run(
@@ -47,7 +51,8 @@ def run(
 ) -> Run:
     """Run one trial and return it, whatever its verdict.
 
-    Raises InputError, RunError or NotHealedError. KeyboardInterrupt propagates after the heal.
+    ``scenario`` is a path, or the scenario as a dict. The run directory is that of ``seatrial run``. Raises
+    InputError, RunError or NotHealedError. KeyboardInterrupt propagates after the heal.
     """
     __tracebackhide__ = True
     early = "decided" if brief else "violated" if fail_early else ""

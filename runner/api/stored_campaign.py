@@ -81,7 +81,20 @@ class Campaign:
         return f"<{type(self).__name__} {self.folder.name}: {len(self.runs)} trials>"
 
     def expectations(self) -> pd.DataFrame:
-        """Return one row per trial and expectation, with the columns of ``seatrial summary --csv``."""
+        """Return one row per trial and expectation, with the columns of ``seatrial summary --csv``.
+
+        - ``scenario``, ``sha256`` (of the scenario file), ``run`` and ``seed`` identify the trial.
+        - Each parameter has a column in a fixed unit (``s``, ``percent``, ``mib`` or ``mbit``), such as
+          ``lasting_s``, or as text. So does each setting that ``--set`` or ``--network`` overrides. A number
+          that the scenario uses as text, such as the tag ``1.10``, keeps its spelling. If two values are the
+          same number, such as ``1.1`` and ``1.10``, the parameter is categorical.
+        - ``verdict`` is the trial's verdict, and ``undisturbed`` marks a control run without faults.
+        - ``expectation``, ``phase``, ``answer`` and ``reason`` give the expectation and its result.
+        - ``recovered``, ``recovery_s`` and ``within_s`` describe an ``after`` expectation. The first two are
+          empty in inconclusive trials. ``sampled_s`` is the resolution of ``recovery_s``.
+        - ``seatrial`` (the version), ``programs`` (with their hashes), ``kernel``, ``machine``,
+          ``processors``, ``started`` and ``took_s`` record where the trial ran.
+        """
         from runner.api.frames import frame
 
         return frame(*tidy_table(self._summary["trials"]), {"recovered": "boolean", "recovery_s": "float"})
@@ -97,7 +110,17 @@ class Campaign:
         """Return the median and its confidence interval, with one row per quantity and combination.
 
         Name quantities like ``"delivery"`` or ``"latency:after"``; the default is the main ones that were
-        measured. A censored statistic is infinite. Raises InputError.
+        measured. Raises InputError.
+
+        - ``trials`` counts the trials that gave a value, censored or not. ``unmeasured`` counts the other
+          conclusive trials, and ``inconclusive`` the rest. The terminal shows ``4 of 5 +2`` for 4, 1 and 2.
+        - ``median``, ``low`` and ``high`` are the median and its interval.
+        - ``confidence`` is the interval's actual level: at least 95% from six trials on. Fewer trials give
+          their range, which has 93.75% for five and 75% for three.
+        - ``worst`` is the worst trial, which shows a rare loss that the median hides.
+        - ``censored`` counts the trials without an observed value. They rank above all others, so a statistic
+          can itself be censored. It is then infinite here, null in JSON, and ``>15``, ``censored`` or
+          ``never`` in printed tables. Earlier versions did not record censored outages and latencies.
         """
         from runner.api.frames import frame
 
@@ -106,7 +129,10 @@ class Campaign:
             return frame(*group_table(groups, select(groups, quantities)), dict.fromkeys(STATISTICS, "float"))
 
     def measurements(self, *quantities: str) -> pd.DataFrame:
-        """Return one row per trial and quantity (default: all, in every phase). Raises InputError."""
+        """Return one row per trial and quantity (default: all, in every phase). Raises InputError.
+
+        A ``censored`` recovery or outage has no ``value``, but is known to exceed its ``limit``.
+        """
         from runner.api.frames import frame
 
         groups = self._summary["groups"]
@@ -119,6 +145,10 @@ class Campaign:
 
     def plot(self, *quantities: str, caption: bool = True) -> Figure:
         """Plot quantities against the swept parameters. Raises InputError.
+
+        The parameter with the most values is on the x-axis, a second one defines the series, and any others
+        define panels. Each median is shown with its confidence interval and its trials. Censored trials
+        appear as an open triangle at the top. The pass rate is added if a trial was violated.
 
         With ``caption=False``, the caption is only in ``Figure.caption``, for a paper to typeset.
         """
@@ -136,7 +166,7 @@ def _as_input_error() -> Iterator[None]:
 
 
 class Gate(Campaign):
-    """A gate's trials and its decision. It is true only for ``launch``."""
+    """A gate's trials, its ``decision`` and its ``reasons``. It is true only for ``launch``."""
 
     def __init__(self, folder: Path, decision: Decision) -> None:
         super().__init__(folder)

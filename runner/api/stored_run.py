@@ -29,12 +29,18 @@ if TYPE_CHECKING:
 
 
 def open_run(folder: str | os.PathLike[str]) -> Run:
-    """Open a run directory, given its path or its name under ``runs``. Raises InputError."""
+    """Open a run directory, given its path or its name under ``runs``. Raises InputError.
+
+    Runs of earlier versions, compressed runs and runs in progress all open.
+    """
     return Run(find_run(Path(folder).expanduser()).absolute())
 
 
 class Run:
-    """A run directory. Times are seconds since the steady state. Unreadable data raises InputError."""
+    """A run directory. Times are seconds since the steady state. Unreadable data raises InputError.
+
+    It is true only if the run held. Its verdict is the stored one; ``seatrial judge`` recomputes it.
+    """
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -78,13 +84,23 @@ class Run:
             raise error_of(self.result.exit_code, [*self.reasons, *self.result.remedies], self.folder)
 
     def facts(self, *names: str, nodes: str | Sequence[str] = ()) -> pd.DataFrame:
-        """Return one row per sample and node, with a column for each named fact (default: all)."""
+        """Return one row per sample and node, with a column for each named fact (default: all).
+
+        The other columns are ``time_s``, ``node`` and ``responds``. A block has two columns, such as ``head``
+        (its height) and ``head_hash``. A node that did not respond has no values, and ``responds`` is missing
+        if Seatrial could not observe the node. Derived facts, such as ``lag``, are not included.
+        """
         from runner.api.frames import fact_frame
 
         return fact_frame(read_facts(self.folder, names, [nodes] if isinstance(nodes, str) else list(nodes)))
 
     def requests(self) -> pd.DataFrame:
-        """Return one row per workload request."""
+        """Return one row per workload request.
+
+        The columns are ``time_s`` (the scheduled time), ``workload``, ``node``, ``key``, ``outcome``
+        (``acknowledged``, ``refused`` or ``unknown``), ``latency_ms`` (precise to 4%) and ``lost``, which is
+        missing unless the final read-back decided it.
+        """
         from runner.api.frames import frame
 
         with _journal(self.folder) as journal:
@@ -105,9 +121,12 @@ class Run:
         return frame(deliveries.COLUMNS, rows, {**numbers, "delivered": "bool", "timestamped": "boolean"})
 
     def graph(self, at: str | float | None = None, *, kind: str = "overlay") -> nx.Graph[str]:
-        """Return a peer graph at a time such as ``"end of split"`` (default: as last observed).
+        """Return the peer graph of the last sample up to a time (default: as last observed).
 
-        ``kind`` is ``overlay``, ``sockets``, ``reach`` or the name of a reported graph.
+        ``at`` is a time such as ``12.5``, ``"split + 5s"`` or ``"end of split"``. ``kind`` is ``overlay``,
+        ``sockets``, ``reach`` (pairs that can reach each other both ways) or the name of a reported graph.
+        Nodes have the attributes ``group``, ``zone``, ``stake``, ``helper`` and ``status``. An unobserved
+        graph raises InputError instead of being empty.
         """
         from runner.tables.graphs import graph_at
 

@@ -19,7 +19,11 @@ def register(app: typer.Typer) -> None:
 
 
 def dashboard() -> None:
-    """Print a Grafana dashboard that shows the metrics from --export and annotates graphs with faults."""
+    """Print a Grafana dashboard that shows the metrics from --export and annotates graphs with faults.
+
+    Faults that started and ended between two scrapes appear in orange. To annotate your own dashboards, copy
+    the 'Faults' annotation from the dashboard's settings.
+    """
     from importlib.resources import files
 
     console.out(files("runner.exporters").joinpath("grafana.json").read_text(encoding="utf-8"), end="")

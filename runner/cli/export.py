@@ -45,6 +45,9 @@ def export(
 
     Expectations become the steady-state hypothesis, the timeline becomes the method, and rollbacks heal.
 
+    Definitions that name a step are written out where they are used, and 'abort' rules that name one are
+    omitted. If commands use relative paths, their folder must exist where the experiment runs.
+
     For a run directory, export the operations of its register workloads as a Jepsen history (EDN).
     """
     if file.is_dir():

@@ -43,7 +43,12 @@ def import_(
     ] = None,
     json: JsonFlag = False,
 ) -> None:
-    """Convert a Chaos Toolkit experiment to a scenario. Existing files are never overwritten."""
+    """Convert a Chaos Toolkit experiment to a scenario. Existing files are never overwritten.
+
+    Activities run in sequence, separated by their pauses, and the hypothesis must hold before and after them.
+    The recovery deadline is the last pause plus the timeouts for which the probes may block; without a pause,
+    it is at least 10 s. With a long deadline, run the scenario with --brief.
+    """
     from runner.chaostoolkit.translation.experiment_parser import ExperimentError, read
     from runner.chaostoolkit.translation.importer import import_ as imported
 

@@ -54,7 +54,15 @@ def summary(
         ),
     ] = [],  # noqa: B006 - typer copies it
 ) -> None:
-    """Summarize verdicts and measurements, grouped by scenario, parameters, files and node programs."""
+    """Summarize verdicts and measurements, grouped by scenario, parameters, files and node programs.
+
+    Runs with different inputs are never pooled: they are labelled 'inputs=#1' and 'inputs=#2', and a warning
+    states the difference. Another warning names trials that --brief ended early. Copies of a run count once.
+
+    With --quantity, the CSV file has one row per trial and quantity. Text that a spreadsheet could evaluate
+    as a formula is prefixed with an apostrophe. --json has all quantities: 'quantities' in each group, and
+    'measurements' in each trial.
+    """
     from runner.campaigns.run_discovery import find
     from runner.campaigns.summary import summarize
     from runner.reports.quantities import QuantityError

@@ -108,6 +108,13 @@ def sweep(
 
     The sweep's folder also gets table.csv and plot.svg. Progress goes to standard error, the
     summary to standard output.
+
+    Each repetition has the same seed, and so the same targets and topology, at every combination. With --seed
+    or the scenario's 'seed', all trials share that seed. In a sample, each value occurs about equally often.
+
+    Inconclusive trials are replaced until they exceed half of the planned trials, or what a trial budget has
+    to spare. A combination whose first three trials are inconclusive is abandoned. A sweep resumes only if
+    the scenario, its files and the node programs are unchanged.
     """
     from runner.api import sweeps
 

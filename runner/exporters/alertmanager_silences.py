@@ -195,7 +195,17 @@ def _comment(faults: Collection[str]) -> str:
 
 
 def alertmanager(where: str) -> Callable[[], Exporter]:
-    """Return the exporter factory for an ``alertmanager`` target. Raises BadTarget."""
+    """Silence the testnet's alerts while a fault is active: ``alertmanager:URL[?recover=10m],MATCHERS``.
+
+    Separate matchers with commas: ``testnet=alpha,job=~"chain|p2p",severity!=info``. Put double quotes around
+    values that contain spaces, commas or quotes. A target without a restrictive matcher is rejected. To
+    authenticate, set ``SEATRIAL_ALERTMANAGER_LOGIN`` or ``SEATRIAL_ALERTMANAGER_TOKEN``.
+
+    ``recover`` is how long the silence outlasts the last fault (default: 5 minutes). Its creator is
+    ``Seatrial``, and its comment lists the scenario, the faults, their targets and the run. If you expire it,
+    Seatrial does not recreate it until the next run. An alert with ``for: 0s`` and a very short
+    ``group_wait`` may be sent before the silence exists. Tested with Alertmanager 0.25.
+    """
     found = re.match(r"[^\s,]*", where)
     address = found[0] if found else ""
     expected = "expected a URL and label matchers, such as 'alertmanager:https://HOST:9093,testnet=alpha'"

@@ -61,17 +61,22 @@ def _priority(notice: Notice) -> int:
 
 
 def slack(where: str) -> Callable[[], Exporter]:
-    """Return the exporter factory for a ``slack`` target. Raises BadTarget."""
+    """Post to the incoming webhook in ``SEATRIAL_SLACK_URL``: ``slack[:VARIABLE]``.
+
+    For a second channel, name another variable: ``--export slack --export slack:TEAM_URL``. The messages
+    report the events of ``webhook``. After six messages, updates are batched into one per minute. Names and
+    reasons are escaped, so they cannot produce mentions, links or markup. Tested with a mock server.
+    """
     return _target("slack", where, _for_slack)
 
 
 def mattermost(where: str) -> Callable[[], Exporter]:
-    """Return the exporter factory for a ``mattermost`` target. Raises BadTarget."""
+    """Post like ``slack``, to the webhook in ``SEATRIAL_MATTERMOST_URL``: ``mattermost[:VARIABLE]``."""
     return _target("mattermost", where, lambda text: {"text": _code(text)})
 
 
 def rocketchat(where: str) -> Callable[[], Exporter]:
-    """Return the exporter factory for a ``rocketchat`` target. Raises BadTarget."""
+    """Post like ``slack``, to the webhook in ``SEATRIAL_ROCKETCHAT_URL``: ``rocketchat[:VARIABLE]``."""
     return _target("rocketchat", where, lambda text: {"text": _code(text), "parseUrls": False})
 
 

@@ -13,6 +13,7 @@ from typing import Any, Literal
 
 from runner.exporters.active_faults import ActiveFaults
 from runner.exporters.exporter import RUN_KEY, Event
+from runner.exporters.metric_definitions import METRICS
 from runner.workload.bitset import parse_ranges
 
 Sample = tuple[Mapping[str, str], float]
@@ -79,10 +80,8 @@ class Metrics:
         }
 
     def _campaign_metrics(self) -> Iterable[Family]:
-        yield Family(
+        yield _family(
             "seatrial_verdicts_total",
-            "counter",
-            "Number of finished trials, by scenario and verdict.",
             tuple(
                 ({"scenario": name, "verdict": word}, count[word])
                 for name, count in self._judged.items()
@@ -90,21 +89,16 @@ class Metrics:
             ),
         )
         gate, waits = self._gate, self._waits
-        yield Family(
+        yield _family(
             "seatrial_gate_answer",
-            "gauge",
-            "Decision of the finished gate: 1 for the decision reached, 0 for the others.",
             tuple(({"gate": gate["gate"], "answer": a}, gate["answer"] == a) for a in GATE_DECISIONS if gate),
         )
-        yield Family(
+        yield _family(
             "seatrial_waiting",
-            "gauge",
-            "1 while waiting between trials, labelled with the reason.",
             (({"why": waits["why"]}, 1),) if waits else (),
         )
         yield _gauge(
             "seatrial_next_trial_timestamp_seconds",
-            "Unix time at which the next trial starts; absent during a trial.",
             datetime.fromisoformat(waits["until"]).timestamp() if waits else None,
         )
 
@@ -175,35 +169,19 @@ class RunMetrics:
                 "seed": str(run.get("seed", "")),
                 "version": str(run.get("seatrial", "")),
             }
-            yield Family(
-                "seatrial_run_info", "gauge", "Always 1; the labels identify the run.", ((labels, 1),)
-            )
-        yield _gauge(
-            "seatrial_run_start_timestamp_seconds", "Unix time at which the run started.", self.began
-        )
-        yield _gauge(
-            "seatrial_run_end_timestamp_seconds",
-            "Unix time at which the run ended; absent until then.",
-            self.ended,
-        )
-        yield _gauge(
-            "seatrial_left_behind",
-            "Number of fault changes that could not be undone at the end of the run.",
-            self.left,
-        )
+            yield _family("seatrial_run_info", ((labels, 1),))
+        yield _gauge("seatrial_run_start_timestamp_seconds", self.began)
+        yield _gauge("seatrial_run_end_timestamp_seconds", self.ended)
+        yield _gauge("seatrial_left_behind", self.left)
         loads: Counter[str] = Counter()
         for (load, _), sent in self.sent.items():
             loads[load] += sent
-        yield Family(
+        yield _family(
             "seatrial_load_sent_total",
-            "counter",
-            "Number of requests sent by the workload.",
             tuple(({"load": load}, n) for load, n in loads.items()),
         )
-        yield Family(
+        yield _family(
             "seatrial_load_answers_total",
-            "counter",
-            "Number of workload requests, by outcome.",
             tuple(({"load": load, "outcome": outcome}, n) for (load, outcome), n in self.answers.items()),
         )
 
@@ -218,22 +196,16 @@ class RunMetrics:
         for name, nodes in hit.items():
             for node in nodes & group.keys():
                 where.setdefault((trials[name].step, group[node]), set()).add(node)
-        yield Family(
+        yield _family(
             "seatrial_fault_in_force",
-            "gauge",
-            "1 while the fault is active (scheduled, and applied by the hosts), otherwise 0.",
             tuple(({"fault": step, "kind": kind}, step in now) for step, kind in kinds.items()),
         )
-        yield Family(
+        yield _family(
             "seatrial_fault_nodes",
-            "gauge",
-            "Number of nodes that the fault currently affects, by group.",
             tuple(({"fault": step, "group": g}, len(nodes)) for (step, g), nodes in sorted(where.items())),
         )
-        yield Family(
+        yield _family(
             "seatrial_fault_begun_total",
-            "counter",
-            "Number of fault activations, including those shorter than a scrape interval.",
             tuple(({"fault": step, "kind": kind}, self.begun[step]) for step, kind in kinds.items()),
         )
 
@@ -242,13 +214,11 @@ class RunMetrics:
         if not verdict:
             return
         scenario = str(verdict["scenario"]["name"])
-        yield Family(
+        yield _family(
             "seatrial_verdict",
-            "gauge",
-            "Verdict of the last judged run: 1 for the verdict reached, 0 for the others.",
             tuple(({"scenario": scenario, "verdict": w}, verdict["verdict"] == w) for w in VERDICTS),
         )
-        yield _gauge("seatrial_exit_code", "The exit code of the last judged run.", verdict["exit_code"])
+        yield _gauge("seatrial_exit_code", verdict["exit_code"])
         yield from _expectation_metrics(verdict["expectations"])
         evidence: Counter[tuple[str, str]] = Counter()
         for fault in verdict["faults"]:
@@ -256,17 +226,13 @@ class RunMetrics:
             step = str(fault["name"]).partition(".")[0]
             for one in fault["evidence"]:
                 evidence[step, {True: "yes", False: "no", None: "unknown"}[one["agrees"]]] += 1
-        yield Family(
+        yield _family(
             "seatrial_fault_evidence",
-            "gauge",
-            "Measurements of the fault in the last judged run, by whether they confirm the fault.",
             tuple(({"fault": step, "agrees": word}, n) for (step, word), n in evidence.items()),
         )
         loads = (verdict.get("workload") or {}).items()
-        yield Family(
+        yield _family(
             "seatrial_load_latency_seconds",
-            "gauge",
-            "Latency of acknowledged requests in the last judged run, before, during and after faults.",
             tuple(
                 ({"load": name, "phase": phase, "percentile": p}, latency[key] / 1000)
                 for name, load in loads
@@ -274,10 +240,8 @@ class RunMetrics:
                 for key, p in PERCENTILES.items()
             ),
         )
-        yield Family(
+        yield _family(
             "seatrial_load_lost",
-            "gauge",
-            "Acknowledged requests that were lost in the last judged run; absent if unknown.",
             tuple(({"load": name}, load["lost"]) for name, load in loads if load["lost"] is not None),
         )
 
@@ -292,22 +256,22 @@ def _expectation_metrics(expectations: Iterable[Mapping[str, Any]]) -> Iterable[
             answers[name, word] += one["verdict"] == word
         if (recovery_s := one.get("recovery_s")) is not None:
             slowest[name] = max(slowest.get(name, 0.0), recovery_s)
-    yield Family(
+    yield _family(
         "seatrial_expectation_answers",
-        "gauge",
-        "Number of evaluations of the expectation in the last judged run, by result.",
         tuple(({"expectation": name, "answer": word}, n) for (name, word), n in answers.items()),
     )
-    yield Family(
+    yield _family(
         "seatrial_recovery_seconds",
-        "gauge",
-        "Longest recovery time of the expectation in the last judged run.",
         tuple(({"expectation": name}, s) for name, s in slowest.items()),
     )
 
 
-def _gauge(name: str, about: str, value: float | None) -> Family:
-    return Family(name, "gauge", about, () if value is None else (({}, value),))
+def _family(name: str, samples: tuple[Sample, ...]) -> Family:
+    return Family(name, METRICS[name].kind, METRICS[name].about, samples)
+
+
+def _gauge(name: str, value: float | None) -> Family:
+    return _family(name, () if value is None else (({}, value),))
 
 
 def _count(ranges: Iterable[str]) -> int:

@@ -119,7 +119,19 @@ class Otlp:
 
 
 def otlp(where: str) -> Callable[[], Exporter]:
-    """Return the exporter factory for an ``otlp`` target. Raises BadTarget."""
+    """Send metrics, traces and events to an OpenTelemetry Collector: ``otlp:http://HOST:4318``.
+
+    Metrics keep their names and labels, and are sent with each event and once per minute. Each run is a trace
+    whose root span has the verdict as its status, with a child span for each interval in which a fault was
+    active. Spans are sent when they end. Events are log records linked to those spans. A signal for which the
+    server has no pipeline is skipped.
+
+    The protocol is OTLP/HTTP with JSON, so put a Collector in front of a service that accepts only protobuf.
+    Seatrial reads ``OTEL_EXPORTER_OTLP_HEADERS`` (``NAME=VALUE,NAME=VALUE``, percent-encoded),
+    ``OTEL_SERVICE_NAME`` and ``OTEL_RESOURCE_ATTRIBUTES``. To disable a signal, set
+    ``OTEL_METRICS_EXPORTER``, ``OTEL_TRACES_EXPORTER`` or ``OTEL_LOGS_EXPORTER`` to ``none``. Tested with
+    Collector 0.166.
+    """
     expected = "expected an OTLP/HTTP endpoint, such as otlp:http://HOST:4318"
     parse_server_url(where, expected, [HEADERS])
     try:

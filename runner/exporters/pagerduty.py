@@ -37,7 +37,13 @@ def pages(notices: Sequence[Notice], key: str) -> Iterable[Body]:
 
 
 def pagerduty(where: str) -> Callable[[], Exporter]:
-    """Return the ``pagerduty`` factory; ``where`` overrides the US endpoint. Raises BadTarget."""
+    """Page on a violated verdict and on a failure to heal: ``pagerduty[:URL]``.
+
+    Set ``SEATRIAL_PAGERDUTY_KEY`` to an integration key for the Events API v2. Outside the US service region,
+    add the endpoint, such as ``https://events.eu.pagerduty.com``. Repeated violations of a scenario share one
+    incident. An incident about an unhealed fault resolves once the fault is healed. Tested with a mock
+    server.
+    """
     url = urlsplit(where or URL)
     if url.scheme not in ("http", "https") or not url.hostname or "@" in url.netloc or url.query:
         raise BadTarget(

@@ -24,7 +24,12 @@ class Pushgateway(StoredMetrics):
 
 
 def pushgateway(where: str) -> Callable[[], Exporter]:
-    """Return the exporter factory for a ``pushgateway`` target. Raises BadTarget."""
+    """Push metrics to a Pushgateway, as the job ``seatrial``: ``pushgateway:URL``.
+
+    Each push replaces the group, so give concurrent commands their own:
+    ``URL/metrics/job/seatrial/instance/NAME``. To authenticate, set ``SEATRIAL_PUSHGATEWAY_LOGIN`` or
+    ``SEATRIAL_PUSHGATEWAY_TOKEN``. Tested with Pushgateway 1.5.
+    """
     url = parse_server_url(where, "expected a URL, such as pushgateway:http://HOST:9091", SECRETS)
     group = "" if "/metrics/job" in url.path else "/metrics/job/seatrial"
     return lambda: Pushgateway(where.rstrip("/") + group)

@@ -1,4 +1,8 @@
-"""Parses ``--export KIND:WHERE`` targets."""
+"""Parses ``--export KIND:WHERE`` targets.
+
+Each kind has a function that returns an exporter factory or raises BadTarget. Its docstring is the kind's
+entry in the reference.
+"""
 
 from __future__ import annotations
 
@@ -50,6 +54,11 @@ def label(text: str) -> str:
 
 
 def _metrics_endpoint(where: str) -> ExporterFactory:
+    """Serve metrics for Prometheus while the command runs: ``prometheus:[ADDRESS:]PORT``.
+
+    The endpoint is ``http://127.0.0.1:PORT/metrics``. Set ``ADDRESS`` to allow scrapes from other machines.
+    There is no authentication.
+    """
     found = re.fullmatch(r"(?:\[(?P<six>[0-9A-Fa-f:.]+)\]:|(?P<host>[^:\[\]/]+):)?(?P<port>\d{1,5})", where)
     if not found or not 0 < int(found["port"]) < 65536:
         raise BadTarget("expected a port or ADDRESS:PORT to listen on, such as prometheus:0.0.0.0:9469")
@@ -58,18 +67,42 @@ def _metrics_endpoint(where: str) -> ExporterFactory:
 
 
 def _textfile(where: str) -> ExporterFactory:
+    """Write metrics for node_exporter's textfile collector: ``textfile:FILE.prom``.
+
+    The file remains after the command exits, and includes the verdict.
+    """
     if not where.endswith(".prom"):
         raise BadTarget("expected a file FILE.prom: node_exporter ignores other extensions")
     return lambda: Textfile(Path(os.path.expanduser(where)))
 
 
 def _lines(where: str) -> ExporterFactory:
+    """Append events to a file in the Elastic Common Schema: ``ecs:FILE``, or ``ecs:-`` for standard output.
+
+    Each line is a JSON document. The events are those of the journal except measurements, plus
+    ``fault-began``, ``fault-ended`` and ``verdict``. Commands that run several trials add ``exit`` (a trial's
+    process exited), ``waiting``, ``gate`` (the decision) and ``stopped`` (why ``watch`` stopped).
+
+    ``event.action`` is the event's name, and ``message`` a summary. The ``seatrial`` object has the
+    searchable fields ``run``, ``scenario``, ``seed``, ``fault``, ``trial``, ``kind``, ``nodes`` and
+    ``verdict``. ``seatrial.data`` is the original event, stored but not indexed.
+    """
     if not where:
         raise BadTarget("expected a file, or - for standard output")
     return lambda: JsonLines(None if where == "-" else Path(os.path.expanduser(where)))
 
 
 def _elasticsearch(where: str) -> ExporterFactory:
+    """Send the events of ``ecs`` to Elasticsearch or OpenSearch: ``elasticsearch:URL[/STREAM]``.
+
+    The default data stream is ``logs-seatrial.trial-default``. To authenticate, set
+    ``SEATRIAL_ELASTICSEARCH_API_KEY`` or ``SEATRIAL_ELASTICSEARCH_LOGIN``. Retries create no duplicates.
+    Seatrial installs an index template for the stream, unless one of that name exists. If its user lacks that
+    permission, ask an administrator to create the template.
+
+    To find the faults on one node, search for ``event.action: fault-* and seatrial.nodes: "v3"``. Tested with
+    OpenSearch 3.5 without the security plugin; Elasticsearch and authentication only with a mock server.
+    """
     expected = "expected a URL: elasticsearch:https://HOST:9200, optionally followed by /DATA-STREAM"
     url = parse_server_url(where, expected, SECRETS)
     before, _, stream = url.path.rstrip("/").rpartition("/")
@@ -87,7 +120,7 @@ def _plugin_parser(name: str, parser: object) -> Callable[[str], ExporterFactory
 
 
 STREAM = "logs-seatrial.trial-default"
-_BUILTIN: dict[str, Callable[[str], ExporterFactory]] = {
+BUILTIN: dict[str, Callable[[str], ExporterFactory]] = {
     "prometheus": _metrics_endpoint,
     "textfile": _textfile,
     "pushgateway": pushgateway,
@@ -101,4 +134,4 @@ _BUILTIN: dict[str, Callable[[str], ExporterFactory]] = {
     "pagerduty": pagerduty,
     "alertmanager": alertmanager,
 }
-KINDS = Registry("exporter", _BUILTIN, _plugin_parser)
+KINDS = Registry("exporter", BUILTIN, _plugin_parser)

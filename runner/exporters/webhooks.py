@@ -88,7 +88,20 @@ def _register_address(url: str) -> None:
 
 
 def webhook(where: str) -> Callable[[], Exporter]:
-    """Return the exporter factory for a ``webhook`` target. Raises BadTarget."""
+    """Post one JSON object per event to ``SEATRIAL_WEBHOOK_URL``: ``webhook[:VARIABLE]``.
+
+    ``SEATRIAL_WEBHOOK_TOKEN`` adds a bearer token. Respond with 429 or 5xx to request a retry. If a response
+    is lost, the event is delivered again with the same ``id``. Each object has ``id``, ``event``, ``time``,
+    ``run``, ``scenario``, ``seed`` and ``text``. The events are:
+
+    - ``run-began``, and ``run-lost`` if the trial's process died.
+    - ``fault-began``, ``fault-ended`` and ``fault-done`` (an instantaneous fault, such as a restart), with
+      ``fault``, ``trial``, ``kind``, ``nodes``, and ``hosts`` if the network has several.
+    - ``left-behind``, with the changes that could not be reverted in ``left``, and ``undone`` once they are.
+    - ``verdict``, with ``verdict`` and ``reasons``.
+    - ``gate``, with ``gate``, ``answer`` and ``reasons``.
+    - ``unwell`` (``watch`` skips an unhealthy network) and ``stopped``, with ``why``.
+    """
     url = address("webhook", where, "SEATRIAL_WEBHOOK_URL")
     try:
         headers = authorization({"SEATRIAL_WEBHOOK_TOKEN": "Bearer"})

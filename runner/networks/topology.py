@@ -25,6 +25,20 @@ class Topology(Values):
     """Sets the initial peer graph. Each node's command receives its peers as ``$neighbours``.
 
     Set one of ``shape``, ``file`` and ``edges``. ``topology: ring`` is short for ``{shape: ring}``.
+
+    ``$neighbours`` works in ``run``, ``env``, ``files`` and ``setup``. ``ring`` is a ring lattice in the
+    order of the nodes, ``small_world`` is a Watts–Strogatz graph, and ``scale_free`` a Barabási–Albert graph;
+    these need an even ``degree``. The same seed and networkx version give the same graph.
+
+    The content of a ``file`` determines its format. An edge list has two vertices per line, separated by
+    spaces, tabs, commas or semicolons. It may have quotes, ``#`` and ``%`` comments, further columns, and a
+    header with ``source`` and ``target``, or ``from`` and ``to``. An adjacency list has lines such as ``n1 n2
+    n3`` or ``1: 2, 3``. In the other formats, the attribute ``name`` or ``label`` can name a vertex's node.
+    Directions, weights, duplicate edges and self-loops are ignored.
+
+    If the vertices are not node names, there must be one per node. Numbers, and the IDs ``n0``, ``n1`` and so
+    on, are assigned in ascending order; other labels in order of appearance. The edges are copied into the
+    stored scenario, so ``judge`` and ``replay`` do not need the file.
     """
 
     shape: TopologyShape | None = None

@@ -118,10 +118,24 @@ class CustomPredicate(Predicate, Targets):
 
 
 class NodeCheck(CustomPredicate, NodePredicate):
-    """A custom predicate that each target must meet on its own."""
+    """A custom predicate that each target must meet on its own. It accepts the target fields and ``share``.
+
+    ``facts`` lists the observed facts that ``check`` reads, and a field called ``fact`` lets the scenario
+    choose one more. A block such as ``head`` is ``[height, hash]``. Annotated attributes are the predicate's
+    fields, validated by pydantic, and ``short`` names the field of the short form. History, graphs, logs and
+    computed facts such as ``lag`` are not available; combine the predicate with built-in ones for those.
+
+    A predicate file can import installed packages, but not the files beside it. To try an edited predicate on
+    a stored run, use ``seatrial judge RUN --scenario FILE --allow-exec``.
+    """
 
     def check(self, facts: Mapping[str, Any]) -> CheckResult:
-        """Return whether one node's current facts meet the condition."""
+        """Return whether one node's current facts meet the condition, optionally as ``(result, reason)``.
+
+        It is called for each sample, during the run and again for the verdict, without a timeout. It must be
+        fast, and depend only on its argument and fields. If it raises, reads an unlisted fact or returns a
+        non-boolean, the expectation cannot hold, even with ``missing``; violations still count.
+        """
         raise NotImplementedError
 
     def examine(self, view: View) -> Evidence:
@@ -140,7 +154,11 @@ class NodeCheck(CustomPredicate, NodePredicate):
 
 
 class NetworkCheck(CustomPredicate):
-    """A custom predicate that compares the targets with each other."""
+    """A custom predicate that compares the targets with each other.
+
+    It is declared like a ``NodeCheck``, without ``share``. ``check`` is called only if every target was
+    observed.
+    """
 
     def check(self, nodes: Mapping[str, Mapping[str, Any]]) -> CheckResult:
         """Return whether the current facts of all targets, by node name, meet the condition."""

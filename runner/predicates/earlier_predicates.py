@@ -1,6 +1,16 @@
 """Runs predicates of commits 87fb3c1 and 655a1e8, whose ``judge`` returns a result instead of evidence.
 
 The result is converted to evidence, so it holds only if the facts that were read are current at every target.
+
+- Held becomes unknown if a target is silent, or if a fact that was read is missing or stale. A ``cumulative``
+  predicate needs its targets throughout the window.
+- Violated becomes unknown if the facts of such a target were read, unless the predicate is ``cumulative``.
+  Under ``not``, every target must be observed.
+- ``neutral`` and ``early`` are a coverage gap, unless no target is running, or (``early``) the window opened
+  less than two default holds ago.
+- After any other result or an exception, the expectation cannot hold.
+
+Reading a graph that was not observed makes the sample unknown. Reads of the history are not recorded.
 """
 
 from __future__ import annotations

@@ -83,6 +83,10 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     """Checks availability: the targets serve requests about as well as they did before the first fault.
 
     It evaluates the last second, or the last ten requests if those take longer.
+
+    The result is unknown if a crashed client, a late load generator or CPU pressure above 80% can explain a
+    failure. If the host was busy before the faults, a relative ``latency`` may be undecidable; use a
+    duration.
     """
 
     requires_activity = True

@@ -31,12 +31,12 @@ def field_descriptions(cls: type[BaseModel]) -> dict[str, str]:
     """Return the description of each field by its scenario key. It is empty for an undocumented field."""
     found: dict[str, str] = {}
     for base in reversed(cls.__mro__[: cls.__mro__.index(BaseModel)]):
-        found |= _attribute_docstrings(base.__module__).get(base.__name__, {})
+        found |= attribute_docstrings(base.__module__).get(base.__name__, {})
     return {f.alias or name: found.get(name, f.description or "") for name, f in cls.model_fields.items()}
 
 
 @cache
-def _attribute_docstrings(module: str) -> dict[str, dict[str, str]]:
+def attribute_docstrings(module: str) -> dict[str, dict[str, str]]:
     """Return class name → attribute → docstring for a module, or nothing if its source is unavailable."""
     try:
         tree = ast.parse(inspect.getsource(sys.modules[module]))

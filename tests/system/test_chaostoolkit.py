@@ -269,8 +269,7 @@ def up(trial: Callable[..., Trial], scenario: Callable[..., Path]) -> Trial:
 @pytest.fixture
 def documented(up: Trial) -> dict[str, Any]:
     """The experiment of the documentation, with a short split."""
-    text = (ROOT / "docs" / "chaostoolkit.md").read_text().split("## Experiments of your own")[1]
-    document = yaml.safe_load(text.split("```yaml\n")[1].split("```")[0])
+    document = yaml.safe_load((ROOT / "docs/examples/experiment.yaml").read_text())
     document["method"][0]["provider"]["arguments"]["for_"] = "2s"
     return document | {"configuration": {"seatrial_run": str(up.directory)}}
 

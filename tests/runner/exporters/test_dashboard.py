@@ -9,6 +9,7 @@ from typing import get_type_hints
 import pytest
 from pydantic import ConfigDict, TypeAdapter
 
+from runner.exporters.metric_definitions import METRICS
 from runner.exporters.metrics import Metrics
 from runner.exporters.prometheus import MetricsEndpoint
 from tests.builders.grafana_dashboard import DASHBOARD, PANELS, annotation_values, panel_values, queries
@@ -20,7 +21,7 @@ OF_PROMETHEUS = {"step", "titleFormat", "textFormat", "tagKeys"}
 
 
 def everything():
-    """The names of all metrics."""
+    """All metrics, by name."""
     load = {"v1": {"sent": 3, "acked": "0-2"}}
     waits = {"why": "pause", "until": "2026-11-24T11:00:00+00:00"}
     metrics = Metrics()
@@ -36,12 +37,17 @@ def everything():
         event("gate", 7.0, gate="launch", answer="launch", reasons=[]),
     ]:
         metrics.feed(one)
-    return {family.name for family in metrics.families()}
+    return {family.name: family for family in metrics.families()}
 
 
 def test_dashboard_queries_exactly_the_exported_metrics():
     asked = {name for query in queries(DASHBOARD) for name in re.findall(r"seatrial_\w+", query)}
-    assert asked == everything()
+    assert asked == everything().keys()
+
+
+def test_exported_metrics_have_exactly_their_documented_labels():
+    exported = {name: {tuple(labels) for labels, _ in f.samples} for name, f in everything().items()}
+    assert exported == {name: {definition.labels} for name, definition in METRICS.items()}
 
 
 def test_faults_are_annotated_on_the_panel_of_a_user_selected_metric():
