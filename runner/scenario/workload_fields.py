@@ -147,6 +147,11 @@ class SendFields(RequestFields):
 
     A ``program`` reads the lines ``send KEY NUMBER WORD`` and ``find KEY`` on stdin. It replies with ``KEY
     ok``, ``KEY refused WHY``, ``KEY unknown WHY``, ``KEY found``, ``KEY missing`` or ``KEY twice``.
+
+    A write is *acknowledged* if it succeeds. It is *refused* after status 4xx, a failed ``ok``, a non-zero
+    path in ``errors``, or no connection. It is *unknown* after a timeout, status 5xx, a broken connection or
+    an error in the body. Without ``ok``, these bodies are errors too: ``"ok": false``, ``"success": false``,
+    ``"status": "error"``, and a JSON-RPC result that is ``false`` or has an ``error``.
     """
 
     use: str | None = None
@@ -154,7 +159,12 @@ class SendFields(RequestFields):
 
 
 class ReadFields(RequestFields):
-    """A request that reads a write by its ``$key``, at all nodes or at those named by ``at``."""
+    """A request that reads a write by its ``$key``, at all nodes or at those named by ``at``.
+
+    Each write is read at up to 8 nodes, round-robin. Nodes that are stopped or have no quorum need not
+    respond, but a stale response still counts. Readers on another host than the writer get its latest key
+    once a second, so they can miss staleness of less than 2 s.
+    """
 
     at: SetField | None = None
     """Nodes to read from. ``read`` falls back to ``find.at``. Default: all nodes."""
@@ -171,6 +181,14 @@ class LookupFields(ReadFields):
 
     With ``$height`` (``0x$height`` for hexadecimal), blocks are searched for keys. ``value: $key=$number`` is
     then the text that a transaction must contain.
+
+    Blocks are followed during the run, skipping empty slots, and read again at the end. Only that final chain
+    counts: a write that a reorg dropped is lost, and one that it moved is not a duplicate. Leave pruning
+    nodes out of ``at``.
+
+    A key is missing after status 404 or 410, a failed ``ok``, a JSON-RPC result of ``null`` or ``false``, an
+    error such as "key not found", or the error that the node returned for a key that was never written. Any
+    other failure says nothing about the key.
     """
 
     within: DurationField = Duration(30)
@@ -233,6 +251,13 @@ class WorkloadFields(Values):
     """Client requests that are sent from before the steady state until the end of the run.
 
     The workload is open-loop: a slow response does not delay the next request.
+
+    Latency counts from the scheduled time, which avoids coordinated omission.
+
+    Sending starts once all nodes respond. This warm-up waits up to 30 s for each client's first response and
+    10 s for an acknowledgement, and its latencies are not part of the baseline. The self-test of ``find``
+    then gets ``find.within``, and that of ``read`` 10 s; both keep trying during the run. A lookup that has
+    passed is trusted, even if all data is gone later.
     """
 
     short: ClassVar[str | None] = "send"
