@@ -7,6 +7,7 @@ network. ``faults.voting`` derives which participants can vote.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from copy import copy
 from typing import Protocol
 
 Links = tuple[frozenset[str], frozenset[str]]
@@ -53,6 +54,13 @@ class Participants:
         """The groups whose nodes are clients of participants."""
         self.consensus = next((n.group for n in self.nodes.values() if n.consensus), "")
         """The layer whose links carry the votes; empty if the network does not name it."""
+        self._stakes: Mapping[str, float] = {}
+
+    def with_stakes(self, stakes: Mapping[str, float]) -> Participants:
+        """Return a copy in which the participants of these nodes have other stakes."""
+        changed = copy(self)
+        changed._stakes = {self.key(node): stake for node, stake in stakes.items()}
+        return changed
 
     @property
     def declared(self) -> bool:
@@ -108,7 +116,8 @@ class Participants:
 
     def stake(self, names: Iterable[str]) -> float:
         """Sum the stake of the participants that the names belong to."""
-        return sum(self.nodes[key].stake for key in dict.fromkeys(map(self.key, names)))
+        keys = dict.fromkeys(map(self.key, names))
+        return sum(self._stakes.get(key, self.nodes[key].stake) for key in keys)
 
     def external_links(self, sources: Iterable[str], targets: Iterable[str]) -> list[Links]:
         """Return the links from ``sources`` to ``targets``, except those inside a participant."""

@@ -2,23 +2,39 @@
 
 from __future__ import annotations
 
-from typing import Any, ClassVar, Literal
+from typing import Annotated, Any, ClassVar, Literal, NamedTuple
 
-from pydantic import field_validator
+from pydantic import Field, field_validator
 
 from faults.fault import Chosen, Fault
-from faults.fields import Duration, DurationField, Targets
+from faults.fields import Duration, DurationField, Targets, has_selector
+
+UNDO_ATTEMPTS = 3
+"""Other faults may outlast the timeout of one attempt."""
+_NOT_IN_QUERY = frozenset({*Targets.model_fields, "may_fail", "operation", "stake", "leaves", "undo"})
+
+
+class Reversal(NamedTuple):
+    """The request that undoes a step, and the time from the step's response until it is sent."""
+
+    request: Request
+    after_s: float
 
 
 class Request(Fault, Targets, kind="request", momentary=True):
-    """Sends one admin request to each target, in the syntax of an ``observe`` query. It takes no ``for``.
+    """Sends one admin request to each target, in the syntax of an ``observe`` query.
 
-    Set one of ``http``, ``rpc``, ``grpc`` and ``command``. The requests run in parallel and do not delay
-    other steps; use ``at: end of STEP`` to wait for the responses. They can use node variables (``$data``).
+    Set one of ``http``, ``rpc``, ``grpc``, ``command`` and ``operation``. The requests run in parallel and do
+    not delay other steps; use ``at: end of STEP`` to wait for the responses. They can use node variables
+    (``$data``). The journal's ``activity`` event stores the first 300 characters of each response.
 
-    A request fails on a status other than 2xx or gRPC's OK, an error or the result ``false`` in a JSON body,
-    a non-zero exit code or a timeout. A failure makes the run inconclusive, unless ``may_fail`` is set.
-    Seatrial does not undo a request.
+    A request fails on a status other than 2xx or gRPC's OK, a non-zero exit code, a timeout or a failed
+    connection. It also fails if a JSON body or its ``result`` has an error, if an ABCI result or a gRPC
+    message's ``status`` has a non-zero ``code``, or if the result is ``false`` (unless the call's only
+    parameter is ``false``, because calls such as ``setnetworkactive`` return the new state). A failure makes
+    the run inconclusive, unless ``may_fail`` is set or an expectation is violated.
+
+    Only a step with ``undo`` takes ``for``. Seatrial undoes no other request.
     """
 
     verbatim_fields = ("command", "env")
@@ -57,6 +73,46 @@ class Request(Fault, Targets, kind="request", momentary=True):
     """Path of a protobuf descriptor set for ``grpc``. Default: server reflection."""
     messages: int | None = None
     """Number of messages after which a gRPC stream is cancelled. Default: read until the stream ends."""
+    operation: str | None = None
+    """Name of a request in ``network.operations``. The step's own fields replace those declared there. An
+    operation without ``stake`` is repeated at the nodes where it fails, until ``timeout``.
+    """
+    stake: Annotated[float, Field(ge=0, allow_inf_nan=False)] | None = None
+    """Voting weight of each target's participant once the request has succeeded. The request must not
+    succeed before the change is in effect. It is sent once, because a lost attempt may take effect later.
+    """
+    leaves: bool = False
+    """Whether the targets leave the network. Their stake becomes 0, and expectations treat them as stopped
+    until another request sets their stake. An exit with code 0 is then no crash.
+    """
+    undo: str | None = None
+    """Operation that reverses this request. If the step has ``for``, it is sent that long after the
+    response, even after a failure, and at most three times.
+    """
+    _reversal: Reversal | None = None
+
+    @property
+    def new_stake(self) -> float | None:
+        """The targets' stake after the request; None if it does not change the membership."""
+        return 0.0 if self.leaves else self.stake
+
+    @property
+    def reversal(self) -> Reversal | None:
+        """How the step ends, if it has ``for``."""
+        return self._reversal
+
+    def based_on(self, declared: Request) -> Request:
+        """Return an operation with this step's fields. Any selector replaces the declared selector."""
+        kept = declared.model_fields_set - (Targets.model_fields.keys() if has_selector(self) else set())
+        fields = {name: getattr(declared, name) for name in kept}
+        fields |= {name: getattr(self, name) for name in self.model_fields_set}
+        return Request.model_construct(**fields)
+
+    def reversed_by(self, reversal: Reversal) -> Request:
+        """Return a copy that ends with ``reversal``."""
+        copy = self.model_copy()
+        copy._reversal = reversal
+        return copy
 
     @field_validator("timeout")
     @classmethod
@@ -67,13 +123,13 @@ class Request(Fault, Targets, kind="request", momentary=True):
 
     @property
     def timeout_s(self) -> float:
-        """The longest time that the step can take."""
+        """The longest wait for a response."""
         return self.timeout.seconds()
 
     @property
     def query(self) -> dict[str, Any]:
         """The given fields that are also fields of an ``observe`` query."""
-        shared = self.model_fields_set - {*Targets.model_fields, "may_fail"}
+        shared = self.model_fields_set - _NOT_IN_QUERY
         return {name: value for name, value in self if name in shared}
 
     @property
@@ -86,12 +142,14 @@ class Request(Fault, Targets, kind="request", momentary=True):
         return self
 
     def longest_wait_s(self) -> float:
-        """Return the timeout."""
-        return self.timeout_s
+        """Return the timeout, plus the time until the last attempt to undo the request ends."""
+        undo = self.reversal
+        return self.timeout_s + (undo.after_s + UNDO_ATTEMPTS * undo.request.timeout_s if undo else 0.0)
 
     def plan_headline(self, format_names: object) -> str:
-        """Name the method, path or command line."""
-        return f"request {self.summary}"
+        """Name the operation, method, path or command line."""
+        undo = f", then {self.undo} after {self.reversal.after_s:g}s" if self.reversal else ""
+        return f"request {self.operation or self.summary}{undo}"
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
         """Count no node towards the blast radius."""

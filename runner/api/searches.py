@@ -10,6 +10,7 @@ from runner.api.arguments import Assignments, File
 from runner.api.campaign_session import CampaignOptions, CampaignResult, Session, parse_budget
 from runner.api.errors import error_of
 from runner.campaigns.explore.inputs import load_space, parse_reset, why_no_disk_faults
+from runner.campaigns.explore.operations import needing_exec
 from runner.campaigns.explore.search import FOUND, Interrupted, Search, SearchError
 from runner.campaigns.explore.tally import SearchTally, read_tally
 from runner.campaigns.gate.gate_file import shared_network
@@ -75,7 +76,8 @@ def explore(
     (most, within_s), shared = parse_budget(str(budget)), shared_network(loaded.network)
     with loading.campaign_errors():
         candidates = arguments.path(faults) if faults else None
-        space = load_space(candidates, arguments.integer("steps", steps, 8) or 3, loaded)
+        most_steps = arguments.integer("steps", steps, 8) or 3
+        space = load_space(candidates, most_steps, loaded, allow_exec=session.allow_exec)
         reset_command = parse_reset(reset) if shared else None
     if reset and not shared:
         output.note("--reset is ignored, because each trial starts its own network")
@@ -95,6 +97,9 @@ def explore(
     )
     if not faults and (why := why_no_disk_faults(loaded.network)):
         search.coverage.skipped.append(f"disk faults except wipes: {why}")
+    if not (faults or session.allow_exec) and (commands := needing_exec(loaded)):
+        search.coverage.skipped.append(f"operations that need --allow-exec: {', '.join(commands)}")
+        session.note(f"skipping {search.coverage.skipped[-1]}")
     try:
         with session.running():
             try:

@@ -17,8 +17,10 @@ from faults.chaostoolkit_fields import activity_timeout_s, describe_activity
 from runner.engine.activity_process import ActivityProcess, Reply
 from runner.engine.admin_requests import AdminRequests
 from runner.engine.interfaces import EventLoop, Timeline
+from runner.engine.request_steps import RequestSteps
 from runner.judge.expressions import probes
 from runner.networks.agents.link import LinkError
+from runner.networks.drivers import driver_keys
 from runner.plan.model import PlanError, PlannedChange
 from runner.plan.planner import finish
 from runner.records.events.run import ActivityEvent, ProbeEvent, Result
@@ -77,7 +79,7 @@ class Activities:
             "folder": str(run.resolve() if self._homeless else home),
         }
         self._process = ActivityProcess(settings, log, live.clock, put, run=run)
-        self._requests = AdminRequests(live.driver, Path(scenario.folder))
+        self._requests = RequestSteps(live, AdminRequests(live.driver, Path(scenario.folder)))
         specs = probes(scenario)
         self._probes = [_Probe(k, a, i * EVERY_S / len(specs)) for i, (k, a) in enumerate(specs.items())]
         self._begun: dict[str, float] = {}
@@ -147,11 +149,14 @@ class Activities:
     def _wait(self, stopped: Callable[[], bool]) -> None:
         """Wait for all replies or until ``stopped``, renewing the lease if the network is up."""
         while self._process.busy and not stopped():
-            self._live.process_events()
-            self._process.kill_if_overdue()
-            if self._live.is_up:
-                with suppress(LinkError):
-                    self._live.if_reachable(self._live.lease.renew_if_due)
+            self._pass_time()
+
+    def _pass_time(self) -> None:
+        self._live.process_events()
+        self._process.kill_if_overdue()
+        if self._live.is_up:
+            with suppress(LinkError):
+                self._live.if_reachable(self._live.lease.renew_if_due)
 
     # -- during the run
 
@@ -169,7 +174,11 @@ class Activities:
             elif new and (request := trial.fault.admin_request()):
                 self._begun[trial.name] = self._live.clock.now()
                 then = partial(self._on_activity_result, trial.name, trial.step)
-                self._requests.send(request, trial.chosen.targets, then)
+                self._requests.start(trial.name, request, trial.chosen.targets, then)
+
+    def has_left(self, node: str) -> bool:
+        """Return whether a request has asked a node to leave, and none has brought it back."""
+        return node in self._requests.left
 
     @property
     def has_probes(self) -> bool:
@@ -178,7 +187,7 @@ class Activities:
 
     def poll_probes(self) -> None:
         """Run the probes that are due and not already in flight, and collect finished requests."""
-        self._requests.deliver_results()
+        self._requests.poll()
         now = self._live.clock.now()
         for probe in self._probes:
             if probe.asked is None and now >= probe.due:
@@ -243,7 +252,7 @@ class Activities:
     def roll_back(self) -> list[str]:
         """Cancel running activities, run the rollbacks in order, and return their failure messages."""
         self._over = True
-        left: list[str] = []
+        left = self._undo_requests()
         if self._checked:
             if self._process.busy:
                 self._process.cancel_all()
@@ -255,6 +264,19 @@ class Activities:
                 left += self._run_rollback(activity)
         self._process.close()
         return left
+
+    def _undo_requests(self) -> list[str]:
+        """Undo the unfinished ``request`` steps of a network that outlives the run; describe those left."""
+        live, requests, network = self._live, self._requests, self._scenario.network
+        if driver_keys(network.driver).starts_nodes or network.deploy:
+            requests.close()
+            return []
+        requests.undo_now()
+        while requests.busy and not live.stop.urgent:
+            requests.poll()
+            self._pass_time()
+        requests.close()
+        return requests.not_undone()
 
     def _run_rollback(self, activity: Mapping[str, Any]) -> list[str]:
         live, name, replies = self._live, activity["name"], list[Reply]()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
+import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from queue import SimpleQueue
@@ -24,6 +25,7 @@ from runner.scenario.request_steps import query_of
 
 EXCERPT_CHARS = 300
 LINK_GRACE_S = 5.0
+RETRY_S = 0.5
 
 
 class AdminRequests:
@@ -32,12 +34,13 @@ class AdminRequests:
     def __init__(self, driver: Driver, folder: Path) -> None:
         self._driver, self._folder = driver, folder
         self._results: SimpleQueue[tuple[Callable[[Reply], None], Reply]] = SimpleQueue()
+        self._closed = threading.Event()
 
     def send(self, request: Request, nodes: Sequence[str], then: Callable[[Reply], None]) -> None:
         """Send the request to all nodes at once."""
 
         def work() -> None:
-            self._results.put((then, self._fetch(request, nodes)))
+            self._results.put((then, self._result(request, nodes)))
 
         threading.Thread(target=work, name="request", daemon=True).start()
 
@@ -47,25 +50,43 @@ class AdminRequests:
             then, result = self._results.get()
             then(result)
 
-    def _fetch(self, request: Request, nodes: Sequence[str]) -> Reply:
+    def close(self) -> None:
+        """Stop repeating failed requests."""
+        self._closed.set()
+
+    def _result(self, request: Request, nodes: Sequence[str]) -> Reply:
+        """Send a request. Repeat a maintenance operation, because a fault may keep its target down."""
+        deadline = time.monotonic() + request.timeout_s
         try:
-            responses = self._driver.link.request(
-                "fetch",
-                eye=True,
-                gets=self._entries(request, nodes),
-                timeout=request.timeout_s,
-                within_s=request.timeout_s + LINK_GRACE_S,
-            )
+            responses = self._fetch(request, nodes, request.timeout_s)
+            while request.operation and request.new_stake is None:
+                failed = [node for node in nodes if _has_failed(request, responses[node])]
+                left_s = deadline - time.monotonic() - RETRY_S
+                if not failed or left_s < RETRY_S or self._closed.wait(RETRY_S):
+                    break
+                responses |= self._fetch(request, failed, left_s)
         except (LinkError, CredentialUnavailable, UnknownVariable) as error:
             return {"status": "failed", "why": str(error)}
-        return result_of(request, {node: responses.get(node, {}) for node in nodes})
+        return result_of(request, responses)
 
-    def _entries(self, request: Request, nodes: Sequence[str]) -> list[dict[str, Any]]:
+    def _fetch(
+        self, request: Request, nodes: Sequence[str], timeout_s: float
+    ) -> dict[str, Mapping[str, Any]]:
+        responses = self._driver.link.request(
+            "fetch",
+            eye=True,
+            gets=self._entries(request, nodes, timeout_s),
+            timeout=timeout_s,
+            within_s=timeout_s + LINK_GRACE_S,
+        )
+        return {node: responses.get(node, {}) for node in nodes}
+
+    def _entries(self, request: Request, nodes: Sequence[str], timeout_s: float) -> list[dict[str, Any]]:
         ask, substitute, entries = query_of(request), node_substitutions(self._driver, ()), []
         addresses = {node.name: node.address for node in self._driver.nodes}
         for node in nodes:
             observer = queries.observer_of(ask, with_node_ports(group_of(self._driver.network, node), node))
-            query = queries.NodeQuery(node, node, observer, ask=ask, timeout_s=request.timeout_s)
+            query = queries.NodeQuery(node, node, observer, ask=ask, timeout_s=timeout_s)
             entry = queries.fetch_entry(query, query.every_s, self._folder, addresses[node], substitute[node])
             entries.append({**entry, "once": True})
         return entries
@@ -78,8 +99,7 @@ def result_of(request: Request, responses: Mapping[str, Mapping[str, Any]]) -> R
         error = _error(request, response)
         text = ": ".join(filter(None, (error, response.get("body", "").strip())))
         output[node] = redact(text)[:EXCERPT_CHARS]
-        responded = response.get("status") or response.get("code", 0) > 0
-        if error and not (request.may_fail and responded):
+        if _has_failed(request, response):
             failed.append(node)
     return {
         "status": "failed" if failed else "succeeded",
@@ -87,6 +107,11 @@ def result_of(request: Request, responses: Mapping[str, Mapping[str, Any]]) -> R
         "output": output,
         "unanswered": failed if request.may_fail else [],
     }
+
+
+def _has_failed(request: Request, response: Mapping[str, Any]) -> bool:
+    responded = response.get("status") or response.get("code", 0) > 0
+    return bool(_error(request, response)) and not (request.may_fail and responded)
 
 
 def _error(request: Request, response: Mapping[str, Any]) -> str:

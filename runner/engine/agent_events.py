@@ -161,6 +161,9 @@ class AgentEvents:
     def _on_node_event(self, event: Mapping[str, Any]) -> None:
         """Update state from a node or host event, and journal the event."""
         name = event["event"]
+        is_clean_exit = name in ("exited", "crashed") and event.get("code") == 0
+        if is_clean_exit and self._live.activities.has_left(event["node"]):
+            event = {**event, "expected": True}
         if name in ("started", "resumed"):
             self.risen = self._time(event["at"])
             if (since := self._awaited.pop(event["node"], None)) is not None:

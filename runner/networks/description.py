@@ -13,6 +13,7 @@ from typing import Annotated, Any, Literal
 from pydantic import Field, model_validator
 
 from faults.fields import Duration, DurationField, NamesField, SetField, Targets, Values, problem
+from faults.request import Request
 from faults.traffic_shaping import SHAPE_KEYS, Shape, check_shape
 from runner.networks.deploy.config import Deploy
 from runner.networks.tls import TlsField, TlsFields
@@ -309,6 +310,8 @@ class Network:
     """The run's seed, which determines a random topology; set by the engine."""
     deploy: Deploy | None = field(default=None, kw_only=True)
     """How each trial deploys the network; None if it exists already or the driver starts it."""
+    operations: Mapping[str, Request] = field(default_factory=dict, kw_only=True)
+    """The maintenance and membership operations by name."""
 
     @property
     def replaces_nodes(self) -> bool:

@@ -9,7 +9,7 @@ from functools import lru_cache
 from faults import voting
 from faults.fault import Hit, Unit
 from faults.model import NetworkModel, Status
-from runner.plan.membership import event_of, healthy_model
+from runner.plan.membership import event_of, healthy_model, participants_at, stake_changes
 from runner.plan.model import Plan, PlannedChange, PlannedPhase, PlannedTrial, Span
 from runner.plan.spans import round_time
 
@@ -103,7 +103,8 @@ def phases(plan: Plan) -> list[PlannedPhase]:
     Components contain only running nodes, and no helpers. A component is ``quorate`` if it holds more than
     the quorum fraction of the stake of all started participants. A twin votes with its original's stake.
     """
-    starts = [0.0, *(at for at in change_times(plan) if at > 0)]
+    changed = {at for at, _, _ in stake_changes(plan)}
+    starts = [0.0, *(at for at in sorted({*change_times(plan), *changed}) if at > 0)]
     participants, original = plan.participants, twin_originals(plan)
     helpers = {n.name for n in plan.nodes if n.helper and n.name not in original}
     found: list[PlannedPhase] = []
@@ -111,6 +112,8 @@ def phases(plan: Plan) -> list[PlannedPhase]:
     """Components and their votes, cached by running nodes and link rules, which many phases share."""
     for start, end in zip(starts, [*starts[1:], None], strict=True):
         model = model_at(plan, start)
+        if start in changed:
+            participants, parts = participants_at(plan, start), {}
         running = tuple(n for n in model.running() if n not in helpers)
         if (key := (running, model.rules)) not in parts:
             voters = voting.voters(participants, model, running)
@@ -126,10 +129,11 @@ def phases(plan: Plan) -> list[PlannedPhase]:
     return found
 
 
-def surviving_stake(plan: Plan, model: NetworkModel) -> float:
-    """Return the stake of the participants that have lost no layer to a kill."""
+def surviving_stake(plan: Plan, model: NetworkModel, at_s: float) -> tuple[float, float]:
+    """Return the stake of the participants that have lost no layer to a kill, and the total stake."""
+    participants = participants_at(plan, at_s)
     alive = (n for n in model.nodes if model.status_of(n).status is not Status.DOWN)
-    return voting.running_stake(plan.participants, alive)
+    return voting.running_stake(participants, alive), participants.stake(model.nodes)
 
 
 def honest_quorum(plan: Plan) -> bool:

@@ -1,4 +1,4 @@
-"""Network membership over time (late starts, departures) and events of momentary faults. Pure."""
+"""Network membership over time (late starts, departures, stakes) and events of momentary faults. Pure."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from typing import Any
 
 from faults.fault import Chosen, Unit
 from faults.model import NetworkModel
+from faults.participants import Participants
 from runner.plan.model import Plan, PlannedTrial, Span, TrialIndex
 from runner.scenario.model import Scenario
 
@@ -23,6 +24,29 @@ def waiting_nodes(scenario: Scenario) -> frozenset[str]:
 def absent_nodes(scenario: Scenario, trials: TrialIndex, at_s: float) -> frozenset[str]:
     """Return the waiting nodes that no ``start`` step has started by ``at_s``."""
     return frozenset(n for n in waiting_nodes(scenario) if trials.up_from.get(n, math.inf) > at_s)
+
+
+def stake_changes(plan: Plan) -> list[tuple[float, float, PlannedTrial]]:
+    """Predict the (time, new stake, occurrence) of each membership change, in chronological order.
+
+    Requests are assumed to succeed at once.
+    """
+    found = []
+    for trial in plan.trials:
+        if request := trial.fault.admin_request():
+            found.append((trial.start_s, request.new_stake, trial))
+            if undo := request.reversal:
+                found.append((round(trial.start_s + undo.after_s, 6), undo.request.new_stake, trial))
+    return sorted((change for change in found if change[1] is not None), key=itemgetter(0))
+
+
+def participants_at(plan: Plan, at_s: float) -> Participants:
+    """Return the participants with the stakes that the membership changes up to ``at_s`` give them."""
+    if not any(step.kind == "request" for step in plan.scenario.timeline):
+        return plan.participants
+    key = plan.participants.key
+    due = (change for change in stake_changes(plan) if change[0] <= at_s)
+    return plan.participants.with_stakes({key(n): stake for _, stake, t in due for n in t.chosen.targets})
 
 
 def departed_nodes(trials: Sequence[PlannedTrial], at_s: float) -> frozenset[str]:

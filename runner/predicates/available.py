@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from math import ceil, inf
+from math import ceil, inf, nextafter
 
 from faults.fields import DurationField
+from runner.predicates.block_interval import INTERVALS
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs
 from runner.predicates.fact_history import FactHistory
 from runner.predicates.node_predicate import FactField
 from runner.predicates.predicate import Predicate
-from runner.predicates.progress import rise
+from runner.predicates.progress import Rise, rise
 from runner.predicates.quorum_period import QuorumPeriod
 from runner.predicates.serves import BUSY, SILENT_S
 from runner.predicates.share import names
+from runner.predicates.time_series import Series
 from runner.predicates.view import View
+from runner.predicates.visibility import RESOLUTION_S, Span
 from runner.predicates.workload import in_percent
 from runner.predicates.workload_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
 from runner.records.cause import Cause
@@ -24,6 +27,10 @@ IN_FLIGHT_S = 0.5
 """A response this soon after a change may have been decided before it."""
 MIN_FAILURES = 3
 """The fewest failed requests that show an outage."""
+CHAINED = 2
+"""An outage of this many limits is not explained by the changes of the faults during it."""
+_UNCONFIRMED = "but an unconfirmed membership change may have taken that quorum away"
+_CONFIRM = "change the membership while its target can reach a quorum"
 _TOO_SHORT = "lengthen the fault, or shorten 'within'"
 
 
@@ -34,13 +41,18 @@ class Available(Predicate, name="available", short="within"):
 
     The time starts again whenever a fault begins, changes or ends. Any fault on a node impairs it, and a node
     whose disk was wiped or damaged stays impaired. Only the nodes that the quorum reaches count as serving.
+
+    The result is unknown if a host stall or CPU pressure can explain the outage, if no requests are sent to
+    the quorum, if ``fact`` is not observed there, or if it rises only at nodes that are catching up.
     """
 
     requires_activity = True
     within: DurationField
     """Longest time without an acknowledgement or a rise. Allow for failure detection and an election."""
     fact: FactField | None = None
-    """Fact that must rise, such as ``height`` or ``finalized``. Required if there is no workload."""
+    """Fact that must rise, such as ``height`` or ``finalized``. Required if there is no workload. Set it
+    if an acknowledgement only means that a transaction is in the mempool.
+    """
 
     def needs(self) -> Needs:
         """Return the fact, if any. An idle network fails."""
@@ -58,6 +70,11 @@ class Available(Predicate, name="available", short="within"):
         period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
         found = [self._served(load, period, view) for load in view.memory.loads.values()]
         found += [self._rose(self.fact, period, view)] if self.fact else []
+        if not period.is_certain:
+            found = [
+                _gap(f"{e.counterexample}; {_UNCONFIRMED}", _CONFIRM) if e.counterexample else e
+                for e in found
+            ]
         return found or _gap("there is no workload and no 'fact'", "add a workload, or set 'fact'")
 
     def _served(self, load: WorkloadHistory, period: QuorumPeriod, view: View) -> Evidence:
@@ -71,17 +88,23 @@ class Available(Predicate, name="available", short="within"):
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"{load.name}: no responses were recorded since {view.at(now)}", CHECK_AGENT)
         within_s, start = self.within.seconds(view.units), max(period.start, load.at)
-        first, last = (max(0, ceil((t - load.at) / SLOT_S)) for t in (start + IN_FLIGHT_S, now))
-        slot = max(stream.served.rfind(1, first, last) for stream in streams)
-        since = start if slot < 0 else load.at + (slot + 1) * SLOT_S
-        if now - since > within_s:
-            return self._outage(load, period, (since, now), view)
-        if slot < 0:
-            return Evidence(
-                pending=Gap(f"{load.name}: nothing was acknowledged since {view.at(start)}", _TOO_SHORT)
-            )
+
+        def last_served(after: float) -> float | None:
+            first, last = (max(0, ceil((t - load.at) / SLOT_S)) for t in (after, now))
+            slot = max(stream.served.rfind(1, first, last) for stream in streams)
+            return None if slot < 0 else load.at + (slot + 1) * SLOT_S
+
+        served = last_served(start + IN_FLIGHT_S)
+        if now - (served or start) > within_s:
+            return self._outage(load, period, (served or start, now), view)
+        if served is None:
+            long_ago = now - CHAINED * within_s
+            is_long = long_ago > load.at and last_served(long_ago) is None
+            return self._waiting(f"{load.name}: nothing was acknowledged", start, view, is_long=is_long)
+        if self._ends_undecided(period, now - served - load.every, view):
+            return self._waiting(f"{load.name}: nothing was acknowledged", served, view)
         caveats = (f"{load.name}: a read counts as service",) if load.register else ()
-        return self._met(f"{load.name} was served", caveats)
+        return self._met(f"{load.name} was served", caveats, view)
 
     def _outage(
         self, load: WorkloadHistory, period: QuorumPeriod, span: tuple[float, float], view: View
@@ -105,10 +128,21 @@ class Available(Predicate, name="available", short="within"):
         base = max(period.start + lag_s, now - within_s - lag_s)
         series = view.memory.series(fact)
         rises = {node: rise(series.get(node), now, base) for node in period.connected}
-        if any(one and one.by > 0 for one in rises.values()):
-            return self._met(f"{fact} rose", ())
+        rising = {node: one for node, one in rises.items() if one and one.by > 0}
+        if leading := _beyond_quorum(series, rising, period, (base, now)):
+            pace, last = view.memory.interval(fact), max(one.last for one in leading)
+            usual_s = lag_s + INTERVALS * (pace.rise_s if pace else 0.0)
+            if self._ends_undecided(period, now - last - usual_s, view):
+                return self._waiting(f"{fact} has not risen", last, view)
+            return self._met(f"{fact} rose", (), view)
         if now - base < within_s:
-            return Evidence(pending=Gap(f"{fact} has not risen since {view.at(period.start)}", _TOO_SHORT))
+            long_ago = now - CHAINED * within_s
+            earlier = (rise(series.get(node), now, long_ago) for node in period.connected)
+            is_long = not any(one and one.by > 0 for one in earlier)
+            return self._waiting(f"{fact} has not risen", period.start, view, is_long=is_long)
+        if rising:
+            text = f"{fact} rose only at {names(list(rising))}, to values that the quorum had reached before"
+            return _gap(text, "check 'progress' at the nodes of the quorum")
         watched = [node for node in period.healthy if (one := rises[node]) and one.seen_s >= within_s]
         if not watched or any(rises[node] is None for node in period.healthy if node in series):
             unseen = [node for node in period.healthy if node not in watched]
@@ -116,10 +150,30 @@ class Available(Predicate, name="available", short="within"):
         text = f"{_describe(period, view)}, but {fact} did not rise from {view.at(base)} on"
         return Evidence(counterexample=text, distance=now - base - within_s, unit="s")
 
-    def _met(self, what: str, caveats: tuple[str, ...]) -> Evidence:
+    def _ends_undecided(self, period: QuorumPeriod, overdue_s: float, view: View) -> bool:
+        """Return whether a window closes during an outage, and was too short for any violation."""
+        is_short = view.now.t - period.start <= self.within.seconds(view.units)
+        return view.last and view.phase == "during" and is_short and overdue_s > RESOLUTION_S
+
+    def _waiting(self, what: str, since: float, view: View, *, is_long: bool = False) -> Evidence:
+        """Wait for the limit. ``is_long`` means that the outage began ``CHAINED`` limits ago or earlier."""
+        span_s = CHAINED * self.within.seconds(view.units)
+        if is_long and _was_healthy(view, view.now.t - span_s):
+            text = f"{what} for {span_s:g} s with a healthy quorum, but the faults changed too often to judge"
+            return _gap(text, _TOO_SHORT)
+        return Evidence(pending=Gap(f"{what} since {view.at(since)}", _TOO_SHORT))
+
+    def _met(self, what: str, caveats: tuple[str, ...], view: View) -> Evidence:
+        longest = view.memory.quorum_by_fault(view.since, view.now.t) if view.phase == "always" else {}
+        short = [name for name, seconds in longest.items() if seconds <= self.within.seconds(view.units)]
+        faults = Coverage("faults long enough to show an outage", len(longest) - len(short), len(longest), 0)
+        if short:
+            caveats += (
+                f"not examined during {names(short)}: no healthy quorum lasted for more than {self.within}",
+            )
         return Evidence(
             summary=f"{what} at least every {self.within} while a quorum was healthy",
-            coverage=(Coverage("healthy quorum per sample", 1),),
+            coverage=(Coverage("healthy quorum per sample", 1), *([faults] if longest else [])),
             caveats=(
                 *caveats,
                 f"an outage can be missed if a fault changes or the run ends within {self.within}",
@@ -127,6 +181,23 @@ class Available(Predicate, name="available", short="within"):
             distance=0.0,
             unit="s",
         )
+
+
+def _was_healthy(view: View, start: float) -> bool:
+    """Return whether some quorum has been healthy at all times from ``start`` on, inside the window."""
+    period = view.memory.quorum_at(view.now.t)
+    while period.healthy and period.since > start:
+        period = view.memory.quorum_at(nextafter(period.since, -inf))
+    return bool(period.healthy) and start >= view.since
+
+
+def _beyond_quorum(
+    series: Mapping[str, Series[float]], rising: Mapping[str, Rise], period: QuorumPeriod, span: Span
+) -> list[Rise]:
+    """Return the rises that pass the quorum's earlier values. A node that only catches up is no progress."""
+    before = (series[node].at(span[0]) for node in period.healthy if node in series)
+    top = max((value for value in before if value is not None), default=-inf)
+    return [one for node, one in rising.items() if (series[node].at(span[1]) or 0) > top]
 
 
 def _describe(period: QuorumPeriod, view: View) -> str:

@@ -147,6 +147,8 @@ class FactHistory:
         """The outcomes of workload requests. With a stored journal, this includes future requests."""
         self.quorum_at: Callable[[float], QuorumPeriod] = QuorumPeriod
         """Returns the fault model's healthy quorum at a time."""
+        self.quorum_by_fault: Callable[[float, float], Mapping[str, float]] = lambda start, end: {}
+        """Returns the longest unchanged period with a healthy quorum of each fault in a time range."""
         self.unfollowed: Mapping[str, str] = {}
         """Nodes whose processes are unobserved because their host has no agent yet, with the reason."""
         self.restarts: dict[str, list[float]] = {}

@@ -19,7 +19,7 @@ from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S, Span, su
 from runner.predicates.workload import WorkloadPredicate
 from runner.records.cause import Cause
 from runner.workload.history import WorkloadHistory
-from runner.workload.linearizability import Anomaly
+from runner.workload.linearizability import Anomaly, needless_rejection
 from runner.workload.operations import Operation
 from runner.workload.register_history import RegisterHistory
 
@@ -58,6 +58,7 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
     longest ``after`` deadline.
 
     The hosts' clocks agree within 2 s.
+    It is also unknown if a compare-and-set was rejected although its key certainly had the expected value.
     """
 
     cumulative: ClassVar[bool] = True
@@ -147,6 +148,9 @@ def _failed_controls(load: WorkloadHistory, history: RegisterHistory) -> Iterato
         yield Gap("two hosts sent the same request after a node had moved", "repeat the run")
     if history.cas_problem:
         yield Gap(history.cas_problem, _CHECK_CAS)
+    elif one := needless_rejection(history.operations):
+        text = f"key {one.key} had the expected value, but {one.describe()}"
+        yield Gap(text, "check whether the store rejects on contention; if it does not, this is a defect")
     if 2 * history.clock_error_s > RESOLUTION_S:
         text = f"the hosts' clocks are only known to agree within {2 * history.clock_error_s:.1f} s"
         yield Gap(text, "run Seatrial closer to the hosts, or limit 'to' to the nodes of one host")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import NamedTuple
 
 
@@ -13,3 +14,7 @@ class QuorumPeriod(NamedTuple):
     """Running, unimpaired nodes that all reach each other and hold a quorum. Empty if there are none."""
     connected: tuple[str, ...] = ()
     """These nodes, and the impaired ones that they still reach in both directions."""
+    is_certain: bool = True
+    """False if ``healthy`` holds a quorum only for some outcomes of an unconfirmed membership change."""
+    since: float = -inf
+    """When the previous period ended. ``start`` is later by the time that the change took."""

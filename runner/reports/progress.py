@@ -358,6 +358,8 @@ class ProgressReporter:
         return lines
 
     def _on_crashed(self, event: Event) -> list[ProgressLine]:
+        if event.get("expected"):
+            return []
         crash = Crash.of(event)
         verb, tone = ("crashed", "bad") if event["certain"] else ("may have crashed", "warn")
         return [self._line(f"{crash.node} {verb} ({crash.how}){crash.quote}", tone)]

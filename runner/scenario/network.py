@@ -31,6 +31,7 @@ from runner.scenario.parse_context import Context
 from runner.scenario.participants import read_participants
 from runner.scenario.problems import Loc, closest_name, misspelt, nearest_or_all, spelling_hint
 from runner.scenario.pydantic_errors import validate_model
+from runner.scenario.request_steps import read_operations
 from runner.scenario.setup_steps import read_setup
 from runner.scenario.topology import read_topology
 
@@ -47,6 +48,7 @@ NETWORK_KEYS = (
     "links",
     "topology",
     "udp",
+    "operations",
 )
 DEFAULT_LAYER_S = 1.0
 KERNEL_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts"})
@@ -106,6 +108,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     quorum = _quorum(raw, loc, context)
     links = read_links(raw.get("links"), (*loc, "links"), context)
     udp = _udp(raw.get("udp"), (*loc, "udp"), groups, context)
+    operations = read_operations(raw.get("operations"), (*loc, "operations"), context)
     _keys(raw, loc, driver or "", context)
     if group_model is not None:
         discovery.check_groups(groups, context)
@@ -131,6 +134,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             udp=udp,
             file=os.path.realpath(context.report.where((*loc, "driver"), True).file),
             deploy=deploy,
+            operations=operations,
         )
     if network is not None and complete:
         check_node_variables(network, groups, context)

@@ -12,7 +12,8 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, BeforeValidator, Field, create_model
 
-from faults.fields import DurationField, Values, as_list
+from faults.fields import NAME, DurationField, Values, as_list
+from faults.request import Request
 from runner.networks.config import DiscoveredGroup
 from runner.networks.deploy.config import Deploy
 from runner.networks.description import UdpPeering
@@ -79,6 +80,8 @@ class _Common(Values):
         Annotated[list[Links], BeforeValidator(as_list, json_schema_input_type=Links | list[Links])] | None
     ) = None
     """Baseline latency, packet loss and bandwidth, which apply throughout the run."""
+    operations: dict[Annotated[str, Field(pattern=f"^{NAME}$")], Request] | None = None
+    """Maintenance and membership requests by name, for ``request: {operation: NAME}`` and ``explore``."""
 
 
 _SETTINGS = dict.fromkeys(map(driver_keys, DRIVERS))

@@ -32,8 +32,10 @@ _UNSUBSTITUTED = frozenset({"parameters", "sweep"})
 
 
 def _in_request(loc: Loc) -> bool:
-    """Return whether ``loc`` is in a field of a ``request`` step that may use per-node variables."""
-    return len(loc) > 3 and loc[0] == "timeline" and loc[2] == "request" and loc[3] in _REQUEST_TEXTS
+    """Return whether ``loc`` is in a field of an admin request that may use per-node variables."""
+    if len(loc) <= 3 or loc[3] not in _REQUEST_TEXTS:
+        return False
+    return (loc[0], loc[2]) == ("timeline", "request") or loc[:2] == ("network", "operations")
 
 
 def _takes_facts(loc: Loc) -> bool:
@@ -247,6 +249,8 @@ _VERBATIM_WORKLOAD_KEYS = frozenset({"command", "program", "env", "body"})
 def with_verbatim_scalars(data: Any, loc: Loc, words: Mapping[Loc, str], inside: bool = False) -> Any:
     """Return a scenario section with command arguments as strings, exactly as written."""
     keys = _VERBATIM_WORKLOAD_KEYS if loc[0] == "workload" else _VERBATIM_KEYS
+    if loc[1:2] == ("operations",):
+        keys = frozenset({"command", "env"} if len(loc) == 3 else ())
     if is_payload(loc):
         return data
     if isinstance(data, dict):

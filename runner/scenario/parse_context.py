@@ -16,6 +16,7 @@ from pydantic import BaseModel
 from faults.chaostoolkit_fields import describe_activity, local_paths
 from faults.fault import Fault
 from faults.fields import Bound, Duration, Moment, Targets, graph_criterion
+from faults.request import Request
 from runner.networks.inventory.host import Host
 from runner.predicates.evidence import Gap
 from runner.predicates.predicate import Predicate, catalogue
@@ -81,6 +82,8 @@ class Context:
     unavailable: dict[str, Gap] = field(default_factory=dict)
     """Custom predicate → why its code cannot be called."""
     in_preset: bool = False
+    operations: Mapping[str, Request | None] = field(default_factory=dict, kw_only=True)
+    """The network's operations by name; None if a declaration is invalid."""
 
     def reserves(self, name: str) -> bool:
         """Return whether a predicate takes precedence over a fact or definition of the same name.

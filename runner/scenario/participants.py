@@ -21,18 +21,31 @@ from runner.scenario.pydantic_errors import validate_model
 class ParticipantFields(Values):
     """Declares which nodes are clients of the same participant. A list is short for ``of``.
 
-    Partitions, ``pick``, stake, ``f``, quorums and ``limits`` then count participants. Set ``stake`` and
-    zones on one of the groups. A node of any other group counts as a participant by itself.
+    Partitions, ``pick``, percentages, ``f``, ``churn``, quorums and ``limits`` then count participants; one
+    is hit if any of its clients is. ``onset``, ``heal`` and ``roll`` proceed participant by participant.
+    Filters such as ``where`` and ``but`` apply to single clients.
+
+    Set ``stake`` on one of the groups; it is the whole participant's. A client without a zone takes that of
+    its partners. A node of any other group counts as a participant by itself.
+
+    ``cut``, ``link``, ``reset`` and ``network.links`` affect the links inside a participant only if their two
+    sets have no layer in common, or lie within one participant. A partition cuts them only if its ``sides``
+    or zones separate two partners.
     """
 
     of: NamesField
     """Groups whose n-th nodes form participant n. Each group is a layer. A group that is listed twice gives
-    two redundant nodes to each participant.
+    two redundant nodes to each participant. Discovered nodes are in the natural order of their names.
     """
     label: Annotated[str, Field(min_length=1)] | None = None
-    """Label of a container, pod or host whose value names the node's participant, instead of its position."""
+    """Label of a container, pod or host whose value names the node's participant, instead of its position.
+    The value becomes ``$participant``, and a participant may lack a layer.
+    """
     consensus: str | None = None
-    """Group whose links carry the votes. It decides who has a quorum when a fault cuts only some layers."""
+    """Group whose links carry the votes. It decides who has a quorum when a fault cuts only some layers.
+    Without it, ``plan`` warns and assumes that such a cut separates the participants, and the cut excuses no
+    failed request.
+    """
 
 
 class _Invalid(Exception):

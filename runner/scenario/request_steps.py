@@ -1,20 +1,105 @@
-"""Validation of ``request`` steps by the rules of ``observe`` queries, and conversion to such a query."""
+"""Parsing of ``request`` steps and ``network.operations``, which follow the rules of ``observe`` queries."""
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
+from typing import Any
 
-from faults.request import Request
+from faults.fields import NAME, Duration
+from faults.request import Request, Reversal
 from runner.scenario.model import ForeignProgram, Observe, Scenario
 from runner.scenario.observe import request_of
 from runner.scenario.observe_fields import QUERY_KINDS, ObserveFields, check
-from runner.scenario.parse_context import Context
-from runner.scenario.problems import Loc
+from runner.scenario.parse_context import Context, collect
+from runner.scenario.problems import Loc, nearest_or_all
 from runner.scenario.pydantic_errors import validate_model
+from runner.scenario.verbatim_scalars import restore_source_text
 
 
-def check_request(request: Request, loc: Loc, context: Context) -> None:
-    """Report the request's problems, and record a command as an external program."""
+def read_operations(raw: Any, loc: Loc, context: Context) -> dict[str, Request]:
+    """Parse ``network.operations``, and make them known to the steps."""
+    if raw is not None and not isinstance(raw, dict):
+        context.report.add(
+            loc, "'operations' must map names to requests, such as {compact: {http: /compact}}"
+        )
+        return {}
+    declared = {
+        str(name): _operation(str(name), one, (*loc, name), context) for name, one in (raw or {}).items()
+    }
+    context.operations = declared
+    for name, one in declared.items():
+        if one and one.undo and not _undo_of(one, (*loc, name), context):
+            declared[name] = None
+    return {name: one for name, one in declared.items() if one}
+
+
+def _operation(name: str, raw: Any, loc: Loc, context: Context) -> Request | None:
+    if not re.fullmatch(NAME, name):
+        text = f"'{name}' is not a valid name: use lowercase letters, digits, _ and -, starting with a letter"
+        context.report.add(loc, text, key=True)
+    elif not isinstance(raw, dict):
+        context.report.add(loc, "an operation must be a request, such as {http: /compact, post: {}}")
+    elif "operation" in raw:
+        text = "an operation cannot refer to another: give it one of http, rpc, grpc and command"
+        context.report.add((*loc, "operation"), text, key=True)
+    else:
+        given = restore_source_text(raw, loc, Request.verbatim_fields, context)
+        if request := validate_model(Request, given, loc, context.report, what=f"operation '{name}'"):
+            collect(request, raw, loc, context)
+            _check(request, loc, context)
+            return None if context.report.found_within(loc) else request
+    return None
+
+
+def read_request(request: Request, lasting: Duration | str | None, loc: Loc, context: Context) -> Request:
+    """Complete a step's request with its operation and its ``for``. Record commands as external programs."""
+    if request.operation is not None:
+        if (declared := _declared(request.operation, (*loc, "operation"), context)) is None:
+            return request
+        request = request.based_on(declared)
+    _check(request, loc, context)
+    undo, at_for = _undo_of(request, loc, context), (*loc[:-1], "for")
+    if lasting is not None and request.undo is None:
+        text = "'request' takes no 'for' without 'undo': it runs until it finishes or reaches its 'timeout'"
+        context.report.add(at_for, text, key=True)
+    elif isinstance(lasting, Duration) and not lasting.is_protocol:
+        request = request.reversed_by(Reversal(undo, lasting.seconds())) if undo else request
+    elif lasting is not None:
+        text = f"a request cannot last for '{lasting}': write a time such as 10s, or remove 'for' to keep it"
+        context.report.add(at_for, text)
+    for one in _sent_by(request):
+        if one.command and not context.report.found_within(loc):
+            position = context.report.where(loc, False)
+            context.programs.append(ForeignProgram("request", str(one.command[0]), one.summary, position))
+    return request
+
+
+def _declared(name: str, loc: Loc, context: Context) -> Request | None:
+    if name not in context.operations:
+        hint = nearest_or_all(name, sorted(context.operations)) or ": declare it in 'network.operations'"
+        context.report.add(loc, f"the network has no operation '{name}'{hint}")
+    return context.operations.get(name)
+
+
+def _undo_of(request: Request, loc: Loc, context: Context) -> Request | None:
+    undo = None if request.undo is None else _declared(request.undo, (*loc, "undo"), context)
+    if undo and request.new_stake is not None and undo.stake is None and not context.report.found_within(loc):
+        text = f"'{request.undo}' undoes a membership change, so it needs 'stake': the stake that it restores"
+        context.report.add(loc, text)
+        return None
+    return undo
+
+
+def _sent_by(request: Request) -> list[Request]:
+    return [request, *([request.reversal.request] if request.reversal else [])]
+
+
+def _check(request: Request, loc: Loc, context: Context) -> None:
+    if request.leaves and request.stake:
+        context.report.add(loc, "a node that leaves has no stake: remove 'stake' or 'leaves'")
+    elif request.may_fail and request.new_stake is not None:
+        context.report.add(loc, "a failed membership change leaves the quorum unknown: remove 'may_fail'")
     if context.report.found_within(loc):
         return
     fields = validate_model(ObserveFields, request.query, loc, context.report, what="'request'")
@@ -25,14 +110,12 @@ def check_request(request: Request, loc: Loc, context: Context) -> None:
         context.report.add(loc, "'request' needs one of http, rpc, grpc and command")
         return
     check(fields, kind, request.query, loc, {}, context, needs_facts=False)
-    if fields.command:
-        position = context.report.where(loc, False)
-        context.programs.append(ForeignProgram("request", fields.command[0], request.summary, position))
 
 
 def step_queries(scenario: Scenario) -> list[Observe]:
     """Return the queries of all ``request`` steps."""
-    return [query_of(request) for step in scenario.timeline if (request := step.fault.admin_request())]
+    requests = filter(None, (step.fault.admin_request() for step in scenario.timeline))
+    return [query_of(one) for request in requests for one in _sent_by(request)]
 
 
 def query_of(request: Request) -> Observe:

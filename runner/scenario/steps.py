@@ -16,7 +16,7 @@ from runner.scenario.parse_context import Context, collect
 from runner.scenario.predicates import read_condition
 from runner.scenario.problems import Loc, misspelt, nearest_or_all
 from runner.scenario.pydantic_errors import keys_of, validate_model
-from runner.scenario.request_steps import check_request
+from runner.scenario.request_steps import read_request
 from runner.scenario.verbatim_scalars import restore_source_text
 
 STEP_KEYS = frozenset(keys_of(StepFields))
@@ -64,9 +64,9 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
             fault = fault.of_step(name)
             if activity := fault.toolkit_activity():
                 context.record_program("activity", activity, where)
-            elif request := fault.admin_request():
-                check_request(request, where, context)
             collect(fault, raw[kind], where, context)
+            if request := fault.admin_request():
+                fault = read_request(request, fields.lasting if fields else None, where, context)
     if fields is None:
         return draft
     collect(fields, raw, loc, context)
@@ -166,7 +166,7 @@ def _check_step(
     if cls is not None and cls.beside:
         subject = "it" if issubclass(cls, Targets) else "it has no targets, and"
         for key in ("for", "until", "flap", "onset", "heal", "roll"):
-            if key in raw:
+            if key in raw and (kind, key) != ("request", "for"):  # 'read_request' checks that
                 bad(
                     key,
                     f"'{kind}' takes no '{key}': {subject} runs until it finishes or reaches its 'timeout'",

@@ -5,7 +5,8 @@ Shared Memories", 1997). A write, the compare-and-sets that build on it and the 
 *chain*. The order inside a chain is fixed, and no other operation can take effect in the middle of one. A
 history is linearizable unless a chain's order contradicts real time, or two chains must precede each other.
 
-A rejected compare-and-set has no effect and, as in Jepsen, is no evidence of the register's value.
+A rejected compare-and-set has no effect and, as in Jepsen, is no evidence of the register's value: a store
+may also reject it because of contention. ``needless_rejection`` finds one whose value certainly matched.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from math import inf
 from operator import itemgetter
 from typing import Literal, NamedTuple
 
-from faults.agent.workload.register_operations import OK, READ, UNKNOWN, WRITE
+from faults.agent.workload.register_operations import CAS, CONFLICT, OK, READ, UNKNOWN, WRITE
 from runner.workload.operations import Operation
 
 Value = str | None
@@ -62,6 +63,27 @@ def anomalies(operations: Iterable[Operation]) -> list[Anomaly]:
         by_key[operation.key].append(operation)
     found = (min(_Register(own).candidates(), key=itemgetter(0), default=None) for own in by_key.values())
     return sorted((candidate[1]() for candidate in found if candidate), key=lambda anomaly: anomaly.t)
+
+
+def needless_rejection(operations: Sequence[Operation]) -> Operation | None:
+    """Return a compare-and-set that was rejected although the register certainly had the expected value.
+
+    No value is written twice, so a register that had a value before a request and after its response had it
+    throughout. A rejection that another order of concurrent operations explains is not returned.
+    """
+    known_by: dict[tuple[str, Value], float] = {}
+    kept_until: dict[tuple[str, Value], float] = {}
+    for one in (one for one in operations if one.outcome == OK):
+        value = one.key, one.value
+        known_by[value] = min(one.end, known_by.get(value, inf))
+        if one.kind != WRITE:
+            seen = (one.key, one.expected) if one.kind == CAS else value
+            kept_until[seen] = max(one.start, kept_until.get(seen, -inf))
+    for one in (one for one in operations if one.outcome == CONFLICT):
+        value = one.key, one.expected
+        if known_by.get(value, inf) < one.start and one.end < kept_until.get(value, -inf):
+            return one
+    return None
 
 
 def _deadline(operation: Operation) -> float:

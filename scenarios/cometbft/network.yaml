@@ -1,5 +1,6 @@
 # Four validators with CometBFT's example application. See README.md for installation.
 driver: local
+quorum: 2/3
 needs: {cometbft: GOBIN=~/.cache/seatrial/programs go install github.com/cometbft/cometbft/cmd/cometbft@v0.38.26}
 observe: cometbft
 setup:
@@ -11,3 +12,8 @@ nodes:
   count: 4
   run: [cometbft, node, --home, $data, --proxy_app, kvstore]
   ready: {port: 26657}
+# Changes of the validator set, which need --allow-exec. A removed validator continues as a full node.
+operations:
+  remove-validator: {command: [python3, ./power.py, $data, 0], timeout: 60s, stake: 0, undo: add-validator}
+  raise-power: {command: [python3, ./power.py, $data, 3], timeout: 60s, stake: 3, undo: add-validator}
+  add-validator: {command: [python3, ./power.py, $data, 1], timeout: 60s, stake: 1}

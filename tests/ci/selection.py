@@ -30,6 +30,8 @@ FULL_ONLY = (
     "networks/test_cometbft.py::test_every_preset_fact_tracks_changes_in_the_network",
     "networks/test_reported_peers.py::test_peer_lists_follow",
     "networks/test_cometbft.py::test_twins",
+    "networks/test_cometbft.py::test_shipped_operations",
+    "networks/test_etcd.py::test_shipped_operations",
     "networks/test_known_bugs.py",
     "networks/test_registers.py",
     "runner/workload/test_linearizability.py::test_porcupine_agrees[many]",

@@ -33,6 +33,14 @@ def test_shipped_scenario_holds(trial, name):
     assert ended.code == 0, str(ended)
 
 
+@pytest.mark.parametrize("name", ["validators"])
+def test_shipped_operations_change_the_power_that_the_nodes_report(trial, name):
+    live = trial(SCENARIOS / f"{name}.yaml", "--json", "--allow-exec")
+    ended = live.end(220)
+    assert ended.code == 0, str(ended)
+    assert {str(power) for power in reported_facts(live)["power"]} >= {"0", "1", "3"}
+
+
 @pytest.mark.parametrize(
     ("validators", "safety"), [("[v4]", "held"), ("[v3,v4]", "violated")], ids=["f", "more"]
 )

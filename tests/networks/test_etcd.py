@@ -33,6 +33,15 @@ def test_shipped_scenario_holds(trial, name):
     assert ended.code == 0, str(ended)
 
 
+@pytest.mark.parametrize("name", ["membership"])
+def test_shipped_operations_hold_unless_the_removed_member_panics(trial, name):
+    live = trial(SCENARIOS / f"{name}.yaml", "--json", "--allow-exec")
+    ended = live.end(200)
+    has_panicked = any("failed to find local ID" in event.get("text", "") for event in live.events("crashed"))
+    assert ended.code == int(has_panicked), str(ended)
+    assert [event["stake"] for event in live.events("membership") if event["done"]] == [0, 1]
+
+
 @pytest.mark.root
 @pytest.mark.parametrize(("flag", "code"), [("", 0), ("--unsafe-no-fsync", 1)], ids=["default", "no-fsync"])
 def test_power_loss(trial, tmp_path, flag, code):

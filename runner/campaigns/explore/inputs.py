@@ -14,6 +14,7 @@ from runner.campaigns import network_reset
 from runner.campaigns.errors import SetupError
 from runner.campaigns.explore.availability import availability_of
 from runner.campaigns.explore.documents import plan_timeline
+from runner.campaigns.explore.operations import operation_steps
 from runner.campaigns.explore.search_space import (
     ANY,
     GeneratedStep,
@@ -33,7 +34,9 @@ MAX_VARIANTS = 50
 """The most combinations of a step's options that are checked for one that can be planned."""
 
 
-def load_space(faults: Path | None, steps: int, scenario: Scenario) -> SearchSpace:
+def load_space(
+    faults: Path | None, steps: int, scenario: Scenario, *, allow_exec: bool = False
+) -> SearchSpace:
     """Load the search space of steps. Raises SetupError if the file is invalid or empty."""
     network = scenario.network
     outages = [] if faults else _outages(scenario)
@@ -42,7 +45,7 @@ def load_space(faults: Path | None, steps: int, scenario: Scenario) -> SearchSpa
     else:
         files = ["faults.yaml", *(["disk_faults.yaml"] if not why_no_disk_faults(network) else [])]
         templates = [step for file in files for step in _read_steps(Path(__file__).parent / file)]
-        templates += [*upgrades(network), *outages]
+        templates += [*upgrades(network), *operation_steps(scenario, allow_exec=allow_exec), *outages]
     defaults = frozenset(() if faults else range(len(templates)))
     return SearchSpace(
         templates,

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 
 from runner.campaigns.explore.documents import plan_timeline
 from runner.campaigns.explore.hazards import cuts_power, hazardous_defaults, hazards, power_loss_defaults
+from runner.campaigns.explore.operations import membership_changes
 from runner.campaigns.explore.pace import Pace
 from runner.campaigns.explore.search_space import Schedule, SearchSpace, in_rounds, kind_of
 from runner.campaigns.explore.trials import SearchError
@@ -163,12 +164,17 @@ class ScheduleQueue:
         plan, why = self._plan(schedule)
         if plan is None:
             return why
+        changes = membership_changes(plan.scenario)
+        if len(changes) > 1 and self._space.defaults:
+            return "it changes the membership twice"  # which may remove a node that is no longer a member
         key = repr(
             ([(s.template, s.picks, s.at_s, s.role) for s in schedule], [t.chosen for t in plan.trials])
         )
         if key in self._seen:
             return "it is a duplicate"
         self._seen.add(key)
+        if any(change.reversal is None for change in changes):
+            self._final.add(schedule)
         if hazards(map(self._space.written, schedule)) or any(
             s.lasting == "rest" or s.fault.stays or s.fault.timed or "started" in s.fault.claims()
             for s in plan.scenario.timeline

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any
 
+from runner.judge.state.membership import Membership
 from runner.predicates.graph_algorithms import Reach, as_reach, block_of
 from runner.records.events.run import ModelEvent
 
@@ -48,6 +49,7 @@ class ModelTimeline:
         self.changes: list[AppliedState] = []
         self.waiting: frozenset[str] = frozenset()
         """The nodes that do not run until a step starts them."""
+        self.membership = Membership()
         self._ats: list[float] = []
         self._reach: dict[int, tuple[Mapping[str, int], Reach]] = {}
         self._crash_points: dict[str, list[float]] = {}

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import pairwise
 from math import inf
 
 from faults.participants import Participants
 from faults.voting import Voting
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
+from runner.judge.state.membership import Members
 from runner.judge.state.startup_grace import grace_limits
 from runner.predicates.graph_algorithms import as_reach
 from runner.predicates.visibility import STARTUP_GRACE_S, Span
@@ -20,16 +22,19 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
     """Return the sorted intervals in which each node need not serve, including the grace period."""
     participants = participants_of(header)
     quorum, joins = float(header.get("quorum") or 2 / 3), line.joins()
+    times = line.membership.times
     found: dict[str, list[Span]] = {node: [(-inf, t + STARTUP_GRACE_S)] for node, t in joins.items()}
     for index, change in enumerate(line.changes):
         end = line.changes[index + 1].done if index + 1 < len(line.changes) else inf
         for node in change.restarted(line.changes[index - 1].state if index else {}):
             found.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
-        if _stopped(change) or change.state.get("cuts"):
-            members = [node for node in participants.nodes if joins.get(node, -inf) <= change.at]
-            for node in _without_quorum(change, participants, members, quorum):
-                found.setdefault(node, []).append((change.at, end + STARTUP_GRACE_S))
-    return found
+        for start, stop in pairwise([change.at, *(t for t in times if change.at < t < end), end]):
+            possible = line.membership.at(start)
+            if _stopped(change) or change.state.get("cuts") or possible.lowest:
+                started = [node for node in participants.nodes if joins.get(node, -inf) <= change.at]
+                for node in _without_quorum(change, participants, started, possible, quorum):
+                    found.setdefault(node, []).append((start, stop + STARTUP_GRACE_S))
+    return {node: sorted(spans) for node, spans in found.items()}
 
 
 def slow_starts(
@@ -57,10 +62,12 @@ def _stopped(change: AppliedState) -> set[str]:
 
 
 def _without_quorum(
-    change: AppliedState, participants: Participants, members: Sequence[str], quorum: float
+    change: AppliedState, participants: Participants, started: Sequence[str], possible: Members, quorum: float
 ) -> set[str]:
-    """Return the members that are stopped, or lack two-way links to a quorum of the voting stake."""
-    reach, stopped = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []}), _stopped(change)
-    voting = Voting(participants, (node for node in members if node not in stopped), reach, lenient=True)
-    linked, needed = voting.reachable_stake(), quorum * participants.stake(members) * (1 + 1e-9)
-    return {node for node in members if linked.get(node, 0.0) <= needed}
+    """Return the nodes that are stopped, or may lack two-way links to a quorum of the voting stake."""
+    reach = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []})
+    stopped = _stopped(change) | possible.away
+    running = (node for node in started if node not in stopped)
+    linked = Voting(participants.with_stakes(possible.lowest), running, reach, lenient=True).reachable_stake()
+    total = participants.with_stakes(possible.highest).stake([*started, *possible.highest])
+    return {node for node in started if linked.get(node, 0.0) <= quorum * total * (1 + 1e-9)}

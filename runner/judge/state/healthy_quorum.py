@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from math import inf
+from math import inf, nextafter
 from typing import Any
 
 from faults.conditions.condition import link_condition_kinds, node_condition_kinds
 from faults.voting import running_stake
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
+from runner.judge.state.membership import Members
 from runner.judge.state.timeline import Timeline
 from runner.predicates.quorum_period import QuorumPeriod
 from runner.records.events.run import RunEvent
@@ -28,38 +29,83 @@ class HealthyQuorums:
         self._participants = participants_of(header)
         self._nodes = [node["name"] for node in header.get("nodes", ()) if not node.get("helper")]
         self._quorum = float(header.get("quorum") or 2 / 3)
-        self._known: dict[tuple[int, int], QuorumPeriod] = {}
+        self._known: dict[object, QuorumPeriod] = {}
+        self._longest: dict[tuple[float, float], float] = {}
 
     def at(self, t: float) -> QuorumPeriod:
         """Return the period that contains ``t``.
 
-        The model does not describe what a Chaos Toolkit activity does, so no quorum is claimed during one.
+        A request impairs its targets while it runs. The model does not describe what a Chaos Toolkit
+        activity does, so no quorum is claimed during one.
         """
-        key = self._line.index(t), len(self._line.changes)
-        if key not in self._known:
-            self._known[key] = self._period(self._line.changes[: key[0] + 1])
-        period = self._known[key]
+        membership, busy = self._line.membership, frozenset[str]()
+        start = membership.since(t)
         for trial in self._timeline.trials.values():
-            if "activity" in trial.claims and trial.start <= t:
+            if "activity" in trial.claims and trial.start <= t and trial.name not in membership.trials:
                 finished = self._timeline.activities.get(trial.name)
                 end = inf if finished is None or trial.end is None else max(float(finished["t"]), trial.end)
-                if end > t:
-                    return QuorumPeriod(trial.start)
-                period = period._replace(start=max(period.start, end))
-        return period
+                if end > t and trial.kind != "request":
+                    return QuorumPeriod(trial.start, since=trial.start)
+                busy = busy.union(trial.targets if end > t else ())
+                start = max(start, trial.start if end > t else end)
+        index = self._line.index(t)
+        key = index, len(self._line.changes), membership.since(t), len(membership.times), busy
+        if key not in self._known:
+            self._known[key] = self._period(self._line.changes[: index + 1], membership.at(t), busy)
+        period = self._known[key]
+        since = max(start, self._line.changes[index].at) if index >= 0 else start
+        return period._replace(start=max(period.start, start), since=since)
 
-    def _period(self, changes: Sequence[AppliedState]) -> QuorumPeriod:
+    def by_fault(self, start: float, end: float) -> dict[str, float]:
+        """Return the longest period with a healthy quorum, in seconds, of each fault in a time range.
+
+        A fault that is still going on is omitted, unless it lasts until the end of the run.
+        """
+        found = {}
+        for trial in self._timeline.trials.values():
+            if trial.end is None and start <= trial.start < end:
+                found[trial.name] = self._longest_s(trial.start, end)
+            elif trial.end is not None and start <= trial.start < trial.end <= end:
+                span = trial.start, trial.end
+                if span not in self._longest:
+                    self._longest[span] = self._longest_s(*span)
+                found[trial.name] = self._longest[span]
+        return found
+
+    def _longest_s(self, start: float, end: float) -> float:
+        longest_s = 0.0
+        while end > start:
+            period = self.at(nextafter(end, -inf))
+            longest_s = max(longest_s, end - max(period.start, start) if period.healthy else 0.0)
+            end = period.since
+        return longest_s
+
+    def _period(
+        self, changes: Sequence[AppliedState], possible: Members, busy: frozenset[str]
+    ) -> QuorumPeriod:
+        """Find a set that is a quorum in every possible membership, or else in at least one."""
         last = changes[-1] if changes else AppliedState(-inf, -inf, -inf, {})
         joins, state = self._line.joins(), last.state
-        members = [node for node in self._nodes if joins.get(node, -inf) <= last.at]
-        running = [node for node in members if node not in last.status()]
+        started = [node for node in self._nodes if joins.get(node, -inf) <= last.at]
+        members = [*started, *(node for node in self._nodes if node in possible.highest)]
+        running = [node for node in started if node not in last.status()]
         links = _Links(state, self._baseline(changes))
-        impaired = _impaired(state) | {node for change in changes for node in _lost_data(change)}
-        needed = self._quorum * self._participants.stake(members) * (1 + 1e-9)
-        for clique in links.cliques([node for node in running if node not in impaired]):
-            if running_stake(self._participants, clique) > needed:
-                connected = (n for n in running if n in clique or links.reaches(n, clique))
-                return QuorumPeriod(last.done, tuple(n for n in running if n in clique), tuple(connected))
+        impaired = _impaired(state) | busy | {node for change in changes for node in _lost_data(change)}
+        gone = {node for node in possible.away if not possible.highest[node]}
+        readings = [(True, possible.away, possible.lowest, possible.highest)]
+        if possible.lowest != possible.highest:
+            readings.append((False, frozenset(gone), possible.highest, possible.lowest))
+        for is_certain, away, inside, outside in readings:
+            for clique in links.cliques([n for n in running if n not in impaired and n not in away]):
+                voting = {*self._participants.whole(clique)}
+                stakes = {node: (inside if node in voting else outside)[node] for node in inside}
+                participants = self._participants.with_stakes(stakes)
+                needed = self._quorum * participants.stake(members) * (1 + 1e-9)
+                if running_stake(participants, clique) > needed:
+                    healthy = tuple(n for n in running if n in clique)
+                    connected = (n for n in running if n in clique or links.reaches(n, clique))
+                    serving = tuple(n for n in connected if n not in gone)
+                    return QuorumPeriod(last.done, healthy, serving, is_certain)
         return QuorumPeriod(last.done)
 
     def _baseline(self, changes: Sequence[AppliedState]) -> State:

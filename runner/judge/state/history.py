@@ -19,6 +19,7 @@ from runner.judge.state.healthy_quorum import HealthyQuorums
 from runner.judge.state.host_outages import UnlocatedNodes
 from runner.judge.state.index import JournalIndex, node_of
 from runner.judge.state.layer_graphs import LayerGraphs
+from runner.judge.state.membership import Membership
 from runner.judge.state.nodes import NodeTracker
 from runner.judge.state.occurrences import Event
 from runner.judge.state.step_targets import StepTargets, targets_of
@@ -37,6 +38,7 @@ from runner.records.events.nodes import PlaceEvent, ProblemEvent
 from runner.records.events.observations import AuditEvent, MissedEvent, SampleEvent
 from runner.records.events.run import AnewEvent, ModelEvent, RunEvent, SteadyEvent, StepEvent
 from runner.records.events.union import typed
+from runner.records.participants import participants_of
 from runner.scenario.windows import HOLD_S
 
 GAP = 2.5
@@ -47,7 +49,7 @@ AHEAD = frozenset(
     ["model", "probe", "link", "place", "workload", "load", "found", "read", "sought", "load_control"]
 )
 """The events for which a snapshot may need to look ahead in the journal."""
-AHEAD |= LOG_EVENTS | PROCESS_EVENTS
+AHEAD |= LOG_EVENTS | PROCESS_EVENTS | {"membership"}
 _TIMELINE_EVENTS = frozenset(["run", "steady", "step", "anew", "model", "activity", "audit"])
 _NODE_EVENTS = frozenset(["started", "exited", "replace", "down", "ready"])
 
@@ -113,6 +115,8 @@ class History(Timeline):
 
     def _run(self, event: RunEvent) -> None:
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
+        if not self._is_ahead:
+            self.line.membership = Membership(participants_of(event))
         layers = self.memory.layers = Layers(self.roster.nodes, self._groups)
         self.memory.by_layer = {
             name: LayerHistory(self.memory, name, of) for name, of in layers.members.items()
@@ -124,7 +128,8 @@ class History(Timeline):
         ]
         self.units = event.get("units") or {}
         self.memory.audits = bool(event.get("audits"))
-        self.memory.quorum_at = HealthyQuorums(event, self, self.line).at
+        quorums = HealthyQuorums(event, self, self.line)
+        self.memory.quorum_at, self.memory.quorum_by_fault = quorums.at, quorums.by_fault
         self._nodes.record_header(event)
 
     def _steady(self, event: SteadyEvent) -> None:

@@ -11,6 +11,7 @@ from runner.judge.state import workload_reads, workload_writes
 from runner.judge.state.desired_state import ModelTimeline, model_of
 from runner.judge.state.failed_commands import FailedCommand, failed_commands
 from runner.judge.state.host_outages import Outages, UnlocatedNodes
+from runner.judge.state.membership import Membership
 from runner.judge.state.occurrences import Event
 from runner.judge.state.process_samples import ProcessSample, ProcessSamples
 from runner.judge.state.timeline import Timeline
@@ -22,6 +23,7 @@ from runner.records.events import evidence, run, workloads
 from runner.records.events import nodes as node_events
 from runner.records.events.observations import SampleEvent
 from runner.records.events.union import EVENTS, kinds, typed
+from runner.records.participants import participants_of
 from runner.workload.history import WorkloadHistories
 
 MAX_NODES_SCANNED_PER_SAMPLE = 16
@@ -171,6 +173,7 @@ class JournalIndex(Timeline):
     def _run(self, event: run.RunEvent) -> None:
         self.header = event
         self.line.waiting = frozenset(n["name"] for n in event.get("nodes", ()) if n.get("waits"))
+        self.line.membership = Membership(participants_of(event))
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
         for node in self.nodes:
             self._looked.setdefault(node.host, [])
@@ -200,6 +203,9 @@ class JournalIndex(Timeline):
 
     def _model(self, event: run.ModelEvent) -> None:
         self.line.add(model_of(event))
+
+    def _membership(self, event: run.MembershipEvent) -> None:
+        self.line.membership.record(event)
 
     def _beat(self, event: evidence.BeatEvent) -> None:
         a, b = event["pair"]

@@ -381,6 +381,8 @@ class NodeTracker:
     def _commanded_status(self, t: float) -> dict[str, str]:
         """Return the nodes that the model has paused or down around ``t``, with their status."""
         found = dict.fromkeys(self._line.suspended(t - AFTERWARDS_S, self._horizon(t)), "paused")
+        if self._line.membership.times:
+            found |= dict.fromkeys(self._line.membership.away(t - AFTERWARDS_S, self._horizon(t)), "down")
         for change in self._line.between(t - AFTERWARDS_S, self._horizon(t)):
             for node, status in change.state.get("status", {}).items():
                 if status and found.get(node) != "down":

@@ -142,8 +142,8 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
     load, t = loads[event["load"]], float(event["t"])
     load.until, load.sought = t, dict(event["nodes"])
     load.within = float(event.get("within") or 0.0)
-    unstarted = {node for node, joined in line.joins().items() if joined > t}
-    load.away = frozenset(n for n in load.readers if n in unstarted or line.status(t, n) != "running")
+    absent = {node for node, joined in line.joins().items() if joined > t} | line.membership.at(t).away
+    load.away = frozenset(n for n in load.readers if n in absent or line.status(t, n) != "running")
     load.wiped = {node: at for node, at in wiped(line, load.at, t).items() if node in load.readers}
     if any(reading.heights and load.sought.get(node) is not True for node, reading in load.read.items()):
         _allow_for_unaudited_nodes(load)

@@ -12,6 +12,7 @@ from faults.conditions.condition import node_condition_kinds
 from faults.select import describe
 from runner.plan import descriptions, planner, ports, shaping
 from runner.plan.changes import changes, phases
+from runner.plan.membership import participants_at
 from runner.plan.model import Plan, PlannedPhase, PlannedTrial
 from runner.plan.render import topology
 from runner.plan.render.estimate import Estimate, estimate
@@ -280,7 +281,7 @@ def _display_key(phase: PlannedPhase, conditions: list[str]) -> tuple[object, ..
 
 
 def _quorum(phase: PlannedPhase, plan: Plan) -> str:
-    total = plan.participants.stake(phase.model.nodes)
+    total = participants_at(plan, phase.start_s).stake(phase.model.nodes)
     if not phase.quorate:
         return "no quorum"
     return " and ".join(f"{one:g}" for one in phase.votes) + f" of {total:g}"

@@ -13,7 +13,7 @@ from faults.traffic_shaping import Shape
 from runner.networks.drivers import unable
 from runner.plan import times
 from runner.plan.changes import active_units, change_times, model_at, surviving_stake
-from runner.plan.membership import healthy_model
+from runner.plan.membership import healthy_model, participants_at, stake_changes
 from runner.plan.model import Plan, PlannedTrial, PlanProblem, TrialIndex
 from runner.plan.ports import port_errors
 from runner.plan.validate.host_requirements import LOCAL_ONLY
@@ -34,6 +34,7 @@ def plan_errors(plan: Plan) -> list[PlanProblem]:
         unrestartable_nodes,
         _blast_radius_exceeded,
         _no_quorum,
+        _no_stake,
     )
     return [problem for kind in kinds for problem in kind(plan)]
 
@@ -212,6 +213,14 @@ def _disrupted_nodes(trial: PlannedTrial, at: float) -> set[str]:
     return nodes
 
 
+def _no_stake(plan: Plan) -> Iterator[PlanProblem]:
+    """Report a membership change after which no node votes."""
+    for at, _, trial in stake_changes(plan):
+        if not participants_at(plan, at).stake(node.name for node in plan.nodes):
+            yield _problem(plan, trial, f"at {at:g}s this step leaves no node with stake: target fewer nodes")
+            return
+
+
 def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
     """Report when half of the stake or more is down, unless ``limits.lose_quorum`` is set."""
     if plan.scenario.limits.lose_quorum:
@@ -225,7 +234,7 @@ def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
         if not kills or kills[-1].name in reported:
             continue
         model = model_at(plan, at)
-        total, surviving = plan.participants.stake(model.nodes), surviving_stake(plan, model)
+        surviving, total = surviving_stake(plan, model, at)
         if 2 * surviving <= total:
             reported.add(kills[-1].name)
             together = " together with " + ", ".join(o.name for o in kills[:-1]) if len(kills) > 1 else ""

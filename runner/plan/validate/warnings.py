@@ -244,7 +244,7 @@ def _quorum_killed(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
         return
     for phase in predicted:
         down = {n for n, s in phase.model.on_nodes(NodeStatus).items() if s.status is Status.DOWN}
-        total, left = plan.participants.stake(phase.model.nodes), surviving_stake(plan, phase.model)
+        left, total = surviving_stake(plan, phase.model, phase.start_s)
         killers = [n for n in phase.active if "down" in plan.index.by_name(n)[0].fault.claims()]
         if down and killers and not holds_quorum(left, total, plan):
             yield (

@@ -39,6 +39,8 @@ class CrashedEvent(FromHost):
     code: int | None
     program: str
     certain: bool
+    expected: NotRequired[bool]
+    """A request made the node leave, and its exit code is 0."""
     in_deployment: NotRequired[bool]
     text: NotRequired[str]
 

@@ -159,6 +159,19 @@ class ActivityEvent(Result):
     status: str
 
 
+class MembershipEvent(Stamped):
+    """A request that sets the stake of ``nodes`` is about to be sent, or has succeeded (``done``)."""
+
+    event: NotRequired[Literal["membership"]]
+    change: int
+    """Pairs the two events of one request."""
+    trial: str
+    nodes: Sequence[str]
+    stake: float
+    leaves: bool
+    done: bool
+
+
 class ProbeEvent(Result):
     """A Chaos Toolkit probe responded."""
 

@@ -120,6 +120,45 @@ def test_a_fault_shorter_than_the_limit_proves_nothing():
     assert result(journal, "30s", "during", of="split").verdict == "unknown"
 
 
+def test_service_at_the_start_of_a_short_fault_does_not_vouch_for_its_end():
+    journal = served(lambda node, t: 18 < t < 40)
+    assert result(journal, "30s", "during", of="split").verdict == "unknown"
+    assert result(served(lambda node, t: 18 < t < 30), "30s", "during", of="split").verdict == "held"
+
+
+@pytest.mark.parametrize(
+    ("sides", "within", "examined"),
+    [(4, "10s", 1), (4, "30s", 0), (3, "10s", 0)],
+    ids=["long", "short", "no quorum"],
+)
+def test_the_verdict_names_the_faults_that_could_not_show_an_outage(sides, within, examined):
+    found = result(served(lambda node, t: False, split([N[:sides], N[sides:]])), within)
+    assert found.verdict == "held"
+    assert [(c.examined, c.required) for c in found.coverage if "faults" in c.unit] == [(examined, 1)]
+    assert any("split" in caveat for caveat in found.caveats) != bool(examined)
+
+
+@pytest.mark.parametrize("evidence", ["workload", "fact"])
+@pytest.mark.parametrize(("sides", "end", "verdict"), [(4, 44, "unknown"), (4, 30, "held"), (3, 44, "held")])
+def test_frequent_changes_do_not_hide_a_long_outage(evidence, sides, end, verdict):
+    world = World(list(N), facts=lambda t, node: {"height": int(t - min(max(t - 15, 0), end - 15))})
+    journal = Journal(world, until=50.0)
+    for start in (15, 27, 39):
+        journal.split(start, start + 6, [N[:sides], N[sides:]], f"split-{start}")
+    if evidence == "fact":
+        assert result(journal, {"within": "10s", "fact": "height"}).verdict == verdict
+    else:
+        assert result(served(lambda node, t: 15 < t < end, journal)).verdict == verdict
+
+
+def test_a_node_that_catches_up_does_not_hide_a_halt():
+    def facts(t, node):
+        return {"height": int(t) if node == "n1" else 100 + int(min(t, 16))}
+
+    journal = Journal(World(list(N), facts=facts), until=50.0).split(15, 40, [N[:4], N[4:]])
+    assert result(journal, {"within": "10s", "fact": "height"}).verdict == "unknown"
+
+
 @pytest.mark.parametrize(
     ("why", "verdict"), [(("unknown", "timeout"), "unknown"), (("refused", "no"), "violated")]
 )

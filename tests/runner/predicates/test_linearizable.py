@@ -1,6 +1,7 @@
 """``linearizable`` on journals: anomalies, controls, coverage and the clocks of several hosts."""
 
 from collections import defaultdict
+from itertools import pairwise
 from math import floor
 
 import pytest
@@ -185,3 +186,15 @@ def test_a_request_that_two_hosts_sent_is_a_gap():
 def test_an_operation_that_ends_before_it_starts_is_damage():
     with pytest.raises(JournalError):
         always(recorded(lambda node, t, row: [*row[:4], 0, *row[5:]]))
+
+
+def test_a_needless_rejection_does_not_hold():
+    journal = recorded()
+    index = index_of(journal.events())[0]
+    done = [one for load in index.loads.values() for one in load.register.operations if one.start > 30]
+    write, read = next(pair for pair in pairwise(done) if [one.kind for one in pair] == ["write", "read"])
+    times = [round(1e6 * (write.end + delay)) for delay in (0.001, 0.002)]
+    nodes = {"n1": {"sent": 0, "operations": [[9999, "cas", 0, *times, "conflict", read.value]]}}
+    clock = {"host": "a", "offset_s": 0.0, "error_s": 0.0}
+    journal.add("load", 35.0, load=next(iter(index.loads)), late_s=0.0, nodes=nodes, clock=clock)
+    assert always(journal).verdict == "unknown"

@@ -1,12 +1,13 @@
 """The linearizability check, on written-out histories and against Porcupine."""
 
+import random
 from collections import Counter
 
 import pytest
 
-from runner.workload.linearizability import anomalies
+from runner.workload.linearizability import anomalies, needless_rejection
 from runner.workload.operations import Operation
-from tests.builders.register_histories import porcupine, random_history
+from tests.builders.register_histories import correct_history, porcupine, random_history
 from tests.networks.conftest import needs
 
 
@@ -84,3 +85,13 @@ def test_porcupine_agrees(seeds):
     assert 0.25 < reference.count("Ok") / len(seeds) < 0.75
     shown = [on_their_own(one.operations) for own in found for one in own if one.kind != "unwritten"]
     assert {result for result, _ in porcupine(shown)} == {"Illegal"}
+
+
+@pytest.mark.parametrize(("read", "is_found"), [("4-5", True), ("3-5", False)])
+def test_a_rejection_is_needless_only_if_the_value_was_seen_before_and_after_it(read, is_found):
+    assert bool(needless_rejection(history(f"0-1 write a; 2-3 cas a b conflict; {read} read a"))) == is_found
+
+
+def test_a_correct_register_has_no_needless_rejection():
+    histories = (correct_history(random.Random(seed), 60, overlap=seed % 4) for seed in range(300))
+    assert not any(map(needless_rejection, histories))

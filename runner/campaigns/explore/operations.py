@@ -1,0 +1,46 @@
+"""The default steps that run a network's maintenance and membership operations. Pure."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from faults.fields import Targets
+from faults.request import Request
+from runner.campaigns.explore.search_space import ANY
+from runner.scenario.model import Scenario
+
+DURATIONS = ("5s", "1s", "15s")
+"""The times from an operation to its undo, simplest first."""
+
+
+def operation_steps(scenario: Scenario, *, allow_exec: bool) -> list[dict[str, Any]]:
+    """Return a template for each operation that may run. An ``undo`` runs only as part of its operation."""
+    operations, steps = scenario.network.operations, []
+    forbidden = () if allow_exec else needing_exec(scenario)
+    for name in _leading(scenario):
+        if name not in forbidden:
+            written = scenario.resolved["network"]["operations"][name]
+            targets = {key: value for key, value in written.items() if key in Targets.model_fields}
+            lasting = {"for": {ANY: list(DURATIONS)}} if operations[name].undo else {}
+            steps.append({**lasting, "request": {"operation": name, "pick": 1, **targets}})
+    return steps
+
+
+def needing_exec(scenario: Scenario) -> list[str]:
+    """Return the operations that run a command, or whose ``undo`` does."""
+    operations = scenario.network.operations
+    commands = {name for name, one in operations.items() if one.command}
+    return [name for name in _leading(scenario) if commands & {name, operations[name].undo}]
+
+
+def membership_changes(scenario: Scenario) -> list[Request]:
+    """Return the requests of a timeline that change a stake."""
+    requests = (step.fault.admin_request() for step in scenario.timeline)
+    return [request for request in requests if request and request.new_stake is not None]
+
+
+def _leading(scenario: Scenario) -> list[str]:
+    """Return the operations that have an ``undo`` of their own, or are not another's."""
+    operations = scenario.network.operations
+    undos = {one.undo for one in operations.values()}
+    return [name for name, one in operations.items() if one.undo or name not in undos]

@@ -1,0 +1,124 @@
+"""Runs ``request`` steps: the request, its undo after ``for``, and the journal of membership changes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from itertools import count
+from math import inf
+
+from faults.request import UNDO_ATTEMPTS, Request
+from runner.engine.activity_process import Reply
+from runner.engine.admin_requests import AdminRequests
+from runner.engine.interfaces import EventLoop
+from runner.records.events.run import MembershipEvent
+from runner.records.events.writing import emit
+
+Callback = Callable[[Reply], None]
+
+
+@dataclass(eq=False)
+class _Undo:
+    """A step that has yet to be undone. ``due`` is on the run clock, and infinite while a request is out."""
+
+    trial: str
+    request: Request
+    nodes: tuple[str, ...]
+    after_s: float
+    then: Callback
+    first: Reply | None = None
+    due: float = inf
+    attempts: int = 0
+
+
+class RequestSteps:
+    """The ``request`` steps in progress. All methods and callbacks run in the engine's thread."""
+
+    def __init__(self, live: EventLoop, requests: AdminRequests) -> None:
+        self._live, self._requests = live, requests
+        self._changes = count(1)
+        self._open: list[_Undo] = []
+        self._failed: list[_Undo] = []
+        self._is_ending = False
+        self.left: set[str] = set()
+        """The targets of requests with ``leaves``, until another membership change succeeds there."""
+
+    @property
+    def busy(self) -> bool:
+        """Whether a step is waiting for its undo."""
+        return bool(self._open)
+
+    def start(self, trial: str, request: Request, nodes: tuple[str, ...], then: Callback) -> None:
+        """Begin a step. ``then`` receives its result, after the undo if it has one."""
+        if request.reversal:
+            undo = _Undo(trial, request.reversal.request, nodes, request.reversal.after_s, then)
+            self._open.append(undo)
+            then = partial(self._on_first_result, undo)
+        self._send(trial, request, nodes, then)
+
+    def poll(self) -> None:
+        """Collect the results, and send each undo that is due."""
+        self._requests.deliver_results()
+        now = self._live.clock.now()
+        for undo in self._open:
+            if undo.due <= now or (self._is_ending and undo.due < inf):
+                undo.due, undo.attempts = inf, undo.attempts + 1
+                self._send(undo.trial, undo.request, undo.nodes, partial(self._on_undo_result, undo))
+
+    def undo_now(self) -> None:
+        """Make every undo due, because the run is ending."""
+        self._is_ending = True
+
+    def not_undone(self) -> list[str]:
+        """Describe the steps whose undo has not succeeded."""
+        return [
+            f"request '{undo.trial}' was not undone at {', '.join(undo.nodes)}: send {undo.request.summary}"
+            for undo in (*self._failed, *self._open)
+        ]
+
+    def close(self) -> None:
+        """Stop repeating failed requests."""
+        self._requests.close()
+
+    def _send(self, trial: str, request: Request, nodes: tuple[str, ...], then: Callback) -> None:
+        """Send a request. A membership change is journaled first, because its response may never come."""
+        stake, change = request.new_stake, next(self._changes)
+
+        def record(*, done: bool) -> None:
+            if stake is not None:
+                emit(
+                    self._live.write,
+                    MembershipEvent,
+                    change=change,
+                    trial=trial,
+                    nodes=list(nodes),
+                    stake=stake,
+                    leaves=request.leaves,
+                    done=done,
+                )
+
+        def on_result(reply: Reply) -> None:
+            if reply["status"] == "succeeded":
+                record(done=True)
+                self.left.difference_update(nodes if request.stake is not None and not request.leaves else ())
+            then(reply)
+
+        record(done=False)
+        self.left.update(nodes if request.leaves else ())
+        self._requests.send(request, nodes, on_result)
+
+    def _on_first_result(self, undo: _Undo, reply: Reply) -> None:
+        undo.first, undo.due = reply, self._live.clock.now() + undo.after_s
+
+    def _on_undo_result(self, undo: _Undo, reply: Reply) -> None:
+        is_undone = reply["status"] == "succeeded"
+        if not is_undone and undo.attempts < UNDO_ATTEMPTS:
+            undo.due = self._live.clock.now() + 1.0
+            return
+        self._open.remove(undo)
+        if is_undone:
+            undo.then(undo.first or reply)
+        else:
+            self._failed.append(undo)
+            undo.then({"status": "failed", "why": f"its undo failed: {reply['why']}"})

@@ -1,0 +1,89 @@
+"""The stakes that nodes may have, given the requests that change the membership. Times: the run clock.
+
+A request may take effect at any time from being sent until it succeeds. If it never succeeds, it may take
+effect at any later time, even after another request.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right, insort
+from collections.abc import Mapping
+from dataclasses import dataclass
+from math import inf
+from typing import NamedTuple
+
+from faults.participants import Participants
+from runner.records.events.run import MembershipEvent
+
+
+@dataclass
+class _Change:
+    nodes: frozenset[str]
+    stake: float
+    leaves: bool
+    sent: float
+    done: float = inf
+
+
+class Members(NamedTuple):
+    """The possible membership at one time. Nodes that no request has touched are omitted."""
+
+    lowest: Mapping[str, float]
+    highest: Mapping[str, float]
+    away: frozenset[str]
+    """The nodes that may have left."""
+
+
+class Membership:
+    """The membership changes of a run. A change applies to all clients of a target's participant."""
+
+    def __init__(self, participants: Participants | None = None) -> None:
+        self._participants = participants or Participants()
+        self._changes: dict[int, _Change] = {}
+        self._known: dict[tuple[int, int], Members] = {}
+        self.times: list[float] = []
+        """The times at which the possible membership changes, in ascending order."""
+        self.trials: set[str] = set()
+        """The fault occurrences that change the membership."""
+
+    def record(self, event: MembershipEvent) -> None:
+        """Record that a request was sent or has succeeded."""
+        t, nodes = float(event["t"]), frozenset(self._participants.whole(event["nodes"]))
+        change = _Change(nodes, float(event["stake"]), bool(event["leaves"]), t)
+        change = self._changes.setdefault(event["change"], change)
+        if event["done"]:
+            change.done = t
+        insort(self.times, t)
+        self.trials.add(event["trial"])
+
+    def since(self, t: float) -> float:
+        """Return when the possible membership last changed, up to ``t``."""
+        index = bisect_right(self.times, t)
+        return self.times[index - 1] if index else -inf
+
+    def at(self, t: float) -> Members:
+        """Return the possible membership at ``t``."""
+        key = bisect_right(self.times, t), len(self.times)
+        if key not in self._known:
+            self._known[key] = self._members(t)
+        return self._known[key]
+
+    def away(self, start: float, end: float) -> set[str]:
+        """Return the nodes that may have left at some time in ``[start, end]``."""
+        times = self.times[bisect_right(self.times, start) : bisect_right(self.times, end)]
+        return {node for t in (start, *times) for node in self.at(t).away}
+
+    def _members(self, t: float) -> Members:
+        sent = [change for change in self._changes.values() if change.sent <= t]
+        lowest, highest, away = {}, {}, set()
+        for node in {node for change in sent for node in change.nodes}:
+            own = [change for change in sent if node in change.nodes]
+            # A success replaces only the changes that had succeeded before it was sent.
+            latest = max((change.sent for change in own if change.done <= t), default=-inf)
+            possible = [change for change in own if change.done > latest or change.sent >= latest]
+            stakes = [change.stake for change in possible]
+            stakes += [self._participants.stake([node])] if latest == -inf else []
+            lowest[node], highest[node] = min(stakes), max(stakes)
+            if any(change.leaves for change in possible):
+                away.add(node)
+        return Members(lowest, highest, frozenset(away))
