@@ -6,7 +6,7 @@ import sys
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 
-from faults.alias_table import MODULES, NAMES
+from faults.alias_table import MEMBERS, MODULES, NAMES
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:  # every command imports this module, so it must load quickly
@@ -28,7 +28,7 @@ class _Finder:
         if name in MODULES:
             is_package = any(other.startswith(f"{name}.") for other in MODULES)
             return ModuleSpec(name, _MovedLoader(name, ""), is_package=is_package)
-        spec = PathFinder.find_spec(name, path) if name in NAMES else None
+        spec = PathFinder.find_spec(name, path) if name in NAMES or name in MEMBERS else None
         if spec is None or not isinstance(spec.loader, SourceFileLoader):
             return None
         spec.loader = _RenamedLoader(name, spec.loader.path)
@@ -40,7 +40,12 @@ class _RenamedLoader(SourceFileLoader):
 
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
-        _add_old_names(module, self.name)
+        if self.name in NAMES:
+            _add_old_names(module, self.name)
+        if self.name in MEMBERS:
+            from faults.member_aliases import add_old_members
+
+            add_old_members(module, MEMBERS[self.name])
 
 
 class _MovedLoader(SourceFileLoader):

@@ -70,9 +70,9 @@ class Clocks:
     """The active clock skew of each node."""
 
     def __init__(
-        self, loop: Loop, keeper: ClockTracer | None, why_not: str, emit: Emit, undo: UndoLog
+        self, loop: Loop, tracer: ClockTracer | None, why_not: str, emit: Emit, undo: UndoLog
     ) -> None:
-        self._tracer = keeper
+        self._tracer = tracer
         self._why_not = why_not
         self._emit = emit
         self._undo = undo
@@ -82,7 +82,7 @@ class Clocks:
         self._lines: dict[str, SkewFormula] = {}
         self._seen: dict[str, float] = {}
         """The time at which each node's clock was last set or verified."""
-        self._worker = _Worker(loop) if keeper else None
+        self._worker = _Worker(loop) if tracer else None
         self.pids_of: Callable[[Node], Sequence[int] | None] = _by_namespace
         """Lookup of the PIDs of a node in a shared namespace. It returns None for other nodes."""
 

@@ -45,10 +45,10 @@ def serve(rootless: bool, folder: str | None = None) -> int:
             StdioChannel(loop),
             rootless=rootless,
             undo=UndoLog(folder, LASTING),
-            keeper=tracer,
-            no_keeper=tracer_error,
-            eye=monitor_fd,
-            no_eye=monitor_error,
+            tracer=tracer,
+            no_tracer_reason=tracer_error,
+            monitor_fd=monitor_fd,
+            no_monitor_reason=monitor_error,
         )
         gc.collect()
         gc.freeze()

@@ -135,7 +135,7 @@ class Node:
         "begun",
         "command",
         "delegated",
-        "down_told",
+        "down_reported",
         "elsewhere",
         "ended_at",
         "exit_count",
@@ -215,7 +215,7 @@ class Node:
         """When its processes were last killed or let go of. Their exits are not crashes."""
         self.silent = False
         """Whether the process failed before exec, so that its exit is not reported."""
-        self.down_told = False
+        self.down_reported = False
         """Whether the ``down`` event was emitted for the current ``down`` condition."""
         self.version: str | None = None
         """The name of the most recently started version, or None if it has no name."""

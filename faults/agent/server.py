@@ -66,23 +66,23 @@ class Server:
         *,
         rootless: bool,
         undo: UndoLog,
-        keeper: ClockTracer | None,
-        no_keeper: str,
-        eye: int | None,
-        no_eye: str,
+        tracer: ClockTracer | None,
+        no_tracer_reason: str,
+        monitor_fd: int | None,
+        no_monitor_reason: str,
         run: str | None = None,
         claims: Claims | None = None,
     ) -> None:
         self._claims = claims
         self._rootless = rootless
-        self._has_tracer = keeper is not None
+        self._has_tracer = tracer is not None
         self._loop = loop
         self._channel = channel
         self._undo = undo
         self.foreign = ExcludedProcesses()
         """The processes that never belong to a node."""
         self._lab = Lab() if run is None else None
-        self._clocks = Clocks(self._loop, keeper, no_keeper, self.emit, undo)
+        self._clocks = Clocks(self._loop, tracer, no_tracer_reason, self.emit, undo)
         self._spawners: dict[str, Spawner] = {}
         self._nodes = Nodes(self._loop, self.emit, self.foreign, self._clocks, self._spawners, undo)
         self._holders = make_reconcilers(Host(loop, self.emit, self._nodes, undo, run))
@@ -100,10 +100,10 @@ class Server:
         self._clocks.pids_of = self._nodes.listed_pids
         self._ended = False
         self._monitor: LineWriter | None = None
-        self._no_monitor_reason = no_eye
-        if eye is not None:
-            self._monitor = LineWriter(self._loop, eye, self._monitor_exited)
-            LineReader(self._loop, eye, self._from_monitor, self._monitor_exited)
+        self._no_monitor_reason = no_monitor_reason
+        if monitor_fd is not None:
+            self._monitor = LineWriter(self._loop, monitor_fd, self._monitor_exited)
+            LineReader(self._loop, monitor_fd, self._from_monitor, self._monitor_exited)
         channel.open(self._line, loop.stop)
 
     def run(self) -> None:
@@ -370,8 +370,8 @@ class Server:
     def _do_bye(self, request: Mapping[str, Any], reply: Reply) -> None:
         self.end("bye", lambda left: reply.ok({"left": left}))
 
-    def end(self, key: str, told: Callable[[list[str]], None]) -> None:
-        """Heal, stop the agent's own processes and stop serving. Pass undo failures to ``told``."""
+    def end(self, key: str, on_ended: Callable[[list[str]], None]) -> None:
+        """Heal, stop the agent's own processes and stop serving. Pass undo failures to ``on_ended``."""
 
         def healed(errors: list[str]) -> None:
             own_nodes = [name for name, node in self._nodes.all.items() if not node.place.found]
@@ -385,7 +385,7 @@ class Server:
             self._ended = True
             # A lab's records are undone outside its PID namespace, where the recorded PIDs are valid.
             remaining = undo_all(self._undo.open(), self._undo.done)[1] if self._lab is None else []
-            told([*errors, *(f"{r['what']} (record {r['n']}): {r['why']}" for r in remaining)])
+            on_ended([*errors, *(f"{r['what']} (record {r['n']}): {r['why']}" for r in remaining)])
             self._loop.stop()
 
         self._timeline.heal(key, healed)

@@ -69,22 +69,22 @@ class ClockCondition(OnNodes, key="clocks"):
         }
 
     @classmethod
-    def read(cls, told: Mapping[str, Any]) -> ClockCondition:
+    def read(cls, data: Mapping[str, Any]) -> ClockCondition:
         """Parse the output of ``describe``. Journals may omit inactive components."""
         return cls(
-            float(told.get("offset_s") or 0.0),
-            tuple((float(since), float(ppm)) for since, ppm in told.get("drifts") or ()),
-            tuple((float(since), float(a), float(half)) for since, a, half in told.get("strobes") or ()),
-            told.get("frozen_since"),
+            float(data.get("offset_s") or 0.0),
+            tuple((float(since), float(ppm)) for since, ppm in data.get("drifts") or ()),
+            tuple((float(since), float(a), float(half)) for since, a, half in data.get("strobes") or ()),
+            data.get("frozen_since"),
         )
 
     @classmethod
-    def moved(cls, told: Mapping[str, Any], move: Callable[[float], float]) -> dict[str, Any]:
+    def moved(cls, data: Mapping[str, Any], move: Callable[[float], float]) -> dict[str, Any]:
         """Convert the start times of drifts, strobes and the freeze to another clock."""
-        frozen = told["frozen_since"]
+        frozen = data["frozen_since"]
         return {
-            **told,
-            "drifts": [[move(since), ppm] for since, ppm in told["drifts"]],
-            "strobes": [[move(since), amplitude, half] for since, amplitude, half in told["strobes"]],
+            **data,
+            "drifts": [[move(since), ppm] for since, ppm in data["drifts"]],
+            "strobes": [[move(since), amplitude, half] for since, amplitude, half in data["strobes"]],
             "frozen_since": None if frozen is None else move(frozen),
         }

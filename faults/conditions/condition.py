@@ -49,7 +49,7 @@ class Condition:
         raise NotImplementedError
 
     @classmethod
-    def read(cls, told: Any) -> Self:
+    def read(cls, data: Any) -> Self:
         """Rebuild the condition from its serialised form (see ``describe``)."""
         raise NotImplementedError
 
@@ -65,9 +65,9 @@ class OnNodes(Condition):
         return self.words
 
     @classmethod
-    def moved(cls, told: Any, move: Callable[[float], float]) -> Any:
+    def moved(cls, data: Any, move: Callable[[float], float]) -> Any:
         """Convert any timestamps in a serialised condition to another clock."""
-        return told
+        return data
 
 
 class OnLinks(Condition):

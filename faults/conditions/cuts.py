@@ -23,6 +23,6 @@ class LinkCut(OnLinks, key="cuts"):
         return True
 
     @classmethod
-    def read(cls, told: Any = True) -> LinkCut:
+    def read(cls, data: Any = True) -> LinkCut:
         """Return a cut: every listed pair is cut."""
         return cls()

@@ -26,6 +26,6 @@ class DnsFailure(OnNodes, key="dns"):
         return sorted(self.hosts)
 
     @classmethod
-    def read(cls, told: Iterable[str]) -> DnsFailure:
+    def read(cls, data: Iterable[str]) -> DnsFailure:
         """Rebuild the DNS failure from its serialised form (see ``describe``)."""
-        return cls(frozenset(told))
+        return cls(frozenset(data))

@@ -38,9 +38,9 @@ class ResourceLimits(OnNodes, key="limits"):
         return {name: value for name, value in vars(self).items() if value not in (None, False)}
 
     @classmethod
-    def read(cls, told: Mapping[str, Any]) -> ResourceLimits:
+    def read(cls, data: Mapping[str, Any]) -> ResourceLimits:
         """Rebuild the resource limits from their serialised form (see ``describe``)."""
-        return cls(**told)
+        return cls(**data)
 
 
 Amount = TypeVar("Amount", int, float)

@@ -48,9 +48,9 @@ class LinkCondition(OnLinks, key="links"):
         return {name: value for name, value in parts.items() if value}
 
     @classmethod
-    def read(cls, told: Mapping[str, float]) -> LinkCondition:
+    def read(cls, data: Mapping[str, float]) -> LinkCondition:
         """Rebuild the traffic shaping from its serialised form (see ``describe``)."""
-        return cls(**told)
+        return cls(**data)
 
 
 SHAPES = tuple(f.name for f in fields(LinkCondition))

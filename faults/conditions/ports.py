@@ -34,6 +34,6 @@ class PortCut(OnLinks, key="port_cuts"):
         return list(self.ports)
 
     @classmethod
-    def read(cls, told: Iterable[Port]) -> PortCut:
+    def read(cls, data: Iterable[Port]) -> PortCut:
         """Rebuild the blocked ports from their serialised form (see ``describe``)."""
-        return cls.of(told)
+        return cls.of(data)

@@ -56,7 +56,7 @@ class NodeStatus(OnNodes, key="status"):
         return {"is": self.status.name.lower(), "signal": self.signal, "wipe": self.wipe, **disk}
 
     @classmethod
-    def read(cls, told: Mapping[str, Any]) -> NodeStatus:
+    def read(cls, data: Mapping[str, Any]) -> NodeStatus:
         """Parse the output of ``describe``. Journals may omit ``signal`` and ``wipe``."""
-        disk = frozenset(DiskOperation(**one) for one in told.get("disk", ()))
-        return cls(Status[told["is"].upper()], told.get("signal", "kill"), told.get("wipe", False), disk)
+        disk = frozenset(DiskOperation(**one) for one in data.get("disk", ()))
+        return cls(Status[data["is"].upper()], data.get("signal", "kill"), data.get("wipe", False), disk)

@@ -41,6 +41,6 @@ class SyscallRules(OnNodes, key="syscalls"):
         return [asdict(rule) for rule in sorted(self.rules)]
 
     @classmethod
-    def read(cls, told: Iterable[Mapping[str, Any]]) -> SyscallRules:
+    def read(cls, data: Iterable[Mapping[str, Any]]) -> SyscallRules:
         """Parse the output of ``describe``."""
-        return cls(frozenset(SyscallRule(**rule) for rule in told))
+        return cls(frozenset(SyscallRule(**rule) for rule in data))

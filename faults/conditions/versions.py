@@ -25,6 +25,6 @@ class Version(OnNodes, key="versions"):
         return self.name
 
     @classmethod
-    def read(cls, told: str) -> Version:
+    def read(cls, data: str) -> Version:
         """Create a version from its name."""
-        return cls(told)
+        return cls(data)

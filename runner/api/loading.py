@@ -85,8 +85,8 @@ def read(
     notes: tuple[str, ...] = ()
     for file in dict.fromkeys(files):
         loaded = load(file, params=values, sets=sets, network=network, survey=survey, allow_exec=allow_exec)
-        if loaded.told and tuple(loaded.told) != notes:
-            notes = tuple(loaded.told)
+        if loaded.notes and tuple(loaded.notes) != notes:
+            notes = tuple(loaded.notes)
             print_notes(notes)
         problems += [with_example_hint(problem) for problem in loaded.problems]
         if loaded.scenario is not None:
@@ -102,7 +102,7 @@ def load_network(file: Path, params: Sequence[str] = (), *, survey: Discovery | 
     scenario = {"seatrial": 1, "parameters": values, "network": str(file.absolute())}
     with campaign_errors():
         loaded = load(scenario, params=values, file=str(file), survey=survey)
-    print_notes(loaded.told)
+    print_notes(loaded.notes)
     if loaded.scenario is None:
         raise InputError(problems=loaded.problems)
     return loaded.scenario.network
@@ -118,7 +118,7 @@ def load_gate(
 
     with campaign_errors():
         read = read_gate(file, network=network, survey=survey or drivers.survey, allow_exec=allow_exec)
-    print_notes(read.told)
+    print_notes(read.notes)
     problems = [*read.problems, *read.missing]
     if not allow_exec:
         problems += [p for s in read.scenarios.values() for p in exec_problems(s)]

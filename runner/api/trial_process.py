@@ -117,7 +117,7 @@ def _load(request: TrialRequest) -> Scenario:
         survey=drivers.survey,
         allow_exec=options.allow_exec,
     )
-    for line in loaded.told:
+    for line in loaded.notes:
         emit(note=clean(line))
     if (scenario := loaded.scenario) is None:
         raise InputError(*(str(with_example_hint(problem)) for problem in loaded.problems))

@@ -59,12 +59,12 @@ class History:
         last: dict[str, int] = {}
         for sequence, entry in sorted(self.entries.items()):
             by_sequence[sequence], network = entry.result, entry.attempt.network
-            if network and entry.result.unwell and not entry.is_interrupted:
+            if network and entry.result.unhealthy and not entry.is_interrupted:
                 previous = self.entries[last[network]].result if network in last else None
                 if previous is None:
-                    by_sequence[sequence] = replace(entry.result, unwell=False)
-                elif not previous.unwell and previous.exit_code != ABORTED:
-                    by_sequence[last[network]] = replace(previous, left_unwell=True)
+                    by_sequence[sequence] = replace(entry.result, unhealthy=False)
+                elif not previous.unhealthy and previous.exit_code != ABORTED:
+                    by_sequence[last[network]] = replace(previous, left_unhealthy=True)
             if not entry.is_interrupted or entry.result.began:
                 last[network] = sequence
         return [
@@ -139,8 +139,8 @@ def _mismatch(attempt: Attempt, ending: TrialExit, result: Result) -> str:
 def _on_its_network(attempt: Attempt, result: Result) -> Result:
     """Reclassify a trial that never reached the steady state, according to the network it ran on."""
     if attempt.imported:
-        return replace(result, unwell=attempt.imported[0], left_unwell=attempt.imported[1])
+        return replace(result, unhealthy=attempt.imported[0], left_unhealthy=attempt.imported[1])
     if result.failed_start and attempt.after_reset:
         reason = f"the network did not start after a reset: {'; '.join(result.reasons[:1])}"
-        return replace(result, outcome="violated", unwell=False, reasons=(reason, *result.reasons[1:]))
-    return replace(result, unwell=result.failed_start and bool(attempt.network))
+        return replace(result, outcome="violated", unhealthy=False, reasons=(reason, *result.reasons[1:]))
+    return replace(result, unhealthy=result.failed_start and bool(attempt.network))

@@ -144,9 +144,9 @@ class Result:
     recoveries: Mapping[str, Recovery] = field(default_factory=dict)
     broken: tuple[str, ...] = ()
     """Predicates of ``never`` that were violated."""
-    unwell: bool = False
+    unhealthy: bool = False
     """Whether the network failed to reach its steady state before any fault."""
-    left_unwell: bool = False
+    left_unhealthy: bool = False
     """Whether the next trial on the same network found it unhealthy."""
     seed: int | None = None
     sampled_s: float = 0.0
@@ -177,12 +177,12 @@ class Result:
     @property
     def counts(self) -> bool:
         """Whether the trial is conclusive: it held, was violated, or left the network unhealthy."""
-        return self.left_unwell or self.outcome != "inconclusive"
+        return self.left_unhealthy or self.outcome != "inconclusive"
 
     @property
     def held(self) -> bool:
         """Whether the trial held and left the network healthy."""
-        return self.outcome == "held" and not self.left_unwell
+        return self.outcome == "held" and not self.left_unhealthy
 
 
 @dataclass(frozen=True)

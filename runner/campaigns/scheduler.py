@@ -186,9 +186,9 @@ class CampaignScheduler:
         self._update()
         if result.exit_code == BAD_INPUT and not result.counts:
             self.ended_by = f"{result.trial} cannot be run: {result.reasons[0]}"
-        elif result.unwell:
+        elif result.unhealthy:
             entries = self._pool.history.entries.values()
             same_network = [e.result for e in entries if e.attempt.network == entry.attempt.network]
-            if all(r.unwell for r in same_network[-2:]):  # unhealthy from the start, or twice in a row
+            if all(r.unhealthy for r in same_network[-2:]):  # unhealthy from the start, or twice in a row
                 remedy = "" if self._gate.reset else ", or add a reset command: {reset: {run: […]}}"
                 self.ended_by = f"the network remains unhealthy: {result.reasons[0]}; repair it{remedy}"

@@ -24,12 +24,12 @@ def remaining_trials(
     whole: bool = False,
 ) -> list[GateTrial]:
     """Return the trials that could still change the decision, in order, excluding ``running``."""
-    silent = sum(not r.counts and not r.unwell for r in results)
+    silent = sum(not r.counts and not r.unhealthy for r in results)
     made_up_for = silent <= gate.rules.allowed_inconclusive(gate.trials())
     ordered: list[tuple[float, int, GateTrial]] = []
     for position, tally in enumerate(tallies):
         name = tally.series.name
-        series_results = [r for r in results if r.trial.series == name and not r.unwell]
+        series_results = [r for r in results if r.trial.series == name and not r.unhealthy]
         if len(series_results) >= MAX_INCONCLUSIVE_ATTEMPTS and not any(r.counts for r in series_results):
             continue
         enough = tally.passes and gate.rules.depends_only_on_counts and not whole

@@ -204,7 +204,7 @@ class Processes(Generic[Key]):
         reader = EventPipeReader() if self._on_event else None
         try:
             event_args = ["--events", str(reader.write_fd)] if reader else []
-            self.start(key, [*argv, *event_args], told=reader, keep=self.inherited)
+            self.start(key, [*argv, *event_args], events=reader, keep=self.inherited)
         finally:
             if reader:
                 reader.started()
@@ -215,12 +215,12 @@ class Processes(Generic[Key]):
         argv: Sequence[str],
         *,
         folder: str | None = None,
-        told: EventPipeReader | None = None,
+        events: EventPipeReader | None = None,
         keep: Sequence[int] = (),
     ) -> None:
         """Start a command in its own session, so that Ctrl-C reaches it only once, via this process."""
         with self._signals_deferred():
-            child = _spawn(argv, subprocess.DEVNULL, folder, told, keep)
+            child = _spawn(argv, subprocess.DEVNULL, folder, events, keep)
             child.key, self._running[child.ended] = key, child
 
     def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:

@@ -191,7 +191,7 @@ def _end(why: str) -> dict[str, Any]:
             here.evaluate_remaining()
         here.finish(why)
         outcome = here.child.close(why)
-    outcome = experiment_results.merge_outcome(outcome, here.said, here.broken)
+    outcome = experiment_results.merge_outcome(outcome, here.results, here.broken)
     network_client.use(None)
     for reason in outcome.get("reasons", ()):
         logger.info(f"Seatrial: {outcome.get('verdict')}: {reason}")
@@ -206,7 +206,7 @@ def _scenario(
     """Return the experiment's scenario and errors; ``given`` is an inline scenario or a path."""
     if not isinstance(given, Mapping):
         loaded = load(str(given))
-        for line in loaded.told:
+        for line in loaded.notes:
             logger.info(f"Seatrial: {line}")
         if loaded.scenario is None:
             return {}, [str(problem) for problem in loaded.problems]

@@ -112,16 +112,16 @@ def downgrade_journal(journal: dict[str, Any], over: Mapping[str, Any], *, is_as
 
 
 def merge_outcome(
-    over: Mapping[str, Any], said: Mapping[str, Answer], broken: Sequence[str] = ()
+    over: Mapping[str, Any], results: Mapping[str, Answer], broken: Sequence[str] = ()
 ) -> dict[str, Any]:
-    """Merge the run's outcome with extra probe results (``said``) and activity failures."""
+    """Merge the run's outcome with extra probe results (``results``) and activity failures."""
     faults, over = over.get("faults"), {key: value for key, value in over.items() if key != "faults"}
     if over.get("verdict") == "held" and broken:
         over = {**over, "verdict": "inconclusive", "exit_code": INCONCLUSIVE, "reasons": list(broken)}
-    if over.get("verdict") != "held" or not said:
+    if over.get("verdict") != "held" or not results:
         return dict(over)
     answers = {
-        v: [f"{label}: {a['reason']}" for label, a in said.items() if a["verdict"] == v] for v in CODES
+        v: [f"{label}: {a['reason']}" for label, a in results.items() if a["verdict"] == v] for v in CODES
     }
     for verdict, code in CODES.items():
         if code and answers[verdict]:

@@ -78,7 +78,7 @@ class LiveNetwork:
         """The expectations in the run's scenario."""
         self._extra_expectations: list[Mapping[str, Any]] = []
         """Additional expectations that probes evaluated."""
-        self.said: dict[str, Answer] = {}
+        self.results: dict[str, Answer] = {}
         """The latest results of expectations that did not hold or are in neither list above."""
         self._probes_before_faults: frozenset[str] = frozenset()
         """The probes that were called before any fault was injected."""
@@ -132,7 +132,7 @@ class LiveNetwork:
             return float(self.ask("begin")["since_s"])
         with self._translate_errors():
             self._presence = ControlSession(self.run)
-        return float(self._presence.told["since_s"])
+        return float(self._presence.begin_reply["since_s"])
 
     def stop(self, why: str) -> None:
         """Abort the method and cancel its pending steps."""
@@ -145,7 +145,7 @@ class LiveNetwork:
     def finish(self, why: str) -> None:
         """End the run if the experiment owns it; ``why`` is the reason for ending early."""
         if self.child is not None:
-            nothing = [a["reason"] for a in self.said.values() if a == experiment_results.NOTHING_INJECTED]
+            nothing = [a["reason"] for a in self.results.values() if a == experiment_results.NOTHING_INJECTED]
             failed = list(dict.fromkeys([*self.failed, *self.broken, *nothing]))
             skipped = not (why or failed or self.answered)
             self.child.finish(why, expect=self._extra_expectations, failed=failed, skipped=skipped)
@@ -253,12 +253,12 @@ class LiveNetwork:
         label = experiment_results.expectation_label(expectation)
         if result["verdict"] in ("violated", "unknown"):
             logger.warning(f"Seatrial: {label}: {result['verdict']}: {result['reason']}")
-        self.said.pop(label, None)
+        self.results.pop(label, None)
         if result["verdict"] != "not due" and (expectation is None or "before" not in expectation):
             self.answered.append(expectation)
         is_known = expectation is None or expectation in [*self.expected, *self._extra_expectations]
         if result["verdict"] != "not due" and not (is_known and result["verdict"] == "held"):
-            self.said[label] = result
+            self.results[label] = result
         return result
 
     def _steady(self, expectation: Mapping[str, Any]) -> Answer:

@@ -137,7 +137,7 @@ def watch(
                     if s.limits.time
                 },
                 options=RunOptions(early=early, allow_exec=allow_exec),
-                told=_trial_reporter(
+                on_trial=_trial_reporter(
                     len(history.past), shares, outage_reporter(exports), json=json, quiet=quiet
                 ),
                 note=(lambda text: None) if quiet else lambda text: console.note(clean(text)),

@@ -241,9 +241,9 @@ class Core(Consensus):
             self.out.append(Send(link.id, frame))
 
     def _add_announcements(self, link: PeerLink, frame: Frame) -> None:
-        if link.told < len(self.learnt):
-            frame.peers = {name: self.addresses[name] for name in self.learnt[link.told :]}
-            link.told = len(self.learnt)
+        if link.announced_peers < len(self.learnt):
+            frame.peers = {name: self.addresses[name] for name in self.learnt[link.announced_peers :]}
+            link.announced_peers = len(self.learnt)
         if link.wanted is not None:
             frame.range = portion(self.ledger.line(link.wanted, BATCH))
             frame.votes = [vote for vote in (self.final_link, self.best_link) if vote is not None]
@@ -259,8 +259,8 @@ class Core(Consensus):
         if len(frame.blocks) < len(fresh):
             link.version -= 1  # the remaining blocks go in the next frame
         head = self.ledger.head
-        if head.hash not in link.has and link.told_head != head.hash:
-            link.told_head = head.hash
+        if head.hash not in link.has and link.announced_head != head.hash:
+            link.announced_head = head.hash
             frame.head = (head.height, head.hash)
         self._add_tallies(link, frame)
 

@@ -43,12 +43,12 @@ class PeerLink:
     pinged: float = -1e9
     pongs: list[float] = field(default_factory=list)
     offset: float | None = None
-    told: int = 0
+    announced_peers: int = 0
     version: int = -1
     has: dict[str, None] = field(default_factory=dict)
     known: dict[tuple[Any, ...], tuple[int, int]] = field(default_factory=dict)
     head: tuple[int, str] | None = None
-    told_head: str = ""
+    announced_head: str = ""
     wanted: int | None = None
     news: dict[str, None] = field(default_factory=dict)
 

@@ -29,11 +29,11 @@ def closes_at(plan: Plan, expectations: Iterable[Expectation]) -> float | None:
     return last + AFTER_LAST_S
 
 
-def _occurrence_end(trial: PlannedTrial) -> float:
+def _occurrence_end(occurrence: PlannedTrial) -> float:
     """Return a fault occurrence's end time, or the deadline of an unfinished activity."""
-    if trial.awaited and trial.fault.beside:
-        return trial.start_s + trial.fault.longest_wait_s() + RESULT_GRACE_S
-    return trial.start_s if trial.end_s is None else trial.end_s
+    if occurrence.awaited and occurrence.fault.beside:
+        return occurrence.start_s + occurrence.fault.longest_wait_s() + RESULT_GRACE_S
+    return occurrence.start_s if occurrence.end_s is None else occurrence.end_s
 
 
 def judged_at(plan: Plan, expectations: Iterable[Expectation], others: Iterable[Expectation]) -> float | None:

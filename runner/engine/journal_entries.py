@@ -56,35 +56,35 @@ def startup_graces(network: Network) -> dict[str, float]:
     }
 
 
-def step(trial: PlannedTrial, zero: float) -> StepEvent:
+def step(occurrence: PlannedTrial, zero: float) -> StepEvent:
     """Return the fields of ``step``; ``zero`` is the timeline's origin on the run clock."""
 
     def moved(at_s: float | None) -> float | None:
         return None if at_s is None else at_s + zero
 
     return {
-        "step": trial.step,
-        "trial": trial.name,
-        "kind": trial.kind,
-        "targets": list(trial.chosen.targets),
-        "sides": {k: list(v) for k, v in trial.chosen.sides.items()},
-        "draws": {k: dict(v) for k, v in trial.chosen.draws.items()},
-        "claims": sorted(trial.fault.claims()),
-        "start": trial.start_s + zero,
-        "end": moved(trial.end_s),
-        "spans": [[moved(s.start_s), moved(s.end_s), _units(s.units)] for s in trial.spans],
-        "permanent": trial.permanent,
+        "step": occurrence.step,
+        "trial": occurrence.name,
+        "kind": occurrence.kind,
+        "targets": list(occurrence.chosen.targets),
+        "sides": {k: list(v) for k, v in occurrence.chosen.sides.items()},
+        "draws": {k: dict(v) for k, v in occurrence.chosen.draws.items()},
+        "claims": sorted(occurrence.fault.claims()),
+        "start": occurrence.start_s + zero,
+        "end": moved(occurrence.end_s),
+        "spans": [[moved(s.start_s), moved(s.end_s), _units(s.units)] for s in occurrence.spans],
+        "permanent": occurrence.permanent,
     }
 
 
-def fault_started_reply(trial: Hit, change: AppliedState, clock: RunClock) -> dict[str, Any]:
+def fault_started_reply(occurrence: Hit, change: AppliedState, clock: RunClock) -> dict[str, Any]:
     """Describe a fault's targets and times: ``*_s`` in timeline seconds, ``began`` in wall time."""
-    times = {"starts_s": trial.start, "in_force_s": change.done, "ends_s": trial.end}
+    times = {"starts_s": occurrence.start, "in_force_s": change.done, "ends_s": occurrence.end}
     return {
-        "trial": trial.name,
-        "kind": trial.kind,
-        "targets": list(trial.targets),
-        "sides": {k: list(v) for k, v in trial.sides.items()},
+        "trial": occurrence.name,
+        "kind": occurrence.kind,
+        "targets": list(occurrence.targets),
+        "sides": {k: list(v) for k, v in occurrence.sides.items()},
         "began": clock.wall(change.done),
         **{k: None if t is None else round(clock.timeline(t), 3) for k, t in times.items()},
         "problems": list(change.problems),

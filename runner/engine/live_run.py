@@ -326,7 +326,7 @@ class LiveRun:
         if self.agent_events.moved:
             self.lease.renew()
             self._observe()
-            self.witness.watch(self.scheduler.plan, anew=True)
+            self.witness.watch(self.scheduler.plan, restart=True)
             self.agent_events.moved = False
         if self.clock.zero is None:
             self._steady_state.check()
@@ -356,8 +356,8 @@ class LiveRun:
         """Record the steady state as the timeline's origin, and journal the planned steps."""
         self.clock.zero = now
         emit(self.write, SteadyEvent, t=now, zero=now, learnt=learnt)
-        for trial in self._plan.trials:
-            self._write_step(trial)
+        for occurrence in self._plan.trials:
+            self._write_step(occurrence)
 
     def _advance_timeline(self) -> None:
         self.witness.run_due()
@@ -397,7 +397,7 @@ class LiveRun:
             soon = self.clock.timeline() + INTERACTIVE_LEAD_S
             self.switch_plan(edits.cancel_steps(self.scheduler.plan, {result.step}, soon))
         elif result.abort or result.unmet:
-            ends = [trial.last_s for trial in self.scheduler.plan.trials]
+            ends = [occurrence.last_s for occurrence in self.scheduler.plan.trials]
             if result.step and ends and not self._ended:
                 self.stalled = max(ends) < self.clock.timeline()
             self.end("abort", result.abort or result.unmet)
@@ -409,13 +409,13 @@ class LiveRun:
         self._set_quiet(False)
         before = {t.name: t for t in self.scheduler.plan.trials}
         self.scheduler.set_plan(plan)
-        for trial in plan.trials:
-            if before.get(trial.name) != trial:
-                self._write_step(trial)
+        for occurrence in plan.trials:
+            if before.get(occurrence.name) != occurrence:
+                self._write_step(occurrence)
         self.if_reachable(lambda: self.witness.watch(plan))
 
-    def _write_step(self, trial: PlannedTrial) -> None:
-        emit(self.write, StepEvent, **journal_entries.step(trial, self.clock.zero or 0.0))
+    def _write_step(self, occurrence: PlannedTrial) -> None:
+        emit(self.write, StepEvent, **journal_entries.step(occurrence, self.clock.zero or 0.0))
 
     # -- events
 

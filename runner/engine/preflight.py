@@ -37,7 +37,9 @@ def check_hosts(plan: Plan, scheduler: Scheduler, fleet: Fleet) -> None:
     refused = scheduler.dry_run()
     problems = [refused] if refused else []
     if not problems and fleet.several:
-        reasons = (unverifiable(plan, trial, fleet.probe_routes, fleet.host_of) for trial in plan.trials)
+        reasons = (
+            unverifiable(plan, occurrence, fleet.probe_routes, fleet.host_of) for occurrence in plan.trials
+        )
         problems = list(dict.fromkeys(one.text for one in reasons if one and one.fixable))
     if problems:
         raise PreflightError(problems)

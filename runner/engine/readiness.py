@@ -38,7 +38,7 @@ class _Incarnation:
     logged: int
     """The log offset in bytes from which to continue searching."""
     passed: bool = False
-    told: bool = False
+    timeout_reported: bool = False
     """Whether the readiness timeout has been reported."""
     done: bool = False
 
@@ -146,8 +146,8 @@ class Readiness:
             if node not in not_ready:
                 incarnation.passed = True
                 self._set_up_or_report(node, incarnation, at)
-            elif not incarnation.told and at - incarnation.since > ready.within.seconds():
-                incarnation.told = True
+            elif not incarnation.timeout_reported and at - incarnation.since > ready.within.seconds():
+                incarnation.timeout_reported = True
                 self._report(node, at, False, f"not ready within {ready.within}: {describe_failure(ready)}")
 
     def _set_up_or_report(self, node: str, incarnation: _Incarnation, at: float | None = None) -> None:

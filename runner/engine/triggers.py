@@ -214,32 +214,32 @@ class Triggers:
             return plan, f"a step could not be scheduled: {error}"
 
     def _until(self, plan: Plan, step: Step, now: float) -> Plan:
-        for trial in plan.trials:
+        for occurrence in plan.trials:
             if (
-                trial.step != step.name
-                or not trial.start_s <= now
-                or (trial.end_s or now + 1) <= now + LEAD_S
+                occurrence.step != step.name
+                or not occurrence.start_s <= now
+                or (occurrence.end_s or now + 1) <= now + LEAD_S
             ):
                 continue
             assert step.until is not None
-            finding = self._watch.evaluate(step.until, since=trial.start_s)
+            finding = self._watch.evaluate(step.until, since=occurrence.start_s)
             if finding.answer is Answer.HELD:
                 emit(self._write, TriggerEvent, step=step.name, when=f"until: {finding.reason}", met=True)
-                plan = planning.finish(plan, trial.name, now + LEAD_S)
+                plan = planning.finish(plan, occurrence.name, now + LEAD_S)
             else:
-                self._announce(f"end '{trial.name}'", finding.reason, now)
+                self._announce(f"end '{occurrence.name}'", finding.reason, now)
         return plan
 
     def _roll(self, plan: Plan, step: Step, condition: That, now: float) -> tuple[Plan, str]:
-        for trial in plan.trials:
-            if trial.step != step.name or not trial.pending:
+        for occurrence in plan.trials:
+            if occurrence.step != step.name or not occurrence.pending:
                 continue
-            began, names = _last_batch(trial)
+            began, names = _last_batch(occurrence)
             if now < began + SETTLE_S:
                 continue
             finding = self._watch.evaluate(restrict_to(condition, names), since=began)
             if finding.answer is Answer.HELD:
-                return planning.activate_batch(plan, trial.name, now + LEAD_S), ""
+                return planning.activate_batch(plan, occurrence.name, now + LEAD_S), ""
             within = step.roll.within if step.roll else None
             if now > wait_deadline(within, plan.scenario.network.units, began):
                 emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=False)
@@ -267,14 +267,14 @@ def _hold(abort: Abort, plan: Plan) -> float:
     return abort.hold.seconds(plan.scenario.network.units)
 
 
-def _last_batch(trial: PlannedTrial) -> tuple[float, tuple[str, ...]]:
+def _last_batch(occurrence: PlannedTrial) -> tuple[float, tuple[str, ...]]:
     """Return the completion time and the nodes of a rolling fault's latest batch.
 
     A batch completes when its fault ends, or at its start if the fault persists.
     """
-    last = max(trial.spans, key=lambda s: s.start_s)
-    began = last.start_s if last.end_s is None or trial.fault.stays else last.end_s
-    units = last.units if last.units is not None else frozenset(trial.chosen.targets)
+    last = max(occurrence.spans, key=lambda s: s.start_s)
+    began = last.start_s if last.end_s is None or occurrence.fault.stays else last.end_s
+    units = last.units if last.units is not None else frozenset(occurrence.chosen.targets)
     return began, tuple(sorted({n for u in units for n in ((u,) if isinstance(u, str) else u)}))
 
 

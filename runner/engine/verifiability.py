@@ -34,13 +34,13 @@ def describe_unreachable(pairs: Collection[Pair]) -> str:
 
 
 def unverifiable(
-    plan: Plan, trial: PlannedTrial, routes: ProbeRoutes, host_of: Callable[[str], str]
+    plan: Plan, occurrence: PlannedTrial, routes: ProbeRoutes, host_of: Callable[[str], str]
 ) -> Unverifiable | None:
     """Return why a fault occurrence on several hosts cannot be verified, or None."""
     nodes = [node.name for node in plan.nodes]
-    prefix = f"step '{trial.step}' cannot be verified"
-    effects = (own_effect(trial, nodes, span.start_s) for span in trial.spans)
-    if "shaped" in trial.fault.claims():
+    prefix = f"step '{occurrence.step}' cannot be verified"
+    effects = (own_effect(occurrence, nodes, span.start_s) for span in occurrence.spans)
+    if "shaped" in occurrence.fault.claims():
         local = [(a, b) for a, b in permutations(nodes, 2) if host_of(a) == host_of(b)]
         if not any(effect.link(*pair) for effect in effects for pair in local):
             return Unverifiable(f"{prefix}: {LINKS_UNMEASURED}", fixable=False)

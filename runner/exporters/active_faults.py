@@ -48,19 +48,23 @@ class ActiveFaults:
             self.hit = hit
 
     def _at(self, t: float) -> dict[str, frozenset[str]]:
-        done = {name: trial for name, trial in self.trials.items() if CLAIM not in trial.claims}
+        done = {
+            name: occurrence for name, occurrence in self.trials.items() if CLAIM not in occurrence.claims
+        }
         return {
-            name: nodes for name, trial in done.items() if (nodes := _affected_nodes(trial, t)) is not None
+            name: nodes
+            for name, occurrence in done.items()
+            if (nodes := _affected_nodes(occurrence, t)) is not None
         }
 
 
-def _affected_nodes(trial: Occurrence, t: float) -> frozenset[str] | None:
+def _affected_nodes(occurrence: Occurrence, t: float) -> frozenset[str] | None:
     """Return the nodes that a fault occurrence affects at time ``t``, or None if it is inactive."""
-    on = [i for i in trial.intervals if _covers(i, t)]
+    on = [i for i in occurrence.intervals if _covers(i, t)]
     if not on:
         return None
     if any(i.units is None for i in on):
-        return trial.touched
+        return occurrence.touched
     return frozenset().union(*(i.units or () for i in on))
 
 

@@ -63,15 +63,15 @@ class _Run:
         """Yield the event's document, then one for each fault that began or ended."""
         if event["event"] == "run":
             self._run = event
-        before, trials = self._faults.hit, self._faults.trials
+        before, occurrences = self._faults.hit, self._faults.trials
         self._faults.feed(event)
         now = self._faults.hit
         yield self._document(event, str(event["event"]), _message(event), _searchable_fields(event))
         for name in sorted(now.keys() ^ before.keys()):
             word, hit = ("began", now[name]) if name in now else ("ended", before[name])
-            trial, nodes = trials[name], sorted(hit)
-            attributes = {"fault": trial.step, "trial": name, "kind": trial.kind, "nodes": nodes}
-            text = f"{name} ({trial.kind}) {word}: {names(nodes)}"
+            occurrence, nodes = occurrences[name], sorted(hit)
+            attributes = {"fault": occurrence.step, "trial": name, "kind": occurrence.kind, "nodes": nodes}
+            text = f"{name} ({occurrence.kind}) {word}: {names(nodes)}"
             yield self._document(event, f"fault-{word}", text, attributes)
 
     def _document(

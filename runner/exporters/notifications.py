@@ -111,38 +111,38 @@ class _Run:
     def _changed(self, event: Event) -> Iterator[Notice]:
         """Yield notices for the faults that began or ended since the previous event."""
         now = float(event.get("asked", event["t"])) + SLACK_S
-        hit, trials = self._faults.hit, self._faults.trials
+        hit, occurrences = self._faults.hit, self._faults.trials
         for name in [
-            n for n in self._on if n not in hit and (self._heals or not _will_recur(trials[n], now))
+            n for n in self._on if n not in hit and (self._heals or not _will_recur(occurrences[n], now))
         ]:
-            yield self._fault(event, "fault-ended", trials[name], self._on.pop(name))
+            yield self._fault(event, "fault-ended", occurrences[name], self._on.pop(name))
         for name, nodes in hit.items():
             if name not in self._on:
                 self._reported.add(name)
-                yield self._fault(event, "fault-began", trials[name], nodes)
+                yield self._fault(event, "fault-began", occurrences[name], nodes)
             self._on[name] = self._on.get(name, frozenset()) | nodes
         if event["event"] != "model" or self._heals:
             return
-        for name, trial in trials.items():
+        for name, occurrence in occurrences.items():
             if name not in self._reported and any(
-                i.start == i.end and i.start <= now for i in trial.intervals
+                i.start == i.end and i.start <= now for i in occurrence.intervals
             ):
                 self._reported.add(name)
-                yield self._fault(event, "fault-done", trial, trial.touched)
+                yield self._fault(event, "fault-done", occurrence, occurrence.touched)
 
-    def _fault(self, event: Event, kind: str, trial: Occurrence, hit: frozenset[str]) -> Notice:
-        nodes = sorted(hit & set(trial.targets) if trial.kind in ("isolate", "eclipse") else hit)
+    def _fault(self, event: Event, kind: str, occurrence: Occurrence, hit: frozenset[str]) -> Notice:
+        nodes = sorted(hit & set(occurrence.targets) if occurrence.kind in ("isolate", "eclipse") else hit)
         host_of = {node["name"]: node.get("host") for node in self.event.get("nodes") or ()}
         attributes: dict[str, Any] = {
-            "fault": trial.step,
-            "trial": trial.name,
-            "kind": trial.kind,
+            "fault": occurrence.step,
+            "trial": occurrence.name,
+            "kind": occurrence.kind,
             "nodes": nodes,
         }
         if len(set(host_of.values())) > 1:
             attributes["hosts"] = sorted({host for node in nodes if (host := host_of.get(node))})
         words = {"fault-began": "is active on", "fault-ended": "ended on", "fault-done": "was applied to"}
-        text = f"{trial.name} ({trial.kind}) {words[kind]} {describe_targets(attributes)}"
+        text = f"{occurrence.name} ({occurrence.kind}) {words[kind]} {describe_targets(attributes)}"
         return self.notice(event, kind, text, **attributes)
 
     def _healed(self, event: Event) -> Iterator[Notice]:
@@ -188,8 +188,8 @@ def describe_targets(about: Mapping[str, Any]) -> str:
     return names(about["nodes"]) + (f" (host{'s' * (len(hosts) > 1)} {names(hosts)})" if hosts else "")
 
 
-def _will_recur(trial: Occurrence, now: float) -> bool:
-    return any(i.start > now for i in trial.intervals)
+def _will_recur(occurrence: Occurrence, now: float) -> bool:
+    return any(i.start > now for i in occurrence.intervals)
 
 
 def _line(text: str) -> str:

@@ -33,7 +33,7 @@ EffectCheck = Callable[[JournalIndex, Occurrence], str]
 
 
 def missing_effect(
-    index: JournalIndex, trial: Occurrence, intervals: Sequence[Interval]
+    index: JournalIndex, occurrence: Occurrence, intervals: Sequence[Interval]
 ) -> tuple[Evidence, str] | None:
     """Return why a fault whose mechanism is verified does not count, and the remedy.
 
@@ -41,23 +41,23 @@ def missing_effect(
     """
     if not index.header.get("records_effects"):
         return None
-    for why, remedy in _delays(index, trial, intervals):
-        return Evidence(TIMING, "at the planned time", why, trial.start, None), remedy
+    for why, remedy in _delays(index, occurrence, intervals):
+        return Evidence(TIMING, "at the planned time", why, occurrence.start, None), remedy
     for name, (check, remedy) in _CHECKS.items():
-        if name in (trial.kind, *trial.claims) and (why := check(index, trial)):
-            return Evidence(EFFECT, "the nodes are affected", why, trial.start, None), remedy
+        if name in (occurrence.kind, *occurrence.claims) and (why := check(index, occurrence)):
+            return Evidence(EFFECT, "the nodes are affected", why, occurrence.start, None), remedy
     return None
 
 
 def _delays(
-    index: JournalIndex, trial: Occurrence, intervals: Sequence[Interval]
+    index: JournalIndex, occurrence: Occurrence, intervals: Sequence[Interval]
 ) -> Iterator[tuple[str, str]]:
     """Yield the description and remedy of each start that was too late."""
     for event in index.effects:
-        if event["event"] == "postponed" and event["step"] == trial.step:
-            late_s = trial.start - event["due"]
+        if event["event"] == "postponed" and event["step"] == occurrence.step:
+            late_s = occurrence.start - event["due"]
             allowed_s = index.every() + (PROTOCOL_TIME_S if event["protocol_time"] else SHIFT_S)
-            if abs(trial.start - event["start"]) <= PROTOCOL_TIME_S and late_s > allowed_s:
+            if abs(occurrence.start - event["start"]) <= PROTOCOL_TIME_S and late_s > allowed_s:
                 why = f"it began {late_s:.1f} s after its planned time"
                 if event["due"] < index.start:
                     yield (
@@ -69,64 +69,64 @@ def _delays(
     for interval in intervals:
         length_s = (index.closed if interval.end is None else interval.end) - interval.start
         allowed_s = min(max(LATE_FRACTION * length_s, LATE_MIN_S), SHIFT_S) if length_s else SHIFT_S
-        if (late_s := _applied_at(index, trial, interval) - interval.start) > allowed_s:
+        if (late_s := _applied_at(index, occurrence, interval) - interval.start) > allowed_s:
             yield f"it was applied {late_s:.1f} s late", CHECK_LOAD
 
 
-def _applied_at(index: JournalIndex, trial: Occurrence, interval: Interval) -> float:
-    if trial.kind == "request" and trial.name in index.activities:
-        return index.activities[trial.name].get("from") or interval.start
-    change = None if trial.kind == "activity" else index.line.near(interval.start)
+def _applied_at(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> float:
+    if occurrence.kind == "request" and occurrence.name in index.activities:
+        return index.activities[occurrence.name].get("from") or interval.start
+    change = None if occurrence.kind == "activity" else index.line.near(interval.start)
     return change.at if change else interval.start
 
 
-def _senders(index: JournalIndex, trial: Occurrence) -> tuple[set[str], str]:
+def _senders(index: JournalIndex, occurrence: Occurrence) -> tuple[set[str], str]:
     """Return the nodes whose own traffic was seen, and why the measurement was incomplete, if it was."""
     senders, problem = set[str](), ""
     for event in index.effects:
         if (
             event["event"] == "traffic"
-            and event["trial"] == trial.name
-            and event["t"] >= trial.start - TOLERANCE_S
+            and event["trial"] == occurrence.name
+            and event["t"] >= occurrence.start - TOLERANCE_S
         ):
             senders.update(event["senders"])
             problem = event.get("problem") or problem
     return senders, problem
 
 
-def _ports(index: JournalIndex, trial: Occurrence) -> str:
-    senders, problem = _senders(index, trial)
+def _ports(index: JournalIndex, occurrence: Occurrence) -> str:
+    senders, problem = _senders(index, occurrence)
     if senders:
         return ""
     return problem or "no node used the blocked ports across the cut"
 
 
-def _twins(index: JournalIndex, trial: Occurrence) -> str:
-    twins = [name for name in trial.targets if name in trial.sides.get("b", ())]
+def _twins(index: JournalIndex, occurrence: Occurrence) -> str:
+    twins = [name for name in occurrence.targets if name in occurrence.sides.get("b", ())]
     for crash in index.processes.crashes:
-        if crash.node in twins and trial.start <= crash.t <= min(index.closed, trial.end or inf):
+        if crash.node in twins and occurrence.start <= crash.t <= min(index.closed, occurrence.end or inf):
             return f"the twin {crash.node} exited at {crash.t - index.start:.1f} s ({crash.how}){crash.quote}"
-    senders, problem = _senders(index, trial)
+    senders, problem = _senders(index, occurrence)
     if silent := [name for name in twins if name not in senders]:
         return problem or f"the twin {names(silent)} had no connection to its side"
     return ""
 
 
-def _dns(index: JournalIndex, trial: Occurrence) -> str:
-    start, end = trial.start - TOLERANCE_S, trial.end or inf
+def _dns(index: JournalIndex, occurrence: Occurrence) -> str:
+    start, end = occurrence.start - TOLERANCE_S, occurrence.end or inf
     drops = (event for event in index.effects if event["event"] == "dns_dropped")
-    if any(e["node"] in trial.targets and e["from"] < end and start < e["t"] for e in drops):
+    if any(e["node"] in occurrence.targets and e["from"] < end and start < e["t"] for e in drops):
         return ""
-    return f"no DNS response to {names(trial.targets)} was dropped: the names were cached or not queried"
+    return f"no DNS response to {names(occurrence.targets)} was dropped: the names were cached or not queried"
 
 
-def _memory(index: JournalIndex, trial: Occurrence) -> str:
+def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
     """Require that a target reached its memory limit, unless the fault also limits another resource."""
     peak = 0
-    for interval in trial.intervals:
+    for interval in occurrence.intervals:
         end = index.closed if interval.end is None else interval.end
         limits = index.line.state((interval.start + end) / 2).get("limits", {})
-        for node in (n for n in trial.targets if interval.units is None or n in interval.units):
+        for node in (n for n in occurrence.targets if interval.units is None or n in interval.units):
             if limits.get(node, {}).keys() != {"memory"}:
                 return ""
             samples = (event["nodes"].get(node) for event in index.usages)

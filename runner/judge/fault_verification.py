@@ -88,9 +88,9 @@ class VerifiedInterval:
     measured: tuple[tuple[str, ClaimResult], ...] = field(default=(), repr=False)
 
 
-def prove(account: JournalIndex) -> dict[str, Proof]:
+def prove(index: JournalIndex) -> dict[str, Proof]:
     """Return the proof of every journaled fault occurrence, by name."""
-    return {name: _prove(account, trial) for name, trial in account.trials.items()}
+    return {name: _prove(index, occurrence) for name, occurrence in index.trials.items()}
 
 
 def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
@@ -216,17 +216,17 @@ def _claims(occurrence: Occurrence, interval: Interval | VerifiedInterval) -> li
 
 
 def _overall(
-    trial: Occurrence, shown: tuple[VerifiedInterval, ...], lapses: tuple[records.Evidence, ...]
+    occurrence: Occurrence, shown: tuple[VerifiedInterval, ...], lapses: tuple[records.Evidence, ...]
 ) -> tuple[bool | None, str]:
     against = [e for s in shown for _, m in s.measured if m.effective is False for e in m.evidence]
     # Prefer a lapse as the reason: it has a time range and explains the other failures.
     disproof = next((e for e in [*lapses, *against] if e.agrees is False), None)
     if disproof:
         return False, f"{disproof.what}: {disproof.seen}"
-    if not trial.claims:
+    if not occurrence.claims:
         return None, "the fault declares no measurable effect"
     for one in shown:
-        for claim in _claims(trial, one):
+        for claim in _claims(occurrence, one):
             measured = dict(one.measured).get(claim)
             if measured is None:
                 return None, f"the fault declares the unknown claim '{claim}', which cannot be verified"

@@ -11,7 +11,7 @@ from runner.predicates.share import names
 from runner.records.verdict import NodeVerdict
 
 
-def wall_clock_hint(window: Window, account: JournalIndex, nodes: Mapping[str, NodeVerdict]) -> str:
+def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, NodeVerdict]) -> str:
     """Return a hint that nodes stalled after clock skew may be waiting on a wall-clock timer.
 
     Return an empty string if there are no such nodes.
@@ -21,7 +21,7 @@ def wall_clock_hint(window: Window, account: JournalIndex, nodes: Mapping[str, N
         return ""
     skewed = {
         node: occurrence.name
-        for occurrence in account.trials.values()
+        for occurrence in index.trials.values()
         if "clock" in occurrence.claims and occurrence.start < window.frame.closes
         for node in occurrence.targets
         if node in nodes and nodes[node].verdict != "held"

@@ -117,7 +117,9 @@ class HostStalls:
 
 def _recorded(index: JournalIndex) -> Iterator[Stall]:
     """Yield the recorded stalls, and the times in which the monitor or the sampling stood still."""
-    limits = [i for trial in index.trials.values() if trial.kind == "starve" for i in trial.intervals]
+    limits = [
+        i for occurrence in index.trials.values() if occurrence.kind == "starve" for i in occurrence.intervals
+    ]
     for event in index.stalls:
         start, end = float(event["from"]), float(event["to"])
         # Pressure is measured for the whole host, so it includes that of a node with an injected limit.

@@ -348,23 +348,23 @@ class LiveJudge:
         return window_times(expectation, self._units, begins, ends)
 
     def _occurrences(self, expectation: Expectation) -> list[Occurrence]:
-        trials = self.history.trials.values()
+        occurrences = self.history.trials.values()
         if expectation.of == "faults":
-            return [t for t in trials if not t.permanent]
-        return [t for t in trials if expectation.of in (t.step, t.name)]
+            return [t for t in occurrences if not t.permanent]
+        return [t for t in occurrences if expectation.of in (t.step, t.name)]
 
-    def _ended(self, trial: Occurrence) -> float | None:
+    def _ended(self, occurrence: Occurrence) -> float | None:
         """Return the time at which the fault occurrence actually ended, or None if it has not."""
-        if trial.end is None:
+        if occurrence.end is None:
             return None
-        if "activity" in trial.claims:
-            result = self.history.activities.get(trial.name)
+        if "activity" in occurrence.claims:
+            result = self.history.activities.get(occurrence.name)
             return None if result is None else float(result["t"])
-        change = self.history.line.near(trial.end)
+        change = self.history.line.near(occurrence.end)
         now = self.history.snapshot
         if change is not None:
             return change.done
-        return trial.end if now is not None and now.t > trial.end + 1.0 else None
+        return occurrence.end if now is not None and now.t > occurrence.end + 1.0 else None
 
     def _opened(self, expectation: Expectation) -> list[tuple[str, float, float]]:
         """Return the ``after`` windows opened so far, as (occurrence, opening time, fault start)."""
@@ -397,37 +397,44 @@ class LiveJudge:
             finding = self._evaluate(expectation.that, "always", zero, zero)
             return [ExpectationStatus(name, phase, "", "open", finding.answer, finding.reason)]
         if phase == "during":
-            return [self._during(expectation, trial, now) for trial in self._occurrences(expectation)]
+            return [
+                self._during(expectation, occurrence, now) for occurrence in self._occurrences(expectation)
+            ]
         return [self._after(expectation, *window, now) for window in self._opened(expectation)]
 
-    def _during(self, expectation: Expectation, trial: Occurrence, now: float) -> ExpectationStatus:
-        opens = self._times(expectation, trial.start, trial.end).opens + EDGE_S
+    def _during(self, expectation: Expectation, occurrence: Occurrence, now: float) -> ExpectationStatus:
+        opens = self._times(expectation, occurrence.start, occurrence.end).opens + EDGE_S
         name = expectation.name
         if now < opens:
             return ExpectationStatus(
-                name, "during", trial.name, "waits", Answer.UNKNOWN, f"waits for '{trial.name}'"
+                name, "during", occurrence.name, "waits", Answer.UNKNOWN, f"waits for '{occurrence.name}'"
             )
-        if trial.end is not None and now > trial.end:
+        if occurrence.end is not None and now > occurrence.end:
             return ExpectationStatus(
-                name, "during", trial.name, "closed", Answer.UNKNOWN, f"'{trial.name}' is over"
+                name, "during", occurrence.name, "closed", Answer.UNKNOWN, f"'{occurrence.name}' is over"
             )
         finding = self._evaluate(
-            expectation.that, "during", opens, trial.start, counted=trial.start, occurrence=trial.name
+            expectation.that,
+            "during",
+            opens,
+            occurrence.start,
+            counted=occurrence.start,
+            occurrence=occurrence.name,
         )
-        left = None if trial.end is None else trial.end - now
+        left = None if occurrence.end is None else occurrence.end - now
         return ExpectationStatus(
-            name, "during", trial.name, "open", finding.answer, finding.reason, left_s=left
+            name, "during", occurrence.name, "open", finding.answer, finding.reason, left_s=left
         )
 
     def _after(
-        self, expectation: Expectation, trial: str, opens: float, begun: float, now: float
+        self, expectation: Expectation, occurrence: str, opens: float, begun: float, now: float
     ) -> ExpectationStatus:
-        recovery = self._recovery(expectation, trial, opens, begun)
+        recovery = self._recovery(expectation, occurrence, opens, begun)
         state: Literal["held", "closed", "open"] = "closed" if recovery.is_closed(now) else "open"
         if recovery.has_recovered:
             state = "held"
         start, last = recovery.hold.start, recovery.last
         held_s, left = 0.0 if start is None else now - start, max(0.0, recovery.closes - now)
         return ExpectationStatus(
-            expectation.name, "after", trial, state, last.answer, last.reason, held_s, left
+            expectation.name, "after", occurrence, state, last.answer, last.reason, held_s, left
         )

@@ -28,44 +28,44 @@ _END_REASONS = {
 }
 
 
-def abnormal_end(account: JournalIndex) -> str:
+def abnormal_end(index: JournalIndex) -> str:
     """Describe why the run ended abnormally, or return an empty string."""
-    why = account.end_reason
+    why = index.end_reason
     if why in ("plan", "end", *EARLY):
         return ""
-    detail = str(account.end.get("detail") or "") if account.end else ""
+    detail = str(index.end.get("detail") or "") if index.end else ""
     text = _END_REASONS.get(why, f"the run ended ({why})")
     return f"{text}: {detail}" if detail else text
 
 
-def undecided(account: JournalIndex) -> bool:
+def undecided(index: JournalIndex) -> bool:
     """Check whether the run aborted only because the steady state or a trigger was never met."""
-    unmet = any(e.get("met") is False for e in account.triggers)
-    return account.end_reason == "abort" and (account.zero is None or unmet)
+    unmet = any(e.get("met") is False for e in index.triggers)
+    return index.end_reason == "abort" and (index.zero is None or unmet)
 
 
 def conclude(
-    account: JournalIndex,
+    index: JournalIndex,
     expectations: Sequence[ExpectationVerdict],
     faults: Sequence[FaultVerdict],
-    untold: Sequence[str] = (),
+    unverified: Sequence[str] = (),
     containers: Sequence[ContainerFailure] = (),
 ) -> tuple[Outcome, int, tuple[str, ...]]:
     """Return the verdict, the exit code and the reasons, the most important first.
 
-    ``untold`` lists further reasons that make the run inconclusive, as do the failures in ``containers``.
+    ``unverified`` lists further reasons that make the run inconclusive, as do the failures in ``containers``.
     """
-    untold = [text for text in untold if text]
-    if not expectations and not account.header.get("led"):
-        untold.append(NOTHING_EXPECTED)
-    left = account.left_behind
+    unverified = [text for text in unverified if text]
+    if not expectations and not index.header.get("led"):
+        unverified.append(NOTHING_EXPECTED)
+    left = index.left_behind
     stayed = [f for f in faults if f.healed is False]
     violated = [e for e in expectations if e.verdict == "violated"]
     unknown = [e for e in expectations if e.verdict == "unknown"]
     unproved = [f for f in faults if _is_unverified(f)]
-    broken = abnormal_end(account)
-    lost = [o.text(account.start) for o in account.outages if o.since < account.closed]
-    lost += account.command_failures
+    broken = abnormal_end(index)
+    lost = [o.text(index.start) for o in index.outages if o.since < index.closed]
+    lost += index.command_failures
     reasons = [f"could not be healed: {text}" for text in left]
     reasons += [f"'{f.name}' is not healed: {f.reason}" for f in stayed if f.reason not in left]
     reasons += [broken] if broken else []
@@ -76,24 +76,24 @@ def conclude(
         for f in sorted(unproved, key=lambda f: f.effective is not False)
         if f not in stayed
     ]
-    reasons += [f"{e.name}: {e.reason}" for e in unknown] + untold
-    reasons += _unmentioned_crash(account, reasons)
+    reasons += [f"{e.name}: {e.reason}" for e in unknown] + unverified
+    reasons += _unmentioned_crash(index, reasons)
     verdict: Outcome = "held"
     if violated:
         verdict = "violated"
-    elif unknown or untold or unproved or stayed or left or broken or lost or containers:
+    elif unknown or unverified or unproved or stayed or left or broken or lost or containers:
         verdict = "inconclusive"
     code = {"held": HELD, "violated": VIOLATED, "inconclusive": INCONCLUSIVE}[verdict]
-    if broken and not undecided(account):
+    if broken and not undecided(index):
         code = ABORTED
     if left or stayed:
         code = NOT_HEALED
     if not reasons:
-        no_ops = {name for name, one in account.trials.items() if "undisturbed" in one.claims}
+        no_ops = {name for name, one in index.trials.items() if "undisturbed" in one.claims}
         injected = [fault for fault in faults if fault.name not in no_ops]
-        is_control = account.header.get("undisturbed") or (no_ops and not injected)
+        is_control = index.header.get("undisturbed") or (no_ops and not injected)
         left_out = ", without any fault" if is_control else ""
-        reasons = [_held_summary(expectations, injected, left_out) + _watched(account, expectations)]
+        reasons = [_held_summary(expectations, injected, left_out) + _watched(index, expectations)]
     return verdict, code, tuple(dict.fromkeys(reasons))
 
 
@@ -102,7 +102,7 @@ def _is_unverified(fault: FaultVerdict) -> bool:
 
 
 def gaps(
-    account: JournalIndex,
+    index: JournalIndex,
     expectations: Sequence[ExpectationVerdict],
     faults: Sequence[FaultVerdict],
     conditions: Sequence[str],
@@ -110,10 +110,10 @@ def gaps(
 ) -> tuple[str, ...]:
     """Return the kinds of gap that make a run inconclusive. ``conditions`` describes unknown ones."""
     applies = {
-        "heal": account.left_behind or any(f.healed is False for f in faults),
-        "early_end": abnormal_end(account),
-        "host": any(o.since < account.closed for o in account.outages),
-        "command": account.command_failures,
+        "heal": index.left_behind or any(f.healed is False for f in faults),
+        "early_end": abnormal_end(index),
+        "host": any(o.since < index.closed for o in index.outages),
+        "command": index.command_failures,
         "container": containers,
         "fault": any(map(_is_unverified, faults)),
         "expectation": not expectations or any(e.verdict == "unknown" for e in expectations),
@@ -123,24 +123,24 @@ def gaps(
 
 
 def remedies(
-    account: JournalIndex,
+    index: JournalIndex,
     expectations: Sequence[ExpectationVerdict],
     faults: Sequence[FaultVerdict],
-    untold: Sequence[str],
+    unverified: Sequence[str],
     containers: Sequence[ContainerFailure] = (),
 ) -> tuple[str, ...]:
     """Return the instructions for closing the gaps of an inconclusive run, the most fundamental first."""
-    unhealed = account.left_behind or any(f.healed is False for f in faults)
+    unhealed = index.left_behind or any(f.healed is False for f in faults)
     applies = {
         "run 'seatrial heal' on the run's folder": unhealed,
         **{REMEDIES[one.cause]: True for one in containers},
-        "remove the cause of the early end and repeat the run": abnormal_end(account) and account.zero,
-        "restore the lost host and repeat the run": any(o.since < account.closed for o in account.outages),
-        failed_commands.REMEDY: account.command_failures,
-        UNVERIFIED: not abnormal_end(account) and any(_is_unverified(f) and not f.remedy for f in faults),
+        "remove the cause of the early end and repeat the run": abnormal_end(index) and index.zero,
+        "restore the lost host and repeat the run": any(o.since < index.closed for o in index.outages),
+        failed_commands.REMEDY: index.command_failures,
+        UNVERIFIED: not abnormal_end(index) and any(_is_unverified(f) and not f.remedy for f in faults),
         **{f.remedy: f.remedy for f in faults},
         **{e.remedy: e.remedy for e in expectations},
-        "make the nodes report the facts that 'abort' and 'until' use": any(untold),
+        "make the nodes report the facts that 'abort' and 'until' use": any(unverified),
         "add an expectation under 'expect'": not expectations,
     }
     return tuple(text for text, needed in applies.items() if needed)

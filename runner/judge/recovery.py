@@ -48,13 +48,13 @@ def stage_windows(window: Window) -> dict[str, Window]:
     return stages
 
 
-def since_planned_s(start: float | None, frame: Frame, account: JournalIndex) -> float | None:
+def since_planned_s(start: float | None, frame: Frame, index: JournalIndex) -> float | None:
     """Return the seconds from a fault's planned end to ``start`` (run clock).
 
     For ``after: faults``, count from the last planned end.
     """
-    trials = account.trials.values() if frame.trial == "faults" else [account.trials[frame.trial]]
-    ends = [t.end for t in trials if t.end is not None]
+    occurrences = index.trials.values() if frame.trial == "faults" else [index.trials[frame.trial]]
+    ends = [t.end for t in occurrences if t.end is not None]
     return None if start is None or not ends else start - max(ends)
 
 
@@ -149,9 +149,9 @@ def summary(expectations: Iterable[ExpectationVerdict], proofs: Mapping[str, Pro
     return {kind: _spread(by_node) for kind, by_node in times.items()}
 
 
-def _hit(trial: str, proofs: Mapping[str, Proof]) -> frozenset[str]:
-    if trial in proofs:
-        return frozenset(proofs[trial].trial.targets)
+def _hit(occurrence: str, proofs: Mapping[str, Proof]) -> frozenset[str]:
+    if occurrence in proofs:
+        return frozenset(proofs[occurrence].trial.targets)
     return frozenset(n for p in proofs.values() for n in p.trial.targets)
 
 

@@ -51,17 +51,17 @@ class WatchedCondition:
         return f"the condition {self.what} could not be evaluated: {self.last.reason}"
 
 
-def conditions(scenario: Scenario, account: JournalIndex) -> Iterator[WatchedCondition]:
+def conditions(scenario: Scenario, index: JournalIndex) -> Iterator[WatchedCondition]:
     """Yield a run's ``abort`` and ``until`` conditions.
 
     ``when`` needs no check, because an unmet ``when`` ends the run.
     """
-    if account.begun is None:
+    if index.begun is None:
         return
     for abort in scenario.abort:
-        yield WatchedCondition("to abort the run", abort.when, account.begun, account.healing)
+        yield WatchedCondition("to abort the run", abort.when, index.begun, index.healing)
     for step in scenario.timeline:
-        for trial in account.trials.values():
-            if step.until is not None and trial.step == step.name:
-                end = account.healing if trial.end is None else min(trial.end, account.healing)
-                yield WatchedCondition(f"to end '{step.name}' early", step.until, trial.start, end)
+        for occurrence in index.trials.values():
+            if step.until is not None and occurrence.step == step.name:
+                end = index.healing if occurrence.end is None else min(occurrence.end, index.healing)
+                yield WatchedCondition(f"to end '{step.name}' early", step.until, occurrence.start, end)

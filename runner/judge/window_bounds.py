@@ -31,7 +31,7 @@ EVENT_DATING_S = 0.1
 
 def frames_of(
     expectation: Expectation,
-    account: JournalIndex,
+    index: JournalIndex,
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
     rolling: Collection[str] = (),
@@ -41,19 +41,19 @@ def frames_of(
     ``before``, ``always`` and ``after: faults`` have one window. Others have one per occurrence of their
     step. ``rolling`` names the steps that have ``roll``.
     """
-    sample_s = account.every()
-    is_check = expectation.name in account.checks and expectation.phase in ("during", "after")
-    for frame in (_check_frames if is_check else _frames)(expectation, account, proofs, units, rolling):
-        is_short = account.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
+    sample_s = index.every()
+    is_check = expectation.name in index.checks and expectation.phase in ("during", "after")
+    for frame in (_check_frames if is_check else _frames)(expectation, index, proofs, units, rolling):
+        is_short = index.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
         yield replace(
             frame,
             tolerate_s=expectation.tolerate.seconds(units) if expectation.tolerate else 0.0,
-            zero=account.start,
+            zero=index.start,
             sample_s=sample_s,
-            ran_to_plan=expectation.phase != "always" or account.end_reason in ("plan", "end"),
-            run_end=account.closed,
-            stall_s=float(account.learnt.get("hold_s") or HOLD_S),
-            cut_short=(abnormal_end(account) or "the run ended") if is_short else "",
+            ran_to_plan=expectation.phase != "always" or index.end_reason in ("plan", "end"),
+            run_end=index.closed,
+            stall_s=float(index.learnt.get("hold_s") or HOLD_S),
+            cut_short=(abnormal_end(index) or "the run ended") if is_short else "",
         )
 
 
@@ -85,9 +85,9 @@ def _frames(
                 yield _after(expectation, index, [proofs[occurrence.name]], occurrence.name, units)
 
 
-def as_checked(expectation: Expectation, account: JournalIndex) -> Expectation:
+def as_checked(expectation: Expectation, index: JournalIndex) -> Expectation:
     """Return an expectation as it is judged: a ``check`` before any fault has a deadline, like ``after``."""
-    is_early = expectation.phase == "before" and expectation.name in account.checks
+    is_early = expectation.phase == "before" and expectation.name in index.checks
     return replace(expectation, phase="after", of="") if is_early else expectation
 
 
@@ -160,14 +160,16 @@ def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
     return replace(frame, opens=start, limit=start, closes=closes, spans=spans, origin=CALL, claimed=claimed)
 
 
-def _ended_too_soon(trial: str) -> Frame:
+def _ended_too_soon(occurrence: str) -> Frame:
     return _none(
-        trial, f"'{trial}' was over before its window opened", "lengthen the fault, or shorten 'within'"
+        occurrence,
+        f"'{occurrence}' was over before its window opened",
+        "lengthen the fault, or shorten 'within'",
     )
 
 
-def _none(trial: str, why: str, remedy: str = "repeat the run and let it finish") -> Frame:
-    return Frame(trial, 0.0, 0.0, 0.0, 0.0, 0.0, (), why, remedy)
+def _none(occurrence: str, why: str, remedy: str = "repeat the run and let it finish") -> Frame:
+    return Frame(occurrence, 0.0, 0.0, 0.0, 0.0, 0.0, (), why, remedy)
 
 
 def _not_steady(fault_name: str, index: JournalIndex) -> Frame:
@@ -196,15 +198,15 @@ def _always(index: JournalIndex) -> Frame:
     return Frame("", index.begun, index.begun, closed, 0.0, index.begun, ((index.begun, closed),))
 
 
-def ended(account: JournalIndex, proof: Proof) -> float | None:
+def ended(index: JournalIndex, proof: Proof) -> float | None:
     """Return the time by which a fault was removed and its targets ran again; None if never."""
     if proof.trial.permanent or not proof.intervals or proof.trial.end is None:
         return None
-    if account.closed < proof.trial.end and proof.ended_by != "plan":
+    if index.closed < proof.trial.end and proof.ended_by != "plan":
         return None
     if "activity" in proof.trial.claims and all(i.healed is None for i in proof.intervals):
         return None  # The activity's end was not reported.
-    change = account.line.near(proof.trial.end)
+    change = index.line.near(proof.trial.end)
     at = change.done if change else proof.trial.end
     finished = [i for i in proof.intervals if i.end is not None and i.end <= proof.trial.end]
     last = max((i.end for i in finished if i.end is not None), default=proof.trial.end)
@@ -213,7 +215,7 @@ def ended(account: JournalIndex, proof: Proof) -> float | None:
         m.healed_at for i in finished if i.end == last for claim, m in i.measured if claim in claims
     ]
     hit = proof.trial.targets
-    if hit and not any(account.line.status(last + TOLERANCE_S, n) == "running" for n in hit):
+    if hit and not any(index.line.status(last + TOLERANCE_S, n) == "running" for n in hit):
         healed_times = []  # Do not wait for nodes that other faults keep down or paused.
     # A lasting change ends once it is applied everywhere. Nodes that have left are not awaited.
     stays = [i.effective for i in proof.intervals if i not in finished and "version" in claims]
@@ -306,7 +308,7 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
     return [(i.effective or i.commanded or i.start, heals_at(i.end)) for i in proof.intervals]
 
 
-def overlaps(account: JournalIndex, trial: Occurrence, frame: Frame) -> bool:
+def overlaps(index: JournalIndex, occurrence: Occurrence, frame: Frame) -> bool:
     """Check whether the fault occurrence overlaps the window."""
-    end = account.closed if trial.end is None else trial.end
-    return trial.start < frame.closes and end > frame.opens
+    end = index.closed if occurrence.end is None else occurrence.end
+    return occurrence.start < frame.closes and end > frame.opens

@@ -23,9 +23,9 @@ SHOWN = 5
 """The maximum number of lost or duplicated writes listed by key."""
 
 
-def workload_stats(account: JournalIndex) -> dict[str, WorkloadVerdict]:
+def workload_stats(index: JournalIndex) -> dict[str, WorkloadVerdict]:
     """Return the statistics of each workload."""
-    return {name: _statistics(load, account) for name, load in account.loads.items()}
+    return {name: _statistics(load, index) for name, load in index.loads.items()}
 
 
 def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
@@ -33,7 +33,7 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     total = tally((s, s.first, s.due(s.sent)) for s in streams)
     reasons: dict[str, int] = {}
     for stream in streams:
-        for reason, n in stream.whys.items():
+        for reason, n in stream.failure_reasons.items():
             reasons[reason] = reasons.get(reason, 0) + n
     outage = _outage(load, streams, index.start)
     joins = index.line.joins()

@@ -115,21 +115,27 @@ def _format_random_value(name: str, value: float) -> str:
     return f"{value:{'+' if name in SIGNED else ''}.9g}{UNITS.get(name, '')}"
 
 
-def describe_targets(trial: PlannedTrial, plan: Plan) -> list[str]:
+def describe_targets(occurrence: PlannedTrial, plan: Plan) -> list[str]:
     """Describe a fault occurrence's partition sides if it has any, otherwise its target nodes."""
-    if trial.fault.toolkit_activity():
+    if occurrence.fault.toolkit_activity():
         return []
     count = plan.participants.count
     members = count(node.name for node in plan.nodes if not node.helper)
     nodes = f"{members} participants" if plan.participants.declared else len(plan.nodes)
-    lines = [f"{side} ({count(names)}): {format_names(names)}" for side, names in trial.chosen.sides.items()]
-    if not lines or "rest" in trial.chosen.sides:
+    lines = [
+        f"{side} ({count(names)}): {format_names(names)}" for side, names in occurrence.chosen.sides.items()
+    ]
+    if not lines or "rest" in occurrence.chosen.sides:
         lines.insert(
-            0, f"targets {count(trial.chosen.targets)} of {nodes}: {format_names(trial.chosen.targets)}"
+            0,
+            f"targets {count(occurrence.chosen.targets)} of {nodes}: "
+            f"{format_names(occurrence.chosen.targets)}",
         )
-    if twins := trial.fault.twin_pairs(plan.nodes):
+    if twins := occurrence.fault.twin_pairs(plan.nodes):
         return lines + _describe_twins(twins, plan)
-    return lines + (describe_churn(trial) if trial.fault.timed else describe_random_values(trial.chosen))
+    return lines + (
+        describe_churn(occurrence) if occurrence.fault.timed else describe_random_values(occurrence.chosen)
+    )
 
 
 def _describe_twins(twins: Mapping[str, str], plan: Plan) -> list[str]:
@@ -144,11 +150,11 @@ def _describe_twins(twins: Mapping[str, str], plan: Plan) -> list[str]:
     return [pairs, f"the twins {bound}"]
 
 
-def describe_churn(trial: PlannedTrial) -> list[str]:
+def describe_churn(occurrence: PlannedTrial) -> list[str]:
     """Describe when each target of a churn-like fault is absent from the network or joins it."""
     absences, joins = [], []
-    for span in trial.spans:
-        nodes = format_names(t for t in trial.chosen.targets if span.units is None or t in span.units)
+    for span in occurrence.spans:
+        nodes = format_names(t for t in occurrence.chosen.targets if span.units is None or t in span.units)
         if span.end_s == span.start_s:
             joins.append(f"{nodes} at {format_time(span.start_s)}")
         else:
@@ -159,20 +165,23 @@ def describe_churn(trial: PlannedTrial) -> list[str]:
     ]
 
 
-def describe_duration(trial: PlannedTrial) -> str:
+def describe_duration(occurrence: PlannedTrial) -> str:
     """Describe a fault occurrence's start, end and duration."""
-    if trial.awaited and trial.fault.beside:
-        return f"at {format_time(trial.start_s)}, for {format_time(trial.fault.longest_wait_s())} at most"
-    if trial.end_s == trial.start_s and not trial.pending:
-        return f"at {format_time(trial.start_s)}"
-    if trial.pending:
-        more = sum(map(len, trial.pending))
-        return f"from {format_time(trial.start_s)}, then {more} more one after another"
-    if trial.end_s is None:
-        return f"from {format_time(trial.start_s)} to the end of the run"
+    if occurrence.awaited and occurrence.fault.beside:
+        return (
+            f"at {format_time(occurrence.start_s)}, for "
+            f"{format_time(occurrence.fault.longest_wait_s())} at most"
+        )
+    if occurrence.end_s == occurrence.start_s and not occurrence.pending:
+        return f"at {format_time(occurrence.start_s)}"
+    if occurrence.pending:
+        more = sum(map(len, occurrence.pending))
+        return f"from {format_time(occurrence.start_s)}, then {more} more one after another"
+    if occurrence.end_s is None:
+        return f"from {format_time(occurrence.start_s)} to the end of the run"
     return (
-        f"from {format_time(trial.start_s)} to {format_time(trial.end_s)} "
-        f"({format_time(trial.end_s - trial.start_s)})"
+        f"from {format_time(occurrence.start_s)} to {format_time(occurrence.end_s)} "
+        f"({format_time(occurrence.end_s - occurrence.start_s)})"
     )
 
 

@@ -103,12 +103,12 @@ def with_actual_durations(plan: Plan) -> Scenario:
     healed = [t for t in plan.trials if t.name in plan.finished and steps[t.step].get("for") == "rest"]
     if not healed:
         return plan.scenario
-    for trial in healed:
-        step, units = plan.steps[trial.step], plan.scenario.network.units
+    for occurrence in healed:
+        step, units = plan.steps[occurrence.step], plan.scenario.network.units
         min_s = step.flap.every if step.flap else step.onset.over if step.onset else Duration(0)
         # A valid step outlasts its first flap and its onset.
-        lasted_s = max(plan.finished[trial.name] - trial.start_s, min_s.seconds(units) + 0.001)
-        steps[trial.step]["for"] = f"{lasted_s:.3f}s"
+        lasted_s = max(plan.finished[occurrence.name] - occurrence.start_s, min_s.seconds(units) + 0.001)
+        steps[occurrence.step]["for"] = f"{lasted_s:.3f}s"
     return load_document({**plan.scenario.resolved, "timeline": [*steps.values()]}, plan.scenario.file)
 
 
@@ -132,8 +132,10 @@ def end_faults(plan: Plan, at_s: float, steps: Collection[str] | None = None) ->
     return plan
 
 
-def _is_active(trial: PlannedTrial, at_s: float) -> bool:
-    return trial.start_s <= at_s and (trial.end_s is None or trial.end_s > at_s or bool(trial.pending))
+def _is_active(occurrence: PlannedTrial, at_s: float) -> bool:
+    return occurrence.start_s <= at_s and (
+        occurrence.end_s is None or occurrence.end_s > at_s or bool(occurrence.pending)
+    )
 
 
 def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
@@ -183,12 +185,20 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
     )
 
 
-def _is_past(trial: PlannedTrial, at_s: float) -> bool:
+def _is_past(occurrence: PlannedTrial, at_s: float) -> bool:
     """Return whether a fault occurrence has ended by ``at_s`` and has no lasting effect."""
     leaves = (
-        trial.fault.stays or "started" in trial.fault.claims() or any(s.end_s is None for s in trial.spans)
+        occurrence.fault.stays
+        or "started" in occurrence.fault.claims()
+        or any(s.end_s is None for s in occurrence.spans)
     )
-    return not (leaves or trial.pending or trial.awaited or trial.end_s is None or trial.end_s > at_s)
+    return not (
+        leaves
+        or occurrence.pending
+        or occurrence.awaited
+        or occurrence.end_s is None
+        or occurrence.end_s > at_s
+    )
 
 
 def _raw_steps(plan: Plan) -> dict[str, dict[str, Any]]:

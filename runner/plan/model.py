@@ -75,15 +75,15 @@ class NextDraw:
 class TrialIndex:
     """An index of fault occurrences by step and time, which avoids quadratic planning time."""
 
-    def __init__(self, trials: Iterable[PlannedTrial] = ()) -> None:
+    def __init__(self, occurrences: Iterable[PlannedTrial] = ()) -> None:
         self._by_step: dict[str, list[PlannedTrial]] = {}
         self._times: IntervalIndex[PlannedTrial] = IntervalIndex()
         self.up_from: dict[str, float] = {}
         """Node → when a ``start`` step first brings it up."""
         self.next_draws: dict[str, NextDraw] = {}
         """Steps of which only the first occurrences are known, while a plan is being made."""
-        for trial in trials:
-            self.add(trial)
+        for occurrence in occurrences:
+            self.add(occurrence)
 
     def add(self, trial: PlannedTrial) -> None:
         """Add a fault occurrence to the index."""

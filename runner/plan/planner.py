@@ -67,32 +67,32 @@ def activate(
     return again(decided, {name: facts or {}}, {name: graphs} if graphs else {})
 
 
-def finish(plan: Plan, trial_name: str, at_s: float) -> Plan:
+def finish(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
     """Start healing a trial at ``at_s`` because its ``until`` was met, or record an activity's end.
 
     Dependent steps are resolved or moved earlier, but not before ``at_s``. Steps that have already started
     keep their start times.
     """
-    _occurrence(plan, trial_name)
+    _occurrence(plan, occurrence_name)
     begun = {t.step: t.start_s for t in reversed(plan.trials) if t.start_s <= at_s}
     return again(
         replace(
             plan,
-            finished={**plan.finished, trial_name: spans.round_time(at_s)},
+            finished={**plan.finished, occurrence_name: spans.round_time(at_s)},
             activated={**begun, **plan.activated},
         )
     )
 
 
-def activate_batch(plan: Plan, trial_name: str, at_s: float) -> Plan:
+def activate_batch(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
     """Start the next batch of nodes of a rolling fault (``roll: {next: …}``) at ``at_s``.
 
     Raises KeyError if no batch is pending.
     """
-    if not _occurrence(plan, trial_name).pending:
-        raise KeyError(trial_name)
-    started = (*plan.batches.get(trial_name, ()), spans.round_time(at_s))
-    return again(replace(plan, batches={**plan.batches, trial_name: started}))
+    if not _occurrence(plan, occurrence_name).pending:
+        raise KeyError(occurrence_name)
+    started = (*plan.batches.get(occurrence_name, ()), spans.round_time(at_s))
+    return again(replace(plan, batches={**plan.batches, occurrence_name: started}))
 
 
 def opens_at(plan: Plan, step_name: str, genesis_s: float | None = None) -> float | None:
@@ -168,7 +168,7 @@ def _solve(
         later = []
         for step in waiting:
             try:
-                state.add_trials(_occurrences(step, state))
+                state.add_occurrences(_occurrences(step, state))
             except Undecided:
                 later.append(step)
             except (ChoiceError, times.TimeError) as error:
@@ -177,10 +177,12 @@ def _solve(
             break
         waiting = later
     order = {s.name: i for i, s in enumerate(plan.scenario.timeline)}
-    trials = tuple(sorted(state.trials, key=lambda t: order[t.step]))
+    occurrences = tuple(sorted(state.trials, key=lambda t: order[t.step]))
     draws = state.index.next_draws
     open_steps = (*(s.name for s in later), *draws)
-    return replace(plan, trials=resolve_takeovers(trials), open_steps=open_steps, next_draws=draws), problems
+    return replace(
+        plan, trials=resolve_takeovers(occurrences), open_steps=open_steps, next_draws=draws
+    ), problems
 
 
 @dataclass
@@ -196,12 +198,12 @@ class _PlannerState:
     """Trials of self-scheduled faults (churn), whose effect may outlast their step."""
     span_count: int = 0
 
-    def add_trials(self, trials: Sequence[PlannedTrial]) -> None:
+    def add_occurrences(self, occurrences: Sequence[PlannedTrial]) -> None:
         """Record the planned fault occurrences of a step."""
-        self.trials.extend(trials)
-        self.timed.extend(t for t in trials if t.fault.timed)
-        for trial in trials:
-            self.index.add(trial)
+        self.trials.extend(occurrences)
+        self.timed.extend(t for t in occurrences if t.fault.timed)
+        for occurrence in occurrences:
+            self.index.add(occurrence)
 
     @property
     def units(self) -> Mapping[str, float]:

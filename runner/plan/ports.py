@@ -18,9 +18,9 @@ def ports_of(plan: Plan) -> dict[str, Mapping[str, int]]:
     return {member: group.known_ports for group in plan.scenario.network.groups for member in group.members}
 
 
-def port_errors(plan: Plan, trial: PlannedTrial) -> Iterator[str]:
+def port_errors(plan: Plan, occurrence: PlannedTrial) -> Iterator[str]:
     """Report ports that cannot be blocked: reserved ports, and names unknown to both link ends."""
-    if not (blocked := trial.fault.blocked_ports()):
+    if not (blocked := occurrence.fault.blocked_ports()):
         return
     ports = ports_of(plan)
     for port in blocked:
@@ -28,7 +28,9 @@ def port_errors(plan: Plan, trial: PlannedTrial) -> Iterator[str]:
             yield f"port {port} cannot be blocked individually: Seatrial uses it to monitor links"
         if not isinstance(port, str):
             continue
-        one, two = ([n for n in side if port not in ports.get(n, {})] for side in trial.chosen.sides.values())
+        one, two = (
+            [n for n in side if port not in ports.get(n, {})] for side in occurrence.chosen.sides.values()
+        )
         pair = next(((a, b) for a in one for b in two if a != b), None)
         if pair is not None:
             known = ", ".join(sorted({name for n in pair for name in ports.get(n, {})})) or "none"

@@ -116,13 +116,13 @@ def _max_delay_s(plan: Plan) -> float:
     """Return an upper bound on link delay in seconds, assuming that all faults overlap."""
     full_model = NetworkModel(tuple(n.name for n in plan.nodes), rules=plan.normal)
     normal = full_model.on_links(LinkCondition)[1].values()
-    added_s = sum(trial.fault.added_delay_s() for trial in plan.trials)
+    added_s = sum(occurrence.fault.added_delay_s() for occurrence in plan.trials)
     return max((c.delay_s + c.jitter_s for c in normal), default=0.0) + added_s
 
 
-def all_cut(plan: Plan, trial: PlannedTrial, at: float) -> bool:
+def all_cut(plan: Plan, occurrence: PlannedTrial, at: float) -> bool:
     """Return whether other faults cut every link that this fault degrades at time ``at``."""
-    model, isolated = model_at(plan, at), model_at(plan, at, among=[trial])
+    model, isolated = model_at(plan, at), model_at(plan, at, among=[occurrence])
     own_model = NetworkModel(isolated.nodes, rules=isolated.rules[len(healthy_model(plan, at).rules) :])
     blocks, shaped = own_model.on_links(LinkCondition)
     return bool(shaped) and all(

@@ -14,8 +14,8 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
     A step name resolves to its latest trial started by ``at_s``, or to its first if none has started.
     """
 
-    def __init__(self, steps: Collection[str], trials: TrialIndex, asking: str, at_s: float) -> None:
-        self._steps, self._occurrences, self._requester, self._at_s = steps, trials, asking, at_s
+    def __init__(self, steps: Collection[str], occurrences: TrialIndex, asking: str, at_s: float) -> None:
+        self._steps, self._occurrences, self._requester, self._at_s = steps, occurrences, asking, at_s
 
     def __contains__(self, word: object) -> bool:
         step = word.partition(".")[0] if isinstance(word, str) else self._requester
@@ -29,21 +29,21 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
 
     def __getitem__(self, word: str) -> tuple[str, ...]:
         step, *rest = word.split(".")
-        trials = self._occurrences.by_name(step)
-        if not trials:
+        occurrences = self._occurrences.by_name(step)
+        if not occurrences:
             raise Undecided(word)
         coming = self._occurrences.next_draws.get(step)
         if rest and rest[0].isdigit():
-            trials = [t for t in trials if t.name == f"{step}.{rest[0]}"]
+            occurrences = [t for t in occurrences if t.name == f"{step}.{rest[0]}"]
             rest = rest[1:]
-            if coming and not trials:
+            if coming and not occurrences:
                 raise Undecided(word)
         elif coming and coming.at_s <= self._at_s:
             raise Undecided(word)
-        if not trials:
+        if not occurrences:
             raise ChoiceError(f"'{word}': the step has no such occurrence")
-        begun = [t for t in trials if t.start_s <= self._at_s]
-        chosen = (begun[-1] if begun else trials[0]).chosen
+        begun = [t for t in occurrences if t.start_s <= self._at_s]
+        chosen = (begun[-1] if begun else occurrences[0]).chosen
         if not rest:
             return chosen.targets
         side = ".".join(rest)

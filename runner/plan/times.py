@@ -23,7 +23,7 @@ def seconds(duration: Duration, units: Mapping[str, float]) -> float:
         raise TimeError(f"the network has no unit '{duration.unit}'{known}") from None
 
 
-def resolve_time(moment: Moment, trials: TrialIndex, units: Mapping[str, float]) -> float:
+def resolve_time(moment: Moment, occurrences: TrialIndex, units: Mapping[str, float]) -> float:
     """Resolve a scheduled time to seconds on the timeline.
 
     Raises Undecided if it depends on run-time information (a protocol time boundary or an open step), and
@@ -35,12 +35,12 @@ def resolve_time(moment: Moment, trials: TrialIndex, units: Mapping[str, float])
     if moment.anchor in ("next", "nth"):
         seconds(Duration(1, moment.name), units)
         raise Undecided(str(moment))
-    hits = trials.by_name(moment.name)
+    hits = occurrences.by_name(moment.name)
     if not hits:
         raise Undecided(moment.name)
     if moment.anchor == "start":
         return round_time(hits[0].start_s + plus)
-    if moment.name in trials.next_draws or any(t.awaited for t in hits):
+    if moment.name in occurrences.next_draws or any(t.awaited for t in hits):
         raise Undecided(f"the end of '{moment.name}'")
     last = max(hits, key=lambda t: t.end_s or 0.0) if hits[-1].fault.beside else hits[-1]
     if last.end_s is None:

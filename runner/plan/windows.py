@@ -34,10 +34,10 @@ class PlannedWindow:
 def trial_windows(plan: Plan, expectation: Expectation) -> list[PlannedWindow]:
     """Return an expectation's evaluation windows, one per fault occurrence that is already scheduled."""
 
-    def window(trial: str, begins_s: float, ends_s: float | None) -> PlannedWindow:
+    def window(occurrence: str, begins_s: float, ends_s: float | None) -> PlannedWindow:
         times = window_times(expectation, plan.scenario.network.units, begins_s, ends_s)
         closes = None if times.closes is None else round_time(times.closes)
-        return PlannedWindow(expectation.name, trial, round_time(times.opens), closes)
+        return PlannedWindow(expectation.name, occurrence, round_time(times.opens), closes)
 
     if expectation.phase == "always":
         return [window("", 0.0, None)]

@@ -171,23 +171,23 @@ class Included(ReadBackPredicate, name="included", short="load"):
         start = since
         if view.phase not in ("during", "always"):
             start = max(since, now - ceil(recent_s(load, len(load.streams))))
-        total, surely, maybe, unheard = found.between(start, now)
+        total, surely, maybe, unrecorded = found.between(start, now)
         if not total:
             gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
             return Evidence(gaps=(gap,), pending=gap if _has_just_opened(load, view) else None)
         text = f"{in_percent(surely / total)} of {total} writes were included within {self.latency}"
-        timed = Coverage("writes timed", total - (maybe - surely), total + unheard, minimum=0)
+        timed = Coverage("writes timed", total - (maybe - surely), total + unrecorded, minimum=0)
         evidence = Evidence(summary=text, coverage=(timed,), distance=0.0, unit="%")
-        wanted = self.share * (total + unheard) - 1e-9
+        wanted = self.share * (total + unrecorded) - 1e-9
         if surely >= wanted:
             return evidence
         text += f", {in_percent(self.share)} wanted"
-        if maybe + unheard < wanted:
+        if maybe + unrecorded < wanted:
             return replace(evidence, counterexample=text, distance=100 * (self.share - surely / total))
         remedy = "blocks are polled once a second: allow that much in 'latency', or increase 'find.within'"
         gap = Gap(f"{text}; the inclusion time of {maybe - surely} more is uncertain", remedy)
-        if unheard:
-            gap = Gap(f"{text}; the responses to {unheard} more were not recorded", rules.CHECK_AGENT)
+        if unrecorded:
+            gap = Gap(f"{text}; the responses to {unrecorded} more were not recorded", rules.CHECK_AGENT)
         return replace(evidence, gaps=(gap,), distance=None)
 
 

@@ -32,7 +32,13 @@ MAX_PENDING = 4
 
 
 def frame(
-    scene: RunState, said: Sequence[ProgressLine], *, now: float, width: int, height: int, paint: Paint
+    scene: RunState,
+    recent_lines: Sequence[ProgressLine],
+    *,
+    now: float,
+    width: int,
+    height: int,
+    paint: Paint,
 ) -> list[str]:
     """Render at most ``height`` lines of ``width`` visible columns. ``now`` is on the run clock."""
     top = [
@@ -45,7 +51,7 @@ def frame(
     last = (
         [
             paint(" " + truncate(line.show(Paint()), width - 2), *_tone(line))
-            for line in list(said)[-max_lines:]
+            for line in list(recent_lines)[-max_lines:]
         ]
         if max_lines
         else []

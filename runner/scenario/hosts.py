@@ -115,7 +115,7 @@ def _discover_hosts(source: str, settings: Mapping[str, Any], loc: Loc, context:
             "such as allow: [testnet-*]"
         )
         context.report.add(where, f"{text} (available: {list_names(machines)})", key=True)
-    context.report.told += report_lines(at, machines, hosts)
+    context.report.notes += report_lines(at, machines, hosts)
     return hosts
 
 
@@ -158,7 +158,7 @@ def _from_file(path: str, loc: Loc, context: Context) -> Sequence[Host]:
     try:
         loaded = ansible_source.load(source)
         hosts, context.unusable_hosts = loaded.hosts, loaded.unusable
-        context.report.told += loaded.notices
+        context.report.notes += loaded.notices
     except OSError as error:
         text = (
             f"the inventory '{path}' cannot be read ({error.strerror}); to name a host directly, write a "
@@ -192,7 +192,7 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
     assigned = tuple(found[i % len(found)] for i in range(count)) if found else ()
     where = context.report.where(loc[:-1], False)
     if count < len(found):
-        context.report.told.append(
+        context.report.notes.append(
             f"{where.file}:{where.line}: warning: 'count' is {count}, but the group selects {len(found)} "
             f"hosts, so it has no node on {abbreviate(found[count:], 5, ' …')}; "
             f"set count: {len(found)}, or narrow 'host'"

@@ -40,7 +40,7 @@ class Loaded:
 
     scenario: Scenario | None
     problems: list[Problem]
-    told: Sequence[str] = ()
+    notes: Sequence[str] = ()
 
 
 def load(
@@ -155,7 +155,7 @@ def _check(
 ) -> tuple[Scenario | None, list[Problem]]:
     """Run all checks. ``discovered`` has the discovered nodes; inventory lookups are added to ``notes``."""
     document = assembly.document
-    report = Report(document.where, found=document.problems, told=[] if notes is None else notes)
+    report = Report(document.where, found=document.problems, notes=[] if notes is None else notes)
     report.settled.update(Position(p.file, p.line, p.column) for p in document.problems)
     report.places.update(report.settled)
     if not isinstance(document.data, dict):

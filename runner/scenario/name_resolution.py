@@ -221,14 +221,14 @@ def _check_occurrence(parsed: ParsedStep, number: int, loc: Loc, context: Contex
 
 
 def _named_step(word: str, loc: Loc, names: Names, context: Context) -> ParsedStep | None:
-    name, trial = split_occurrence(word)
+    name, occurrence = split_occurrence(word)
     parsed = names.steps.get(name)
     if parsed is None:
         context.report.add(
             loc, f"there is no step '{name}'" + nearest_or_all(name, step_names(names.steps.values()))
         )
-    elif trial is not None:
-        _check_occurrence(parsed, trial, loc, context)
+    elif occurrence is not None:
+        _check_occurrence(parsed, occurrence, loc, context)
     return parsed
 
 

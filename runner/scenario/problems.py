@@ -55,7 +55,7 @@ class Report:
     """The document paths that have problems."""
     settled: set[Position] = field(default_factory=set)
     """Positions at which follow-on errors are suppressed."""
-    told: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
     """Results of external inventory lookups, shown to the user before any host is touched."""
 
     def add(self, loc: Loc, message: str, *, key: bool = False, settle: bool = False) -> None:

@@ -109,14 +109,14 @@ class _TimeResolver:
             return plus, True
         if moment.anchor in ("next", "nth"):
             return max(0.0, plus), False
-        name, trial = split_occurrence(moment.name)
+        name, occurrence = split_occurrence(moment.name)
         other = self.names.steps.get(name)
         if other is None or other is parsed:
             return None
         times = self.known.get(name)
         if times is None:
             return None
-        return self._of_step(moment, trial, other, times, plus, parsed)
+        return self._of_step(moment, occurrence, other, times, plus, parsed)
 
     def _of_step(
         self,

@@ -113,7 +113,7 @@ class Checker:
                 check_protocol_times(read.network, self.context)
                 check_templates(read.network, read.groups, self.context)
         self._links(read)
-        self.report.told += self.context.plugins.warnings
+        self.report.notes += self.context.plugins.warnings
         if not self.report.found and (read.network is None or top is None):
             self.report.add(("network",), "the 'network' section is invalid: see 'seatrial explain network'")
         if self.report.found or read.network is None:

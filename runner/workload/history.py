@@ -136,7 +136,7 @@ class Stream:
     """The time of the latest report on this stream."""
     served: bytearray = field(default_factory=bytearray)
     """For each 0.1 s slot since the workload started, whether an acknowledgement arrived."""
-    whys: Counter[str] = field(default_factory=Counter)
+    failure_reasons: Counter[str] = field(default_factory=Counter)
     """The counts of refused and indeterminate requests, by reason."""
     _settled: int = 0
 

@@ -200,7 +200,7 @@ def by_exec(session: Session, talk: Talk, namespace: str) -> float:
         with open(stream.read_fd, "rb") as file:
             file.read()
         assert stream.wait(60)
-        assert stream.status == {"metadata": {}, "status": "Success"}, (stream.status, stream.said)
+        assert stream.status == {"metadata": {}, "status": "Success"}, (stream.status, stream.stderr_tail)
 
     with talk.going_on():
         since = time.monotonic()

@@ -137,7 +137,7 @@ def test_exec_stream_carries_binary_data_both_ways_and_ends_with_its_command(the
         assert hashlib.sha256(file.read()).digest() == hashlib.sha256(data).digest()
     writer.join()
     assert stream.wait(10)
-    assert stream.said == b"done\n"
+    assert stream.stderr_tail == b"done\n"
     assert stream.status["reason"] == "NonZeroExitCode"
 
 

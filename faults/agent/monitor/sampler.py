@@ -59,10 +59,10 @@ class _Target:
         "height",
         "key",
         "next",
+        "next_height",
         "outcome",
         "outcome_sent",
         "sent",
-        "told",
     )
 
     def __init__(self, entry: Entry) -> None:
@@ -72,7 +72,7 @@ class _Target:
         self.sent = self.outcome_sent = 0.0  # when the rounds of the last request and of ``outcome`` began
         self.body: bytes | None = None  # last reported
         self.next = 0.0  # when it is due again
-        self.told: tuple[int | str, Query] | None = None  # the next height to query
+        self.next_height: tuple[int | str, Query] | None = None  # the next height to query
         self.height: int | str | None = None  # last queried
 
     def due(self, now: float, every: float) -> Query | None:
@@ -82,9 +82,9 @@ class _Target:
             return None
         query = entry.question
         if entry.by_height:
-            if self.told is None or self.outcome is not None:
+            if self.next_height is None or self.outcome is not None:
                 return None
-            (self.height, query), self.told = self.told, None
+            (self.height, query), self.next_height = self.next_height, None
         if entry.every is not None:
             self.next = max(self.next, now - entry.every) + entry.every
         return query
@@ -164,7 +164,7 @@ class RoundObserver:
             if key in targets
         }
         for key, height_query in queries.items():
-            targets[key].told = height_query
+            targets[key].next_height = height_query
         return [key for key in of if key not in queries]
 
     def amend(self, of: Mapping[str, Mapping[str, Any]]) -> None:

@@ -320,7 +320,7 @@ class Nodes:
 
     def _change_status(self, node: Node, old: str, since: float) -> None:
         new = node.want.status
-        node.down_told = False
+        node.down_reported = False
         if isinstance(node.task, TerminateTask):
             self._escalate_to_kill(node, node.task)
         elif new == DOWN:
@@ -348,7 +348,7 @@ class Nodes:
         self.storage.perform(node)
         if wiped or node.want.wipe:
             self.storage.when_idle(node.name, partial(self.disks.wipe, node))
-        node.down_told = True
+        node.down_reported = True
         self._emit("down", node=node.name, gone=task.pids, leaked_s=task.leaked_s)
         if node.want.status != DOWN:
             self._bring_up(node, "heal")
@@ -527,7 +527,7 @@ class Nodes:
                 self._stops.resume(node.name)
             self.audit.explain(*task.pids)
             task.done(task)
-            if node.task is None and node.want.status == DOWN and not node.down_told:
+            if node.task is None and node.want.status == DOWN and not node.down_reported:
                 self._begin(node, self._going_down(node, task.since))
         if self._check_timer is None and any(n.task for n in self.all.values()):
             self._check_timer = self._loop.after(self._pause, self._step)

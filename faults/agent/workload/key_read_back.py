@@ -87,10 +87,10 @@ class KeyReadBack:
             at = now + _PAUSE_S if self._last else min(now + _PAUSE_S, self._until)
             self._timer = self._loop.at(at, self.advance)
 
-    def settled(self, key: Key, at: float, said: Outcome) -> None:
+    def settled(self, key: Key, at: float, outcome: Outcome) -> None:
         """Record the outcome of one lookup."""
         self._in_flight -= 1
-        kind, why = said
+        kind, why = outcome
         self._stuck = self._stuck or kind in (UNKNOWN, UNSENT)
         self._failure = why if kind in (UNKNOWN, UNSENT) else ""
         if not self._failure:

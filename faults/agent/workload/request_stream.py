@@ -71,13 +71,13 @@ class Stream:
             due = self.first + number * self._every
         return due if number < self.end else inf
 
-    def done(self, asked: Key, at: float, said: Outcome) -> None:
+    def done(self, asked: Key, at: float, outcome: Outcome) -> None:
         """Record a request's outcome."""
         self._settled += 1
-        if said is DONE:
+        if outcome is DONE:
             self._acked.append((asked[1], at))
             return
-        kind, why = said
+        kind, why = outcome
         if isinstance(why, (ClientFailure, ErrorResponse)):
             self._causes.setdefault(why.cause, []).append(asked[1])
         reasons = self._others.setdefault(UNKNOWN if kind == UNKNOWN else REFUSED, {})

@@ -170,7 +170,7 @@ class PodPool(TrialProcesses):
             settings.cluster,
             settings.namespace,
             image=settings.image,
-            account=ACCOUNT,
+            service_account=ACCOUNT,
             argv=[*ENTRYPOINT, "serve"],
             environment=SERVICE_ACCOUNT_ONLY,
             pods=settings.count,
@@ -323,7 +323,7 @@ class PodPool(TrialProcesses):
         finally:
             stream.end()
         if stream.status is None or stream.status.get("status") != "Success":
-            last_line = stream.said.decode(errors="replace").strip().splitlines()[-1:]
+            last_line = stream.stderr_tail.decode(errors="replace").strip().splitlines()[-1:]
             raise NetworkError(
                 f"the connection to the worker pod was lost{f' ({last_line[0]})' if last_line else ''}"
             )

@@ -50,7 +50,7 @@ def submit(
         cluster,
         agent_namespace(network.place),
         image=image or image_of(network.place),
-        account=ACCOUNT,
+        service_account=ACCOUNT,
         argv=ENTRYPOINT,
         environment={**SERVICE_ACCOUNT_ONLY, **({pod_entrypoint.TRIAL: trial} if is_inline else {})},
         options=options,

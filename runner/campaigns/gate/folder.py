@@ -193,7 +193,7 @@ def _tally(tally: Tally) -> dict[str, Any]:
         "held": tally.held,
         "violated": tally.violated,
         "inconclusive": tally.inconclusive,
-        "unwell": tally.unwell,
+        "unwell": tally.unhealthy,
         "undisturbed": {"held": tally.undisturbed[0], "violated": tally.undisturbed[1]},
         "flaky": tally.is_flaky,
         "holds": {"low": round(tally.share[0], 4), "high": round(tally.share[1], 4)},

@@ -228,7 +228,7 @@ class LoadedGate:
     """The scenario of each series."""
     missing: Sequence[Problem] = ()
     """Requirements that this machine lacks; the machine that runs the gate may have them."""
-    told: Sequence[str] = ()
+    notes: Sequence[str] = ()
     """The loader's notes on values that it looked up; see ``Loaded``."""
 
 
@@ -259,13 +259,13 @@ def read_gate(
     network_path = str(network.absolute()) if network else ""
     reader = _Reader(path.parent, fields, document, report, survey, network_path, allow_exec=allow_exec)
     series = reader.series()
-    notes = tuple(dict.fromkeys(report.told))
+    notes = tuple(dict.fromkeys(report.notes))
     _check_never(fields.rules.never, reader.scenarios, report)
     for index, name in enumerate(fields.rules.covers):
         if name not in DEFECTS:
             report.add(("pass", "covers", index), f"unknown defect '{name}'{nearest_or_all(name, DEFECTS)}")
     if report.found:
-        return LoadedGate(None, sort_problems(report.found, str(path)), told=notes)
+        return LoadedGate(None, sort_problems(report.found, str(path)), notes=notes)
     limits, rules = fields.limits, fields.rules
     gate = Gate(
         name=fields.gate,
@@ -373,7 +373,7 @@ class _Reader:
             survey=self._survey,
             allow_exec=self._allow_exec,
         )
-        self._report.told += loaded.told
+        self._report.notes += loaded.notes
         if loaded.problems and words and load(Path(file), network=network_path or None, file=file).scenario:
             self._report.add((*loc, "set"), f"{item.file}: {loaded.problems[0].message}")
             return None

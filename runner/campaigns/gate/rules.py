@@ -114,7 +114,7 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
 
 def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
     """Check that few trials were inconclusive. More are a lack of evidence, not a defect of the release."""
-    inconclusive_results = [r for r in results if not r.counts and not r.unwell]
+    inconclusive_results = [r for r in results if not r.counts and not r.unhealthy]
     may = gate.rules.allowed_inconclusive(gate.trials())
     text = f"{count(len(inconclusive_results), 'trial was', 'trials were')} inconclusive, {may} allowed"
     if len(inconclusive_results) <= may:

@@ -20,7 +20,7 @@ class Tally:
     held: int
     violated: int
     inconclusive: int
-    unwell: int
+    unhealthy: int
     wanted: int
     passes: bool | None
     share: tuple[float, float]
@@ -61,8 +61,8 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
         series,
         held,
         violated,
-        sum(not r.counts and not r.unwell for r in faulted),
-        sum(r.unwell for r in own),
+        sum(not r.counts and not r.unhealthy for r in faulted),
+        sum(r.unhealthy for r in own),
         series.times,
         False if violated > may_fail else True if held >= series.times - may_fail else None,
         wilson_interval(held, held + violated),

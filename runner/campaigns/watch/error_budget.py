@@ -17,7 +17,7 @@ class ErrorBudget:
 
     window_s: float
     violated: int | None = None
-    unwell_s: float | None = None
+    unhealthy_s: float | None = None
 
     def spent(self, past: Sequence[HistoryEntry], now: datetime) -> str:
         """Return why the budget is exhausted, or "" if it is not."""
@@ -31,7 +31,7 @@ class ErrorBudget:
                 if any(p.changes and p.ended > since for p in past):
                     window += " (inputs changed in that time)"
                 return f"{len(failed)} violated in {window}, most recently trial {last.trial}{why}"
-        if self.unwell_s is not None and (lost := unhealthy_seconds(past, since)) >= self.unwell_s:
+        if self.unhealthy_s is not None and (lost := unhealthy_seconds(past, since)) >= self.unhealthy_s:
             return f"the network was unhealthy for {format_time(round(lost))} in {window}"
         return ""
 
@@ -43,7 +43,7 @@ def unhealthy_seconds(past: Sequence[HistoryEntry], since: datetime) -> float:
     """
     total = 0.0
     for index, one in enumerate(past):
-        if not one.result.unwell or one.ended <= since:
+        if not one.result.unhealthy or one.ended <= since:
             continue
         until = one.ended
         if (

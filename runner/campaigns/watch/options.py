@@ -97,7 +97,7 @@ def error_budget(text: str) -> ErrorBudget:
     unhealthy_s = parse_seconds(amount)
     if unhealthy_s > window_s:
         raise ValueError(f"error budget '{text}' can never be exhausted: {window} is shorter than {amount}")
-    return ErrorBudget(window_s, unwell_s=unhealthy_s)
+    return ErrorBudget(window_s, unhealthy_s=unhealthy_s)
 
 
 def retention(texts: Sequence[str]) -> Retention:

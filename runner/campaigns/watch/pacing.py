@@ -38,7 +38,7 @@ class Pace:
         """Return the reason for waiting until ``begins``."""
         if begins > self._earliest(past, now):
             return "quiet hours"
-        return UNHEALTHY_NETWORK if past and past[-1].result.unwell else "pause"
+        return UNHEALTHY_NETWORK if past and past[-1].result.unhealthy else "pause"
 
     def _earliest(self, past: Sequence[HistoryEntry], now: datetime) -> datetime:
         """Return when the pause between trials ends, or now if the clock was set back by more than that."""
@@ -46,7 +46,7 @@ class Pace:
         return max(now, past[-1].ended + pause) if past and past[-1].ended <= now + pause else now
 
     def _pause(self, last: HistoryEntry) -> timedelta:
-        if last.result.unwell:
+        if last.result.unhealthy:
             return timedelta(seconds=min(self.every_s, HEALTH_CHECK_INTERVAL_S))
         jitter = random.Random(last.began.isoformat()).uniform(-JITTER, JITTER)
         return timedelta(seconds=self.every_s * (1 + jitter))
@@ -63,7 +63,7 @@ def next_trial(series: Sequence[Series], past: Sequence[HistoryEntry]) -> GateTr
     A trial that found the network unhealthy is repeated.
     """
     tried = {
-        s.name: sum(p.result.trial.series == s.name and not p.result.unwell for p in past) for s in series
+        s.name: sum(p.result.trial.series == s.name and not p.result.unhealthy for p in past) for s in series
     }
     chosen = min(series, key=lambda s: tried[s.name] / s.times)
     return GateTrial(chosen.name, tried[chosen.name] + 1)

@@ -89,7 +89,7 @@ def stored(trials: Path, past: Collection[HistoryEntry]) -> list[StoredRun]:
     for folder in sorted(p for p in trials.iterdir() if p.is_dir()):
         one = known.get(folder.name)
         ended = one.ended if one else datetime.fromtimestamp(folder.stat().st_mtime, UTC)
-        is_idle = one is not None and one.result.unwell
+        is_idle = one is not None and one.result.unhealthy
         size, is_packed = _droppable_size(folder), not RunDirectory(folder).journal.is_file()
         runs.append(StoredRun(folder.name, size, ended, is_idle, is_packed))
     return runs

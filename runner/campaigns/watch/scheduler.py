@@ -53,7 +53,7 @@ class WatchScheduler:
         kept: Retention = KEEP_ALL,
         limits: Mapping[str, float] | None = None,
         words: Sequence[str] = (),
-        told: Callable[[HistoryEntry], None] = lambda past: None,
+        on_trial: Callable[[HistoryEntry], None] = lambda past: None,
         note: Callable[[str], None] = lambda text: None,
         waits: Callable[[datetime, str, str], None] = lambda until, why, detail: None,
         now: Callable[[], datetime] = wall_clock,
@@ -62,7 +62,7 @@ class WatchScheduler:
     ) -> None:
         self._series, self._history, self._pace = {s.name: s for s in series}, history, pace
         self._budgets, self._retention, self._limits = budgets, kept, limits or {}
-        self._arguments, self._on_trial, self._note, self._waits = list(words), told, note, waits
+        self._arguments, self._on_trial, self._note, self._waits = list(words), on_trial, note, waits
         self._now, self._trials, self._options = now, trials, options or RunOptions()
         self._inputs: dict[str, trial_identity.Identity] = {}
         self.spent = ""
@@ -168,7 +168,7 @@ class WatchScheduler:
         elif pool.processes.stopped and not result.counts:
             return  # cancelled: the trial runs again on resume
         if is_shortened and result.outcome == "inconclusive" and result.took_s >= available_s:
-            result = replace(result, unwell=False)
+            result = replace(result, unhealthy=False)
             self._note(f"{trial} was stopped because quiet hours are about to begin")
         elif exits[0].code == BAD_INPUT or (exits[0].code > 0 and not result.run):
             self._refuse_full_disk()
@@ -176,23 +176,23 @@ class WatchScheduler:
             # details.
             last_lines = exits[0].err.strip().splitlines()[-2:]
             result = replace(
-                result, unwell=True, reasons=("; ".join(last_lines),) if last_lines else result.reasons
+                result, unhealthy=True, reasons=("; ".join(last_lines),) if last_lines else result.reasons
             )
         self._record_trial(HistoryEntry(began, ended, result))
 
     def _record_trial(self, one: HistoryEntry) -> None:
-        was_unhealthy = bool(self._history.past) and self._history.past[-1].result.unwell
+        was_unhealthy = bool(self._history.past) and self._history.past[-1].result.unhealthy
         one = replace(one, changes=self._changes(one.result))
         self._history.add(one)
         self._on_trial(one)
-        if one.result.unwell and not was_unhealthy:
+        if one.result.unhealthy and not was_unhealthy:
             spared = ", so no fault was injected" if one.result.run else ""
             self._note(f"the network failed its health check{spared}: {_first_reason(one.result)}")
             self._note(
                 f"repeating the health check every "
                 f"{format_time(min(self._pace.every_s, HEALTH_CHECK_INTERVAL_S))}"
             )
-        elif was_unhealthy and not one.result.unwell:
+        elif was_unhealthy and not one.result.unhealthy:
             self._note("the network is healthy again; resuming trials")
 
     def _refuse_full_disk(self) -> None:

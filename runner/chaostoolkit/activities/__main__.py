@@ -44,7 +44,7 @@ class _Pending:
 
     then: ResultCallback
     stop: int
-    told: bytes = b""
+    output: bytes = b""
 
 
 class ActivityServer:
@@ -228,15 +228,15 @@ class ActivityServer:
         """Read the next chunk of a response, and complete the request at EOF."""
         pending = self._pending[descriptor]
         data = os.read(descriptor, _CHUNK)
-        pending.told += data
+        pending.output += data
         if data:
             return
         os.close(descriptor)
         os.close(pending.stop)
         del self._pending[descriptor]
         self._guards -= reap()[0]
-        if pending.told:
-            pending.then(json.loads(pending.told))
+        if pending.output:
+            pending.then(json.loads(pending.output))
             return
         kill_descendants(
             self._supervisor_pids() | self._rollback_pids

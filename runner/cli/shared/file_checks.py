@@ -68,7 +68,7 @@ def _check_gate(file: Path) -> tuple[list[Problem], Sequence[str], str]:
     from runner.reports.formatting import count
 
     read = read_gate(file)
-    inputs.print_notes(read.told)
+    inputs.print_notes(read.notes)
     if read.gate is None:
         return list(read.problems), (), ""
     warnings = [*read.warnings, *(p.message for p in read.missing), *check_configured_baseline(read.gate)]

@@ -33,10 +33,14 @@ def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply)
 
 def _phase(plan: Plan, now_s: float) -> dict[str, str]:
     """Refer to the newest active fault, or else to the one that ended last."""
-    begun = [trial for trial in plan.trials if trial.start_s <= now_s]
-    if active := [trial for trial in begun if trial.end_s is None or trial.end_s > now_s]:
-        return {"during": max(active, key=lambda trial: trial.start_s).name}
-    return {"after": max(begun, key=lambda trial: trial.last_s).name} if begun else {"before": "faults"}
+    begun = [occurrence for occurrence in plan.trials if occurrence.start_s <= now_s]
+    if active := [occurrence for occurrence in begun if occurrence.end_s is None or occurrence.end_s > now_s]:
+        return {"during": max(active, key=lambda occurrence: occurrence.start_s).name}
+    return (
+        {"after": max(begun, key=lambda occurrence: occurrence.last_s).name}
+        if begun
+        else {"before": "faults"}
+    )
 
 
 def _require_observed(scenario: Scenario, running: Scenario) -> None:

@@ -114,7 +114,7 @@ class ControlSession:
         self._run = run
         self._link = socket.socket(socket.AF_UNIX)
         try:
-            self.told = _exchange(self._link, run, {"do": "begin", "whose": self.whose}, None)
+            self.begin_reply = _exchange(self._link, run, {"do": "begin", "whose": self.whose}, None)
         except BaseException:
             self._link.close()
             raise

@@ -122,10 +122,10 @@ class TimelineRequests:
 
         def answered() -> bool:
             history, plan = live.watch.history, live.scheduler.plan
-            trial = next((t for t in history.trials.values() if name in (t.step, t.name)), None)
-            change = history.line.near(trial.start, TIME_TOLERANCE_S) if trial else None
-            if trial is not None and change is not None:
-                reply(journal_entries.fault_started_reply(trial, change, live.clock))
+            occurrence = next((t for t in history.trials.values() if name in (t.step, t.name)), None)
+            change = history.line.near(occurrence.start, TIME_TOLERANCE_S) if occurrence else None
+            if occurrence is not None and change is not None:
+                reply(journal_entries.fault_started_reply(occurrence, change, live.clock))
                 return True
             if live.over and not over:
                 raise RequestRefused(f"the run was over before '{name}' began: {live.why or 'it was ended'}")
@@ -135,7 +135,7 @@ class TimelineRequests:
                 raise RequestRefused(
                     f"'{name}' will not start: this step, or a step that it depends on, was cancelled"
                 )
-            if trial is None and name not in plan.open_steps:
+            if occurrence is None and name not in plan.open_steps:
                 raise RequestRefused(f"there is no step '{name}'")
             return False
 
@@ -310,11 +310,11 @@ class TimelineRequests:
         steps = {s.name for s in before.scenario.timeline} - {s.name for s in after.scenario.timeline}
         known = {t.name: t.step for t in live.watch.history.trials.values()}
         stay = {t.step for t in after.trials}
-        trials = [name for name, step in known.items() if step not in stay]
+        occurrences = [name for name, step in known.items() if step not in stay]
         live.scheduler.set_plan(after)
         live.triggers.forget(steps)
-        live.witness.forget(trials)
-        emit(live.write, AnewEvent, forgotten=trials)
+        live.witness.forget(occurrences)
+        emit(live.write, AnewEvent, forgotten=occurrences)
 
     def _finish(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Heal and judge the run, keeping its network. A ``why`` marks the run as interrupted.
@@ -389,7 +389,7 @@ def _unused_name(known: Collection[str]) -> str:
 
 def _injection_reply(plan: Plan, step: str) -> dict[str, Any]:
     """Describe a newly injected step."""
-    trial = next((t for t in plan.trials if t.step == step), None)
-    if trial is None:
+    occurrence = next((t for t in plan.trials if t.step == step), None)
+    if occurrence is None:
         return {"trial": step, "targets": [], "ends_s": None, "waits": why_open(plan, step)}
-    return {"trial": trial.name, "targets": list(trial.chosen.targets), "ends_s": trial.end_s}
+    return {"trial": occurrence.name, "targets": list(occurrence.chosen.targets), "ends_s": occurrence.end_s}

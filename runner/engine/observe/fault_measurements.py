@@ -74,20 +74,20 @@ class Measurements:
                 self.missed(str(error))
         self._background.deliver_results()
 
-    def forget(self, trials: Collection[str]) -> None:
+    def forget(self, occurrences: Collection[str]) -> None:
         """Discard the measurement state of these fault occurrences."""
-        self._foreseen -= set(trials)
+        self._foreseen -= set(occurrences)
         for kind in self._kinds:
-            kind.forget(trials)
+            kind.forget(occurrences)
 
     def schedule_baselines(self, plan: Plan) -> None:
         """Schedule baseline measurements for newly planned faults."""
         compared = frozenset().union(*self._compared.values())
         fresh = [t for t in plan.trials if t.fault.claims() & compared and t.name not in self._foreseen]
         self._foreseen |= {t.name for t in fresh}
-        for trial in plan.trials:
+        for occurrence in plan.trials:
             for kind in self._kinds:
-                kind.foresee(trial)
+                kind.foresee(occurrence)
         if fresh:
             self.ahead(max(0.0, self.timeline()), lambda: self._before(plan, fresh))
 
@@ -95,13 +95,13 @@ class Measurements:
         """Return the ports that need their own heartbeats under any of these models."""
         return [probe for kind in self._kinds for probe in kind.probes(plan, models)]
 
-    def _before(self, plan: Plan, trials: list[PlannedTrial]) -> None:
+    def _before(self, plan: Plan, occurrences: list[PlannedTrial]) -> None:
         now = self.timeline()
         available_s = (
             min((t for t in change_times(plan) if t > now), default=float("inf")) - now - BEFORE_END_S
         )
         for kind, names in self._compared.items():
-            if matching := [t for t in trials if t.fault.claims() & names]:
+            if matching := [t for t in occurrences if t.fault.claims() & names]:
                 kind.before(plan, matching, available_s)
 
     def on_change(self, change: PlannedChange, plan: Plan, next_s: float | None) -> None:

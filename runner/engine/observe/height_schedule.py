@@ -34,11 +34,11 @@ class CommonHeights:
         """Node → the height to query again."""
 
     def choose(
-        self, tips: Mapping[str, int], told: Mapping[str, Collection[int]], busy: Collection[str] = ()
+        self, tips: Mapping[str, int], reported: Mapping[str, Collection[int]], busy: Collection[str] = ()
     ) -> dict[str, int]:
         """Choose at most one height to query per node.
 
-        ``tips``: each node's current height; ``told``: the heights whose hash it has reported; ``busy``:
+        ``tips``: each node's current height; ``reported``: the heights whose hash it has reported; ``busy``:
         nodes that are queried for another height in this round.
         """
         if not tips:
@@ -56,7 +56,7 @@ class CommonHeights:
                 # The oldest former tip: a later one may already be on the new chain.
                 self._left[node] = min(before, tip, self._left.get(node, tip))
             self._previous_tips[node] = tip
-            open_ = [h for h in self._heights if h <= tip and h not in told.get(node, ())]
+            open_ = [h for h in self._heights if h <= tip and h not in reported.get(node, ())]
             if node in self._left and (not open_ or self._turn % 2 == 0):
                 chosen[node] = self._left.pop(node)
             elif open_:

@@ -243,12 +243,12 @@ def initial_states(questions: Sequence[NodeQuery], round_s: float) -> list[Query
     return states
 
 
-def incomplete_reason(said: Sequence[QueryState]) -> str:
+def incomplete_reason(states: Sequence[QueryState]) -> str:
     """Return why a node's facts are incomplete; a failure of its first query takes precedence."""
-    first = said[0]
+    first = states[0]
     if first.answers is not True or first.why:
         return first.why
-    for one in said[1:]:
+    for one in states[1:]:
         if one.why and not one.question.on_demand and not all(map(is_peer_fact, one.question.observer.facts)):
             return _query_error(one)
     return ""
@@ -276,14 +276,14 @@ def by_precedence(queries: Sequence[QueryState]) -> list[QueryState]:
     return sorted(queries, key=lambda one: (one.question.ask.is_derived, one.question.about is not None))
 
 
-def event_times(said: Sequence[QueryState]) -> dict[str, float]:
+def event_times(states: Sequence[QueryState]) -> dict[str, float]:
     """Return when the facts that may be older than the sample were observed.
 
     A derived fact is as old as its oldest input, including an input that a response lacked.
     """
     times: dict[str, float] = {}
     lacking: dict[str, float] = {}
-    for one in by_precedence(said):
+    for one in by_precedence(states):
         if one.question.ask.is_derived:
             known = lacking | times
             for name in one.facts:
@@ -304,18 +304,18 @@ def _derived(query: QueryState, facts: Mapping[str, Any], queries: Sequence[Quer
     return {name: v for name, v in derived.items() if not inputs_of(query.question.ask.facts[name], unknown)}
 
 
-def merge_facts(said: Sequence[QueryState]) -> dict[str, Any]:
+def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
     """Merge the facts of all queries; the first query that reports a fact wins.
 
     Points fetched by height rank below the node's own report of its tip. A point above that tip belongs to an
     abandoned fork and is dropped.
     """
     result: dict[str, Any] = {}
-    for one in by_precedence(said):
+    for one in by_precedence(states):
         if one.question.about is not None and one.facts:
             # An old block must not stand in for a tip whose own query failed.
             tips = {
-                f for other in said if other.question.about is None for f in other.question.observer.points
+                f for other in states if other.question.about is None for f in other.question.observer.points
             }
             one.facts = {name: value for name, value in one.facts.items() if name not in tips}
         if one.question.about is not None and one.facts and isinstance(top := result.get("height"), int):
@@ -325,7 +325,7 @@ def merge_facts(said: Sequence[QueryState]) -> dict[str, Any]:
                 if not isinstance(value, list) or value[0] <= top
             }
         if one.question.ask.is_derived:
-            one.facts = _derived(one, result, said)
+            one.facts = _derived(one, result, states)
         for name, value in one.facts.items():
             result.setdefault(name, value)
         if one.why:

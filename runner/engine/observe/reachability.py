@@ -112,10 +112,10 @@ class ReachabilityMonitor:
         """Whether every sample includes a reachability scan; otherwise heartbeats are used."""
         return len(self._names) <= MAX_SCANNED_NODES and not self._link.several
 
-    def watch(self, plan: Plan, *, anew: bool = False) -> None:
+    def watch(self, plan: Plan, *, restart: bool = False) -> None:
         """Configure heartbeats for all planned faults, keeping the pairs already watched.
 
-        ``anew`` resends an unchanged configuration, because nodes have moved.
+        ``restart`` resends an unchanged configuration, because nodes have moved.
         """
         self._warn_if_unverifiable(plan)
         models = [c.model for c in changes(plan)]
@@ -129,7 +129,7 @@ class ReachabilityMonitor:
             self._probed,
             self._tolerances,
         )
-        if unchanged and not anew:
+        if unchanged and not restart:
             return
         all_pairs = [*self._watched, *(p for p in pairs if p not in set(self._watched))]
         rows = [list(p) for p in all_pairs]
@@ -137,13 +137,15 @@ class ReachabilityMonitor:
         self._link.request("watch", eye=True, pairs=rows, hz=20, patience=tolerances, within_s=20, **ports)
         self._watched, self._probed, self._tolerances = all_pairs, probes, tolerances
         self._is_slow = False
-        self._expect_silence(resend=anew)
+        self._expect_silence(resend=restart)
 
     def _warn_if_unverifiable(self, plan: Plan) -> None:
         """Announce each new fault occurrence that cannot be verified on these hosts."""
         new = [t for t in plan.trials if t.name not in self._checked] if self._link.several else []
-        self._checked.update(trial.name for trial in new)
-        problems = (unverifiable(plan, trial, self._link.probe_routes, self._link.host_of) for trial in new)
+        self._checked.update(occurrence.name for occurrence in new)
+        problems = (
+            unverifiable(plan, occurrence, self._link.probe_routes, self._link.host_of) for occurrence in new
+        )
         for text in dict.fromkeys(one.text for one in problems if one):
             emit(self._write, ProgressEvent, text=f"warning: {text}")
 
@@ -173,10 +175,10 @@ class ReachabilityMonitor:
                 self._link.request("silence", eye=True, cut=self._silent, slow=slow, within_s=2)
                 self._is_slow = slow
 
-    def forget(self, trials: Collection[str]) -> None:
+    def forget(self, occurrences: Collection[str]) -> None:
         """Discard these fault occurrences' state, so that later ones with the same names are measured."""
-        self._measurements.forget(trials)
-        self._checked.difference_update(trials)
+        self._measurements.forget(occurrences)
+        self._checked.difference_update(occurrences)
 
     def on_heartbeat(self, event: Mapping[str, Any]) -> None:
         """Record and journal a change in a heartbeat's state."""

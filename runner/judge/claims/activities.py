@@ -13,9 +13,9 @@ from runner.records.events.run import ActivityEvent
 from runner.records.verdict import Evidence
 
 
-def activity_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def activity_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify one activity. A failed activity has an unknown effect, so it is inconclusive."""
-    event = account.activities.get(trial.name)
+    event = index.activities.get(occurrence.name)
     if event is None:
         reason = "the activity's result was not reported"
         return ClaimResult(None, None, why=reason, why_left=reason)
@@ -23,7 +23,7 @@ def activity_claim(account: JournalIndex, trial: Occurrence, interval: Interval)
     start = interval.start if (reported := event.get("from")) is None else float(reported)
     summary = describe_activity(event)
     succeeded = status == "succeeded"
-    if _interrupted(account, event, start):
+    if _interrupted(index, event, start):
         succeeded, summary = True, f"a crash point interrupted the request ({event['why']})"
     evidence = (Evidence("activity", "ends without an error", summary, end, True if succeeded else None),)
     if status == "unfinished":

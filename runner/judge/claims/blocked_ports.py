@@ -59,7 +59,7 @@ class PortHeartbeats(Heartbeats):
 
         A probe set up just before the fault may not pass until after the heal.
         """
-        return self.passed_before(start) or self.first(True, end, self.account.last_t) is not None
+        return self.passed_before(start) or self.first(True, end, self.index.last_t) is not None
 
     def is_closed_alone(self, start: float, end: float) -> bool:
         """Check whether probes were dropped in the interval while ordinary heartbeats passed."""
@@ -74,14 +74,14 @@ class PortHeartbeats(Heartbeats):
         return not any(min(b, end) - max(a, start) > TOLERANCE_S for a, b in self.others.spans(True))
 
 
-def port_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the blocked ports in one interval of a fault occurrence."""
-    start, end = interval.start, account.closed if interval.end is None else interval.end
-    middle = active_midpoint(account, trial, interval, end)
-    probed = cut_by(list(_probes(account, trial, middle)), start, end)
+    start, end = interval.start, index.closed if interval.end is None else interval.end
+    middle = active_midpoint(index, occurrence, interval, end)
+    probed = cut_by(list(_probes(index, occurrence, middle)), start, end)
     usable = [w for w in probed if w.works(start, end)]
-    passed = [e for w in usable for e in w.passed(trial.name, start, end)]
-    moved, _ = traffic_across(account, trial, start, end)
+    passed = [e for w in usable for e in w.passed(occurrence.name, start, end)]
+    moved, _ = traffic_across(index, occurrence, start, end)
     silent = [w for w in usable if w.is_closed_alone(start, end)]
     begun = [t for w in silent if (t := w.first(False, start, end)) is not None]
     evidence = [*_excluded_probes(probed, usable, start, end), *passed, *moved]
@@ -91,15 +91,15 @@ def port_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> 
             f"{_describe_probes(silent)}"
         )
         evidence.append(Evidence("blocked ports", "none pass", text, min(begun, default=None), not passed))
-    healed, healed_at, left = _verify_heal(account, usable, end)
+    healed, healed_at, left = _verify_heal(index, usable, end)
     if left:
         agrees = False if healed is False else None
         evidence.append(Evidence("blocked ports after the heal", "all pass", left, end, agrees))
     why = (
-        _unverified_port(account, trial, middle, probed, silent)
+        _unverified_port(index, occurrence, middle, probed, silent)
         or next((_unverified_probe(w) for w in usable if w not in silent and not w.is_hidden(start, end)), "")
-        or monitoring_gap(account, start, end)
-        or bypass_reason(account, trial)
+        or monitoring_gap(index, start, end)
+        or bypass_reason(index, occurrence)
     )
     effective = False if passed or moved else (None if why else True)
     return ClaimResult(
@@ -213,7 +213,7 @@ class PortMeasurement(StreamMeasurement):
 
     def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> list[Probe]:
         """Choose the node pairs and ports to probe, by seed, for each pair of node groups."""
-        if not any("port_cut" in trial.fault.claims() for trial in plan.trials):
+        if not any("port_cut" in occurrence.fault.claims() for occurrence in plan.trials):
             return []
         for each in (PAIRS_PER_LINK, 1):
             probes = self._choose_probes(plan, models, each)

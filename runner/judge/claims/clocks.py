@@ -22,16 +22,16 @@ AGE_S = 0.25
 """The assumed age of a measurement when reported. A drifting offset changes in this time."""
 
 
-def clock_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the clock skew in one interval of a fault occurrence."""
-    end = account.closed if interval.end is None else interval.end
-    nodes = [n for n in trial.targets if interval.units is None or n in interval.units]
+    end = index.closed if interval.end is None else interval.end
+    nodes = [n for n in occurrence.targets if interval.units is None or n in interval.units]
     evidence: list[Evidence] = []
     seen: dict[str, float] = {}
-    for t, node, pid, offset, error, why in _measurements(account, interval.start - TOLERANCE_S, end):
-        if node not in nodes or account.line.status(t, node) == "down":
+    for t, node, pid, offset, error, why in _measurements(index, interval.start - TOLERANCE_S, end):
+        if node not in nodes or index.line.status(t, node) == "down":
             continue
-        expected, slack = _expected(account, node, t)
+        expected, slack = _expected(index, node, t)
         if offset is None:
             text = f"{node}'s process {pid} is not affected by the clock skew: {why or 'not covered'}"
             evidence.append(Evidence(f"clock of {node}", _seconds(expected[0]), text, t, False))
@@ -39,20 +39,19 @@ def clock_claim(account: JournalIndex, trial: Occurrence, interval: Interval) ->
             seen.setdefault(node, t)
         else:
             text = (
-                f"{node}'s process {pid} has a clock offset of {_seconds(offset)} at "
-                f"{t - account.start:.2f} s"
+                f"{node}'s process {pid} has a clock offset of {_seconds(offset)} at {t - index.start:.2f} s"
             )
             evidence.append(Evidence(f"clock of {node}", _seconds(expected[0]), text, t, False))
     # A node that another fault keeps down has no clock. Exempt it only if some other node was measured.
-    unseen = [n for n in nodes if n not in seen and not (seen and _is_down(account, n, interval.start, end))]
+    unseen = [n for n in nodes if n not in seen and not (seen and _is_down(index, n, interval.start, end))]
     if seen and not evidence:
         text = f"{names([n for n in nodes if n in seen], 6)}: offset as configured"
         evidence.append(
             Evidence("clock offsets of the processes", "offset as configured", text, max(seen.values()), True)
         )
     disproved = any(e.agrees is False for e in evidence)
-    healed, healed_at, why_left = _restored(account, nodes, end)
-    if nodes and not disproved and not any(_changes(account, n, interval.start, end) for n in nodes):
+    healed, healed_at, why_left = _restored(index, nodes, end)
+    if nodes and not disproved and not any(_changes(index, n, interval.start, end) for n in nodes):
         why = (
             f"the fault never changed a clock: the configured offset of {names(nodes)} is the same without it"
         )
@@ -214,8 +213,8 @@ class ClockMeasurement(Measurement):
         right, self._skewed = self._skewed - skewed, skewed
         if right:
             self._run.look(phase.now_s + SETTLE_S, partial(self._measure, sorted(right)))
-        for trial in phase.present:
-            nodes = list(phase.state_of(trial).get(ClockCondition.key, ()))
+        for occurrence in phase.present:
+            nodes = list(phase.state_of(occurrence).get(ClockCondition.key, ()))
             if not nodes:
                 continue
             measure = partial(self._measure, nodes)

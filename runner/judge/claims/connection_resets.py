@@ -27,15 +27,15 @@ WITHIN_S = 2.0
 Connection = tuple[str, str, str]
 
 
-def reset_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify one connection reset. A reset leaves nothing to heal."""
     since, until = interval.start - TOLERANCE_S, interval.start + WITHIN_S
     resets = [
         e
-        for e in account.resets
-        if e["event"] == "reset" and since <= float(e["t"]) <= until and _concerns(e.get("pairs"), trial)
+        for e in index.resets
+        if e["event"] == "reset" and since <= float(e["t"]) <= until and _concerns(e.get("pairs"), occurrence)
     ]
-    checks = [e for e in account.resets if e["event"] == "reset_check" and e.get("trial") == trial.name]
+    checks = [e for e in index.resets if e["event"] == "reset_check" and e.get("trial") == occurrence.name]
     checks = [e for e in checks if abs(float(e["to"]) - interval.start) < WITHIN_S + TOLERANCE_S]
     if not resets:
         return ClaimResult(None, None, why="the agent did not report resetting any connections")
@@ -77,11 +77,11 @@ def reset_claim(account: JournalIndex, trial: Occurrence, interval: Interval) ->
     return ClaimResult(True, True, at, at, tuple(evidence))
 
 
-def _concerns(pairs: object, trial: Occurrence) -> bool:
+def _concerns(pairs: object, occurrence: Occurrence) -> bool:
     """Check whether a reset concerns the fault occurrence's nodes. A reset without pairs matches all."""
     if not isinstance(pairs, list) or not pairs:
         return True
-    return any({str(a), str(b)} <= trial.touched for a, b in pairs)
+    return any({str(a), str(b)} <= occurrence.touched for a, b in pairs)
 
 
 class ResetMeasurement(Measurement):
@@ -91,38 +91,40 @@ class ResetMeasurement(Measurement):
         super().__init__(schedule)
         self._foreseen: set[tuple[str, float]] = set()
 
-    def forget(self, trials: Collection[str]) -> None:
+    def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""
-        self._foreseen = {(name, at) for name, at in self._foreseen if name not in trials}
+        self._foreseen = {(name, at) for name, at in self._foreseen if name not in occurrences}
 
-    def foresee(self, trial: PlannedTrial) -> None:
+    def foresee(self, occurrence: PlannedTrial) -> None:
         """Schedule one measurement for each reset of the fault occurrence."""
-        for span in trial.spans if "reset" in trial.fault.claims() else ():
-            event = event_of(trial, span)
-            key = (trial.name, span.start_s)
+        for span in occurrence.spans if "reset" in occurrence.fault.claims() else ():
+            event = event_of(occurrence, span)
+            key = (occurrence.name, span.start_s)
             if key not in self._foreseen and event is not None and "pairs" in event:
                 self._foreseen.add(key)
                 cuts = {"blocks": event["pairs"]["blocks"], "cut": event["pairs"]["pairs"]}
-                measure = partial(self._before, trial.name, cuts, span.start_s)
+                measure = partial(self._before, occurrence.name, cuts, span.start_s)
                 self._run.ahead(span.start_s - AHEAD_S, measure)
 
-    def _before(self, trial: str, of: Mapping[str, Any], at_s: float) -> None:
+    def _before(self, occurrence: str, of: Mapping[str, Any], at_s: float) -> None:
         if self._run.timeline() < at_s:
-            self._run.ask("streams", partial(self._seen_before, trial, of, at_s), eye=True, of=of)
+            self._run.ask("streams", partial(self._seen_before, occurrence, of, at_s), eye=True, of=of)
 
-    def _seen_before(self, trial: str, of: Mapping[str, Any], at_s: float, reply: Mapping[str, Any]) -> None:
+    def _seen_before(
+        self, occurrence: str, of: Mapping[str, Any], at_s: float, reply: Mapping[str, Any]
+    ) -> None:
         before, since = _connections(reply), self._run.journalled(reply["at"])
-        callback = partial(self._seen_after, trial, before, since)
+        callback = partial(self._seen_after, occurrence, before, since)
         self._run.ahead(at_s + SETTLE_S, lambda: self._run.ask("streams", callback, eye=True, of=of))
 
     def _seen_after(
-        self, trial: str, before: set[Connection], since: float, reply: Mapping[str, Any]
+        self, occurrence: str, before: set[Connection], since: float, reply: Mapping[str, Any]
     ) -> None:
         left = before & _connections(reply)
         emit(
             self._run.write,
             ResetCheckEvent,
-            trial=trial,
+            trial=occurrence,
             before=len(before),
             left=sorted({(a, b) for a, b, _ in left}),
             **base.since(since),

@@ -12,9 +12,9 @@ EMPTY_DISK_SUFFICES = frozenset({"churn"})
 """Faults that only need an empty disk. For a joining node, a disk never written is enough."""
 
 
-def wipe_evidence(account: JournalIndex, trial: Occurrence) -> tuple[Evidence, ...]:
+def wipe_evidence(index: JournalIndex, occurrence: Occurrence) -> tuple[Evidence, ...]:
     """Return the disk observations for a fault occurrence. Journals that predate this check have none."""
-    end = inf if trial.end is None else trial.end + account.every() + 5.0
+    end = inf if occurrence.end is None else occurrence.end + index.every() + 5.0
     return tuple(
         Evidence(
             f"disk of {event['node']}",
@@ -23,14 +23,14 @@ def wipe_evidence(account: JournalIndex, trial: Occurrence) -> tuple[Evidence, .
             float(event["t"]),
             event.get("gone"),
         )
-        for event in account.wipes
-        if _restarts(trial, event["node"])
-        and trial.start <= event["t"] <= min(end, _next_restart(account, trial, event["node"]))
+        for event in index.wipes
+        if _restarts(occurrence, event["node"])
+        and occurrence.start <= event["t"] <= min(end, _next_restart(index, occurrence, event["node"]))
     )
 
 
-def _restarts(trial: Occurrence, node: str) -> bool:
-    return node in trial.touched and bool(trial.claims & {"down", "restarted", "started"})
+def _restarts(occurrence: Occurrence, node: str) -> bool:
+    return node in occurrence.touched and bool(occurrence.claims & {"down", "restarted", "started"})
 
 
 def _next_restart(index: JournalIndex, occurrence: Occurrence, node: str) -> float:
@@ -39,7 +39,7 @@ def _next_restart(index: JournalIndex, occurrence: Occurrence, node: str) -> flo
     return min((o.start for o in later if _restarts(o, node)), default=inf)
 
 
-def unverified_wipe(trial: Occurrence, evidence: tuple[Evidence, ...]) -> str:
+def unverified_wipe(occurrence: Occurrence, evidence: tuple[Evidence, ...]) -> str:
     """Return the reason why a required wipe is unverified, or an empty string."""
-    open_ = [e for e in evidence if e.agrees is None and trial.kind not in EMPTY_DISK_SUFFICES]
+    open_ = [e for e in evidence if e.agrees is None and occurrence.kind not in EMPTY_DISK_SUFFICES]
     return f"{open_[0].what}: {open_[0].seen}" if open_ else ""

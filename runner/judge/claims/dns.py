@@ -38,19 +38,19 @@ QUERY_TIMEOUT_S, MIN_QUERY_TIMEOUT_S = 1.5, 0.2
 """The normal and the minimum timeout of a DNS query."""
 
 
-def dns_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the DNS failure in one interval of a fault occurrence."""
-    end = account.closed if interval.end is None else interval.end
+    end = index.closed if interval.end is None else interval.end
     evidence: list[Evidence] = []
     gaps: list[str] = []
     heals: list[tuple[bool | None, str]] = []
     refuted = False
-    for node in (n for n in trial.targets if interval.units is None or n in interval.units):
-        hosts = account.line.state((interval.start + end) / 2).get("dns", {}).get(node, ())
-        before = _last(account, node, 0.0, interval.start)
-        after = _first(account, node, end, float("inf"))
+    for node in (n for n in occurrence.targets if interval.units is None or n in interval.units):
+        hosts = index.line.state((interval.start + end) / 2).get("dns", {}).get(node, ())
+        before = _last(index, node, 0.0, interval.start)
+        after = _first(index, node, end, float("inf"))
         reason = _baseline_problem(before, hosts)
-        checks = list(_checks(account, node, interval.start, end + TOLERANCE_S))
+        checks = list(_checks(index, node, interval.start, end + TOLERANCE_S))
         if reason or not checks:
             gaps.append(f"{node}: {reason or 'DNS was not queried during the fault'}")
             continue
@@ -64,13 +64,13 @@ def dns_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> C
             evidence.append(
                 Evidence(f"DNS queries from {node}", f"DNS failure for {names(hosts, 3)}", summary, t, agrees)
             )
-        if not trial.permanent:
-            heals.append(_healed(account, node, hosts, before, after, end, evidence))
+        if not occurrence.permanent:
+            heals.append(_healed(index, node, hosts, before, after, end, evidence))
     effective = False if refuted else (None if gaps or not evidence else True)
     healed, heal_problem = all_healed(heals)
     reason = "" if effective is not None else (gaps[0] if gaps else "no DNS query was sent from any node")
     measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
-    return as_commanded(account, interval, end, measured)
+    return as_commanded(index, interval, end, measured)
 
 
 Responses = Mapping[str, Mapping[str, Any]]
@@ -157,42 +157,42 @@ class DnsMeasurement(Measurement):
         self._on: dict[str, dict[str, frozenset[str]]] = {}
         """Blocked hostnames by node, for each occurrence that is active or awaits its heal check."""
 
-    def forget(self, trials: Collection[str]) -> None:
+    def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""
-        for trial in trials:
-            self._on.pop(trial, None)
+        for occurrence in occurrences:
+            self._on.pop(occurrence, None)
 
-    def before(self, plan: Plan, trials: Sequence[PlannedTrial], room_s: float) -> None:
+    def before(self, plan: Plan, occurrences: Sequence[PlannedTrial], room_s: float) -> None:
         """Query the hostnames that will be blocked, as a baseline."""
         if room_s > MIN_QUERY_TIMEOUT_S:
-            for trial in trials:
-                for t in future_activations(trial, self._run.timeline()):
-                    for node, hosts in self._failing(trial, t).items():
+            for occurrence in occurrences:
+                for t in future_activations(occurrence, self._run.timeline()):
+                    for node, hosts in self._failing(occurrence, t).items():
                         self._resolve(node, hosts, room_s)
 
     def begun(self, phase: Phase) -> None:
         """Schedule queries for the hostnames that are blocked or were just unblocked."""
-        for trial in phase.plan.trials:
-            if "dns" not in trial.fault.claims():
+        for occurrence in phase.plan.trials:
+            if "dns" not in occurrence.fault.claims():
                 continue
-            if is_on := phase.has(trial):
-                self._on[trial.name] = self._failing(trial, phase.change.at_s)
+            if is_on := phase.has(occurrence):
+                self._on[occurrence.name] = self._failing(occurrence, phase.change.at_s)
             now, until, available_s, ended = (
                 phase.now_s,
                 phase.until_s,
                 phase.available_s,
-                "" if is_on else trial.name,
+                "" if is_on else occurrence.name,
             )
             last = now + OPEN_PHASE_SAMPLE_S if until is None else until - BEFORE_END_S - QUERY_TIMEOUT_S
             for node, hosts in (
-                self._on.get(trial.name, {}).items() if available_s > MIN_QUERY_TIMEOUT_S else ()
+                self._on.get(occurrence.name, {}).items() if available_s > MIN_QUERY_TIMEOUT_S else ()
             ):
                 self._run.at(now + SETTLE_S, partial(self._resolve, node, hosts, available_s, ended))
                 if is_on and last > now + SETTLE_S + QUERY_TIMEOUT_S:
                     self._run.at(last, partial(self._resolve, node, hosts, QUERY_TIMEOUT_S))
 
-    def _failing(self, trial: PlannedTrial, t: float) -> dict[str, frozenset[str]]:
-        unresolved = own_effect(trial, self._run.names, t).on_nodes(DnsFailure)
+    def _failing(self, occurrence: PlannedTrial, t: float) -> dict[str, frozenset[str]]:
+        unresolved = own_effect(occurrence, self._run.names, t).on_nodes(DnsFailure)
         return {node: one.hosts for node, one in unresolved.items()}
 
     def _resolve(self, node: str, hosts: Iterable[str], available_s: float, ended: str = "") -> None:

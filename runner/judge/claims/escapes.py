@@ -20,37 +20,39 @@ SCAN_S = 0.25
 """The time allowed for a reachability scan."""
 
 
-def escaped(account: JournalIndex, trial: Occurrence, interval: Interval) -> list[tuple[str, float, float]]:
+def escaped(
+    index: JournalIndex, occurrence: Occurrence, interval: Interval
+) -> list[tuple[str, float, float]]:
     """Return the periods in which a node evaded an active fault, as (node, start, end) in seconds."""
     spans = []
-    has_lapses = any(c in claims() and claims()[c].lapses for c in trial.claims)
+    has_lapses = any(c in claims() and claims()[c].lapses for c in occurrence.claims)
     end = float("inf") if interval.end is None else interval.end
-    for event in account.places:
+    for event in index.places:
         until = float(event["t"])
         since = max(until - float(event.get("leaked_s") or 0.0), interval.start)
-        if event.get("node") in trial.touched and has_lapses and min(until, end) > since:
+        if event.get("node") in occurrence.touched and has_lapses and min(until, end) > since:
             spans.append((str(event["node"]), since, min(until, end)))
     return spans
 
 
-def escaped_at(account: JournalIndex, t: float) -> frozenset[str]:
+def escaped_at(index: JournalIndex, t: float) -> frozenset[str]:
     """Return the nodes to which active faults did not apply during a reachability scan around ``t``."""
     return frozenset(
         str(e["node"])
-        for e in account.places
+        for e in index.places
         if (leaked_s := float(e.get("leaked_s") or 0.0))
         and e["t"] - leaked_s - SCAN_S <= t <= e["t"] + SCAN_S
     )
 
 
 def escape_evidence(
-    account: JournalIndex, trial: Occurrence, intervals: Iterable[Interval]
+    index: JournalIndex, occurrence: Occurrence, intervals: Iterable[Interval]
 ) -> tuple[Evidence, ...]:
     """Return one piece of evidence for each period in which a node evaded the active fault."""
     evidence: dict[tuple[str, float], Evidence] = {}
     for interval in intervals:
-        for node, since, until in escaped(account, trial, interval):
-            seen = f"escaped '{trial.name}' {format_span(since, until, account.start)}"
+        for node, since, until in escaped(index, occurrence, interval):
+            seen = f"escaped '{occurrence.name}' {format_span(since, until, index.start)}"
             evidence[node, since] = Evidence(
                 f"fault reapplied to {node}",
                 f"within {REAPPLY_S:g} s",

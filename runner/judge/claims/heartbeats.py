@@ -30,52 +30,52 @@ Pair = tuple[str, str]
 class Heartbeats:
     """One kind of heartbeat from one node to another. Times are on the run clock."""
 
-    account: JournalIndex
+    index: JournalIndex
     name: str
     pair: Pair
-    told: Sequence[tuple[float, bool | None]]
+    transitions: Sequence[tuple[float, bool | None]]
     """Transitions in time order, as (since, passing). None means unobservable."""
     is_cut: Callable[[float], bool]
     """A function that checks whether the model drops the heartbeats at a given time."""
 
     def passed_before(self, start: float) -> bool:
         """Check whether heartbeats ever passed before ``start``."""
-        return any(through and since < start for since, through in self.told)
+        return any(through and since < start for since, through in self.transitions)
 
     def state(self, t: float) -> bool | None:
         """Return whether heartbeats passed at ``t``, or None if unknown."""
         state = None
-        for since, through in self.told:
+        for since, through in self.transitions:
             if since <= t:
                 state = through
         return state
 
     def first(self, through: bool, start: float, end: float) -> float | None:
         """Return when heartbeats first began to pass (``through``) or to be dropped in the time range."""
-        times = [s for s, t in self.told if t is through and start - TOLERANCE_S <= s <= end]
+        times = [s for s, t in self.transitions if t is through and start - TOLERANCE_S <= s <= end]
         return times[0] if times else None
 
     def spans(self, through: bool) -> Iterator[tuple[float, float]]:
         """Yield the time ranges in which heartbeats passed (``through``) or were dropped."""
-        last = (self.account.last_t, None)
-        for (since, passing), (until, _) in pairwise([*self.told, last]):
+        last = (self.index.last_t, None)
+        for (since, passing), (until, _) in pairwise([*self.transitions, last]):
             if passing is through:
                 yield since, until
 
-    def passed(self, trial: str, start: float, end: float) -> Iterator[Evidence]:
+    def passed(self, occurrence: str, start: float, end: float) -> Iterator[Evidence]:
         """Yield evidence of heartbeats that passed although the model drops them."""
-        index = self.account
+        index = self.index
         for cut_from, cut_to in _merge_spans(self._cut_spans(start, end)):
-            for i, (since, passing) in enumerate(self.told):
-                until = self.told[i + 1][0] if i + 1 < len(self.told) else index.last_t
+            for i, (since, passing) in enumerate(self.transitions):
+                until = self.transitions[i + 1][0] if i + 1 < len(self.transitions) else index.last_t
                 a, b = max(since, cut_from), min(until, cut_to)
                 if passing and b > a:
                     span = max(since, start), min(until, end)
                     text = f"packets passed {self.name} {format_span(*span, index.start)}"
                     yield Evidence(
                         f"heartbeats {self.name}",
-                        f"none while '{trial}' is active",
-                        f"{text} while '{trial}' should have been active",
+                        f"none while '{occurrence}' is active",
+                        f"{text} while '{occurrence}' should have been active",
                         span[0],
                         False,
                     )
@@ -84,12 +84,12 @@ class Heartbeats:
         """Return the first time from ``end`` on at which the model passes heartbeats, or None."""
         if not self.is_cut(end + 2 * TOLERANCE_S):
             return end
-        later = (c.done for c in self.account.line.changes if c.at > end + 2 * TOLERANCE_S)
+        later = (c.done for c in self.index.line.changes if c.at > end + 2 * TOLERANCE_S)
         return next((t for t in later if not self.is_cut(t)), None)
 
     def _cut_spans(self, start: float, end: float) -> Iterator[tuple[float, float]]:
         """Yield the ranges in which the model drops heartbeats, less a tolerance at each change."""
-        changes = self.account.line.between(start, end)
+        changes = self.index.line.between(start, end)
         for i, change in enumerate(changes):
             a = max(start, change.done) + TOLERANCE_S
             b = min(end, changes[i + 1].at if i + 1 < len(changes) else end) - TOLERANCE_S
@@ -122,7 +122,7 @@ def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
 
 
 def verify_heal(
-    account: JournalIndex, watched: Sequence[Heartbeats], end: float
+    index: JournalIndex, watched: Sequence[Heartbeats], end: float
 ) -> tuple[bool | None, float | None, str]:
     """Check that heartbeats pass again after ``end``. Return (result, time of the last, problem)."""
     free = [(w, t) for w in watched if (t := w.free_from(end)) is not None]
@@ -136,34 +136,34 @@ def verify_heal(
         )
     # Pairs that other faults still cut can only be checked later, so they are a fallback.
     chosen = [(w, t) for w, t in free if t == end] or free
-    back = [w.first(True, t, account.last_t) for w, t in chosen]
+    back = [w.first(True, t, index.last_t) for w, t in chosen]
     out = [(w, t) for (w, t), passed in zip(chosen, back, strict=True) if passed is None]
-    silent = [(w, t) for w, t in out if w.state(account.last_t) is False]
+    silent = [(w, t) for w, t in out if w.state(index.last_t) is False]
     passing = [t for t in back if t is not None]
-    if not silent and not passing and any(w.state(account.last_t) is None for w, _ in chosen):
+    if not silent and not passing and any(w.state(index.last_t) is None for w, _ in chosen):
         return None, None, "reachability between the nodes could no longer be observed"
     if not silent:
         return True, max(passing, default=end), ""
     text = f"heartbeats {names([w.name for w, _ in silent], 5)} still blocked"
-    seen = account.observed_until - max(t for _, t in silent)
-    if seen < SEEN_AFTER_S + TOLERANCE_S + longest_transit_s(account):
+    seen = index.observed_until - max(t for _, t in silent)
+    if seen < SEEN_AFTER_S + TOLERANCE_S + longest_transit_s(index):
         return None, None, f"the run ended {seen:.1f} s after the heal, too soon to verify it"
-    return False, None, f"{text} {account.observed_until - end:.1f} s after the heal"
+    return False, None, f"{text} {index.observed_until - end:.1f} s after the heal"
 
 
-def monitoring_gap(account: JournalIndex, start: float, end: float) -> str:
+def monitoring_gap(index: JournalIndex, start: float, end: float) -> str:
     """Describe a monitoring gap long enough to hide a leak, or return an empty string."""
-    for since, until in account.blind:
+    for since, until in index.blind:
         a, b = max(since, start), min(until, end)
         if b - a > MAX_GAP_S:
             return (
-                f"no heartbeat was sent {format_span(a, b, account.start)}: the host or the monitor process "
+                f"no heartbeat was sent {format_span(a, b, index.start)}: the host or the monitor process "
                 "was stalled"
             )
     return ""
 
 
-def longest_transit_s(account: JournalIndex) -> float:
+def longest_transit_s(index: JournalIndex) -> float:
     """Return the longest modeled packet transit time of the run, in seconds."""
-    parts = [p for c in account.line.changes for _, _, p in (c.state.get("links") or {}).get("shaped", ())]
+    parts = [p for c in index.line.changes for _, _, p in (c.state.get("links") or {}).get("shaped", ())]
     return max((max_transit_s(p) for p in parts), default=0.0)

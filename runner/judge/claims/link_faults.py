@@ -63,25 +63,27 @@ class ParameterResult:
     why: str = ""
 
 
-def link_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the link conditions in one interval of a fault occurrence."""
-    end = account.closed if interval.end is None else interval.end
+    end = index.closed if interval.end is None else interval.end
     during = [
-        c for c in _checks(account, interval.start, end + TOLERANCE_S) if c.event.get("trial") == trial.name
+        c
+        for c in _checks(index, interval.start, end + TOLERANCE_S)
+        if c.event.get("trial") == occurrence.name
     ]
-    cases = [(check, list(_cases(account, trial, check, interval, end))) for check in during]
+    cases = [(check, list(_cases(index, occurrence, check, interval, end))) for check in during]
     results = [f for check, of in cases for f in _findings(check, of, times=len(cases))]
     effective, why = _combine(results)
     if not results:
         why = (
             "the affected links are partitioned and cannot be measured"
-            if any(_cut(account, c) for c in during)
+            if any(_cut(index, c) for c in during)
             else "the affected links were not measured"
         )
-    healed, left, after = _verify_heal(account, trial, [c for _, of in cases for c in of], end)
+    healed, left, after = _verify_heal(index, occurrence, [c for _, of in cases for c in of], end)
     evidence = tuple(e for f in (*results, *after) for e in f.evidence)
     measured = ClaimResult(effective, healed, evidence=evidence, why=why, why_left=left)
-    return as_commanded(account, interval, end, measured)
+    return as_commanded(index, interval, end, measured)
 
 
 @dataclass(frozen=True)
@@ -120,7 +122,7 @@ def _cut(index: JournalIndex, check: _Check) -> bool:
 
 
 def _cases(
-    index: JournalIndex, trial: Occurrence, check: _Check, interval: Interval, end: float
+    index: JournalIndex, occurrence: Occurrence, check: _Check, interval: Interval, end: float
 ) -> Iterator[MeasuredPair]:
     """Yield the measured node pairs whose link conditions the fault occurrence changes.
 
@@ -133,7 +135,11 @@ def _cases(
             alternative = _without(index, check, pair, interval.start)
             cases.append(
                 MeasuredPair(
-                    pair, stats, expected, alternative, *_baseline(index, trial, pair, interval.start, end)
+                    pair,
+                    stats,
+                    expected,
+                    alternative,
+                    *_baseline(index, occurrence, pair, interval.start, end),
                 )
             )
     units = interval.units
@@ -150,7 +156,7 @@ def _without(index: JournalIndex, check: _Check, pair: Pair, start: float) -> Li
 
 
 def _baseline(
-    index: JournalIndex, trial: Occurrence, pair: Pair, start: float, end: float
+    index: JournalIndex, occurrence: Occurrence, pair: Pair, start: float, end: float
 ) -> tuple[PacketStats | None, LinkCondition]:
     """Return the pair's baseline measurement and its condition at that time.
 
@@ -234,10 +240,10 @@ def _combine(results: list[ParameterResult]) -> tuple[bool | None, str]:
 
 
 def _verify_heal(
-    index: JournalIndex, trial: Occurrence, cases: list[MeasuredPair], end: float
+    index: JournalIndex, occurrence: Occurrence, cases: list[MeasuredPair], end: float
 ) -> tuple[bool | None, str, list[ParameterResult]]:
     """Check that the pairs match the model after the fault. Return (result, problem, findings)."""
-    if trial.permanent:
+    if occurrence.permanent:
         return None, "", []
     pending = {c.pair: c for c in cases}
     findings: list[ParameterResult] = []
@@ -271,64 +277,64 @@ class LinkMeasurement(Measurement):
         self._measured_as: dict[str, dict[Pair, tuple[LinkCondition, bool]]] = {}
         """Per occurrence and pair: the condition at the last measurement, and whether it was cut."""
 
-    def forget(self, trials: Collection[str]) -> None:
+    def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""
-        for trial in trials:
-            self._known.pop(trial, None)
-            self._measured_as.pop(trial, None)
+        for occurrence in occurrences:
+            self._known.pop(occurrence, None)
+            self._measured_as.pop(occurrence, None)
 
-    def before(self, plan: Plan, trials: Sequence[PlannedTrial], room_s: float) -> None:
+    def before(self, plan: Plan, occurrences: Sequence[PlannedTrial], room_s: float) -> None:
         """Measure the links that these fault occurrences will change, as a baseline."""
         pairs: dict[Pair, LinkCondition] = {}
-        for trial in trials:
-            for t in future_activations(trial, self._run.timeline()):
+        for occurrence in occurrences:
+            for t in future_activations(occurrence, self._run.timeline()):
                 total = model_at(plan, t)
-                found = self._pairs(trial, total, t)
+                found = self._pairs(occurrence, total, t)
                 pairs |= {p: total.link(*p) for p in found if p not in pairs}
         if pairs:
             self._measure("", dict(list(pairs.items())[:MAX_BASELINE_PAIRS]), room_s, {})
 
     def begun(self, phase: Phase) -> None:
         """Schedule measurements of the links that changed since they were last measured."""
-        for trial in phase.plan.trials:
-            if "shaped" not in trial.fault.claims():
+        for occurrence in phase.plan.trials:
+            if "shaped" not in occurrence.fault.claims():
                 continue
-            if phase.has(trial):
-                self._during(trial, phase)
-            elif self._known.get(trial.name):
+            if phase.has(occurrence):
+                self._during(occurrence, phase)
+            elif self._known.get(occurrence.name):
                 # Only a packet train faster than the old bandwidth limit shows that the limit is gone.
                 after = {
                     p: _with_rate(phase.change.model.link(*p), previous.rate_bit_s)
-                    for p, previous in self._known[trial.name].items()
+                    for p, previous in self._known[occurrence.name].items()
                 }
-                measure = partial(self._measure_after, trial.name, after, phase.available_s)
+                measure = partial(self._measure_after, occurrence.name, after, phase.available_s)
                 self._run.at(phase.now_s + SETTLE_S, measure)
 
-    def _pairs(self, trial: PlannedTrial, total: NetworkModel, t: float) -> list[Pair]:
-        effect = own_effect(trial, self._run.names, t)
+    def _pairs(self, occurrence: PlannedTrial, total: NetworkModel, t: float) -> list[Pair]:
+        effect = own_effect(occurrence, self._run.names, t)
         return chosen_pairs(effect, total, self._run.seed, self._same_host)
 
-    def _during(self, trial: PlannedTrial, phase: Phase) -> None:
+    def _during(self, occurrence: PlannedTrial, phase: Phase) -> None:
         model, at_s, available_s, until = (
             phase.change.model,
             phase.change.at_s,
             phase.available_s,
             phase.until_s,
         )
-        pairs = self._pairs(trial, model, at_s)
+        pairs = self._pairs(occurrence, model, at_s)
         expected = {p: model.link(*p) for p in pairs}
-        others = model_at(phase.plan, at_s, among=[t for t in phase.plan.trials if t.name != trial.name])
+        others = model_at(phase.plan, at_s, among=[t for t in phase.plan.trials if t.name != occurrence.name])
         without = {p: others.link(*p) for p in pairs}
-        self._known.setdefault(trial.name, {}).update(expected)
+        self._known.setdefault(occurrence.name, {}).update(expected)
         last = (
             None
-            if until is None or active_units(trial.spans, until)
+            if until is None or active_units(occurrence.spans, until)
             else self._last_time(expected, until, available_s)
         )
         met = {p: (expected[p], model.is_cut(*p)) for p in pairs}
         each = available_s if last is None else available_s / 2
-        measure = partial(self._measure_phase, trial.name, met, each, without)
-        if pairs and self._measured_as.get(trial.name) != met:
+        measure = partial(self._measure_phase, occurrence.name, met, each, without)
+        if pairs and self._measured_as.get(occurrence.name) != met:
             self._run.at(phase.now_s + SETTLE_S, measure)
         if pairs and last is not None:
             self._run.at(last, measure)
@@ -351,26 +357,30 @@ class LinkMeasurement(Measurement):
 
     def _measure_phase(
         self,
-        trial: str,
+        occurrence: str,
         met: dict[Pair, tuple[LinkCondition, bool]],
         available_s: float,
         without: Mapping[Pair, LinkCondition],
     ) -> None:
-        self._measured_as[trial] = met
-        if not self._measure(trial, {p: expected for p, (expected, _) in met.items()}, available_s, without):
-            del self._measured_as[trial]
+        self._measured_as[occurrence] = met
+        if not self._measure(
+            occurrence, {p: expected for p, (expected, _) in met.items()}, available_s, without
+        ):
+            del self._measured_as[occurrence]
 
-    def _measure_after(self, trial: str, after: Mapping[Pair, LinkCondition], available_s: float) -> None:
-        self._measured_as.pop(trial, None)
-        if self._measure(trial, after, available_s, {}):
-            self._known.pop(trial, None)
+    def _measure_after(
+        self, occurrence: str, after: Mapping[Pair, LinkCondition], available_s: float
+    ) -> None:
+        self._measured_as.pop(occurrence, None)
+        if self._measure(occurrence, after, available_s, {}):
+            self._known.pop(occurrence, None)
 
     def _same_host(self, a: str, b: str) -> bool:
         return self._run.fleet.host_of(a) == self._run.fleet.host_of(b)
 
     def _measure(
         self,
-        trial: str,
+        occurrence: str,
         conditions: Mapping[Pair, LinkCondition],
         available_s: float,
         without: Mapping[Pair, LinkCondition],
@@ -380,8 +390,8 @@ class LinkMeasurement(Measurement):
         for request in batches:
             self._run.ask(
                 "measure",
-                partial(self._measured, trial, request, without),
-                otherwise=lambda: self._measured_as.update({trial: {}}),
+                partial(self._measured, occurrence, request, without),
+                otherwise=lambda: self._measured_as.update({occurrence: {}}),
                 eye=True,
                 within_s=request.within_s,
                 pairs=[list(p) for p in request.pairs],
@@ -392,17 +402,23 @@ class LinkMeasurement(Measurement):
             )
         all_fit = sum(len(r.pairs) for r in batches) == len(conditions)
         if not all_fit:
-            subject = f"the links affected by '{trial}'" if trial else "links before the first fault"
+            subject = (
+                f"the links affected by '{occurrence}'" if occurrence else "links before the first fault"
+            )
             self._run.missed(f"the phase is too short to measure {subject}: {max(0.0, available_s):.1f} s")
         return all_fit
 
     def _measured(
-        self, trial: str, request: Request, without: Mapping[Pair, LinkCondition], response: Mapping[str, Any]
+        self,
+        occurrence: str,
+        request: Request,
+        without: Mapping[Pair, LinkCondition],
+        response: Mapping[str, Any],
     ) -> None:
         emit(
             self._run.write,
             LinksCheckEvent,
-            trial=trial or None,
+            trial=occurrence or None,
             pairs=response["pairs"],
             without={" ".join(p): without[p].describe() for p in request.pairs if p in without},
             over=request.over_s,

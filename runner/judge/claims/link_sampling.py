@@ -40,11 +40,11 @@ QUEUE_S, QUEUE_LOSS_RUN = 0.5, 20
 """Allowances for a saturated bandwidth limit: queueing delay and consecutive drops."""
 
 
-def own_effect(trial: PlannedTrial, names: Iterable[str], t: float) -> NetworkModel:
+def own_effect(occurrence: PlannedTrial, names: Iterable[str], t: float) -> NetworkModel:
     """Return the effect at ``t`` of one fault occurrence on a network without other conditions."""
     model = NetworkModel(tuple(names))
-    for since, units in active_units(trial.spans, t).items() if not trial.fault.momentary else ():
-        model = trial.fault.effect(model, Hit(trial.chosen, since, units))
+    for since, units in active_units(occurrence.spans, t).items() if not occurrence.fault.momentary else ():
+        model = occurrence.fault.effect(model, Hit(occurrence.chosen, since, units))
     return model
 
 

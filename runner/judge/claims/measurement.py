@@ -94,10 +94,10 @@ class Phase:
         """The time available for measurements in the phase."""
         return float("inf") if self.until_s is None else self.until_s - self.now_s - SETTLE_S - BEFORE_END_S
 
-    def has(self, trial: PlannedTrial) -> bool:
+    def has(self, occurrence: PlannedTrial) -> bool:
         """Check whether a fault occurrence is active."""
-        return not (self.healed or trial.fault.momentary) and bool(
-            active_units(trial.spans, self.change.at_s)
+        return not (self.healed or occurrence.fault.momentary) and bool(
+            active_units(occurrence.spans, self.change.at_s)
         )
 
     @property
@@ -108,12 +108,12 @@ class Phase:
         """
         return self.plan.index.within(self.change.at_s, self.change.at_s)
 
-    def state_of(self, trial: PlannedTrial) -> dict[str, Any]:
+    def state_of(self, occurrence: PlannedTrial) -> dict[str, Any]:
         """Return the network state that this fault occurrence would produce by itself."""
-        if trial.name not in self._alone:
-            model = model_at(self.plan, self.change.at_s, among=[trial])
-            self._alone[trial.name] = model.describe()
-        return self._alone[trial.name]
+        if occurrence.name not in self._alone:
+            model = model_at(self.plan, self.change.at_s, among=[occurrence])
+            self._alone[occurrence.name] = model.describe()
+        return self._alone[occurrence.name]
 
 
 class Measurement:
@@ -125,23 +125,23 @@ class Measurement:
     def __init__(self, schedule: Schedule) -> None:
         self._run = schedule
 
-    def foresee(self, trial: PlannedTrial) -> None:
+    def foresee(self, occurrence: PlannedTrial) -> None:
         """Prepare for a fault occurrence that was planned or rescheduled."""
 
     def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> Iterable[Probe]:
         """Return the ports that need their own heartbeats under any of these models."""
         return ()
 
-    def before(self, plan: Plan, trials: Sequence[PlannedTrial], room_s: float) -> None:
+    def before(self, plan: Plan, occurrences: Sequence[PlannedTrial], room_s: float) -> None:
         """Measure pre-fault baselines in the ``room_s`` seconds that remain before the next fault change."""
 
     def begun(self, phase: Phase) -> None:
         """Schedule the measurements for a phase that has just started."""
 
-    def forget(self, trials: Collection[str]) -> None:
+    def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of removed fault occurrences, whose names may be reused."""
 
 
-def future_activations(trial: PlannedTrial, now: float) -> list[float]:
+def future_activations(occurrence: PlannedTrial, now: float) -> list[float]:
     """Return up to ``MAX_SPANS`` future activation times of a fault occurrence."""
-    return [s.start_s for s in trial.spans if s.start_s > now][:MAX_SPANS]
+    return [s.start_s for s in occurrence.spans if s.start_s > now][:MAX_SPANS]

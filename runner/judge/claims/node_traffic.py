@@ -39,16 +39,16 @@ class TrafficMeasurement(Measurement):
         super().__init__(schedule)
         self._searches: dict[str, _Search] = {}
 
-    def forget(self, trials: Collection[str]) -> None:
+    def forget(self, occurrences: Collection[str]) -> None:
         """Stop searching for the traffic of these fault occurrences."""
-        for trial in self._searches.keys() & set(trials):
-            self._finish(self._searches.pop(trial))
+        for occurrence in self._searches.keys() & set(occurrences):
+            self._finish(self._searches.pop(occurrence))
 
     def begun(self, phase: Phase) -> None:
         """Start, update or end the search of each occurrence."""
-        active = {trial.name: trial for trial in phase.present if not phase.healed}
-        for name, trial in active.items():
-            links, required = _links(phase, trial)
+        active = {occurrence.name: occurrence for occurrence in phase.present if not phase.healed}
+        for name, occurrence in active.items():
+            links, required = _links(phase, occurrence)
             if links:
                 self._searches.setdefault(name, _Search(name, links, required)).links = links
         for name, search in self._searches.items():
@@ -85,9 +85,9 @@ class TrafficMeasurement(Measurement):
         self._run.ask("traffic", lambda _: None, eye=True, key=search.trial, of=None)
 
 
-def _links(phase: Phase, trial: PlannedTrial) -> tuple[Mapping[str, Any] | None, frozenset[str]]:
+def _links(phase: Phase, occurrence: PlannedTrial) -> tuple[Mapping[str, Any] | None, frozenset[str]]:
     """Return the links that must carry traffic in this phase, if any, and the nodes that must all send."""
-    if required := trial.fault.required_traffic(trial.chosen):
+    if required := occurrence.fault.required_traffic(occurrence.chosen):
         return {"blocks": list(required), "cut": [[0, 1]]}, frozenset(required[0])
-    has_ports = "port_cut" in trial.fault.claims()
-    return phase.state_of(trial).get(PortCut.key) if has_ports else None, frozenset()
+    has_ports = "port_cut" in occurrence.fault.claims()
+    return phase.state_of(occurrence).get(PortCut.key) if has_ports else None, frozenset()

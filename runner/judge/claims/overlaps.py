@@ -14,17 +14,17 @@ _SAME_INSTANT_S = 0.001
 
 
 def overtaken_upgrade(
-    account: JournalIndex, node: str, version: str, span: tuple[float, float], started: float | None
+    index: JournalIndex, node: str, version: str, span: tuple[float, float], started: float | None
 ) -> str:
     """Describe the wipe or upgrade that preceded the node's start as ``version``, or return an empty string.
 
     A later start does not show that the version runs on the data that the upgrade found. ``span`` is the
     upgrade's interval, and ``started`` is None if no start was reported. Times are on the run clock.
     """
-    for change, action in _data_changes(account, node, version, span):
+    for change, action in _data_changes(index, node, version, span):
         if started is None or started > change.at:
             return (
-                f"{node} was due to {action} at {change.asked - account.start:.2f} s, before it had "
+                f"{node} was due to {action} at {change.asked - index.start:.2f} s, before it had "
                 f"started as {version} on its old data; {REMEDY}"
             )
     return ""
@@ -46,15 +46,15 @@ def _data_changes(
         was_wiped, previous = bool(change.state.get("status", {}).get(node, {}).get("wipe")), current
 
 
-def early_restart(account: JournalIndex, node: str, due: float) -> str:
+def early_restart(index: JournalIndex, node: str, due: float) -> str:
     """Describe the container replacement that kept the node down at ``due``, or return an empty string."""
-    begun = [e for e in account.replacements if e["node"] == node and not e["done"] and e["t"] < due]
-    starts = [e["t"] for e in account.life if e["event"] == "started" and e.get("node") == node]
+    begun = [e for e in index.replacements if e["node"] == node and not e["done"] and e["t"] < due]
+    starts = [e["t"] for e in index.life if e["event"] == "started" and e.get("node") == node]
     # The first start of a waiting node also counts as a replacement.
     last_start = max((t for t in starts if t <= due), default=None)
     if not begun or last_start is None or last_start >= begun[-1]["t"]:
         return ""
     cause = "a wipe" if begun[-1]["wipe"] else "an upgrade"
     return (
-        f"{node} was due to restart at {due - account.start:.2f} s, before it was back from {cause}; {REMEDY}"
+        f"{node} was due to restart at {due - index.start:.2f} s, before it was back from {cause}; {REMEDY}"
     )

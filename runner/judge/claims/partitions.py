@@ -27,13 +27,13 @@ NAT_UNCHECKED = (
 Pair = tuple[str, str]
 
 
-def cut_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the partition in one interval of a fault occurrence."""
-    end = account.closed if interval.end is None else interval.end
-    middle = active_midpoint(account, trial, interval, end)
-    pairs = _pairs(account, trial, interval.start, end, middle)
+    end = index.closed if interval.end is None else interval.end
+    middle = active_midpoint(index, occurrence, interval, end)
+    pairs = _pairs(index, occurrence, interval.start, end, middle)
     # The heartbeats of a step that is scheduled at run time may begin after the step was due.
-    change = account.line.near(interval.start)
+    change = index.line.near(interval.start)
     applied = max(interval.start, change.at) if change else interval.start
     usable = [w for w in pairs if w.passed_before(applied)]
     excluded = [w for w in pairs if w not in usable]
@@ -48,17 +48,17 @@ def cut_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> C
                 interval.start,
             )
         )
-    passed = [e for w in usable for e in w.passed(trial.name, interval.start, end)]
-    swept, disproved = _scan_evidence(account, trial, interval.start, end)
-    moved, streams = traffic_across(account, trial, interval.start, end)
+    passed = [e for w in usable for e in w.passed(occurrence.name, interval.start, end)]
+    swept, disproved = _scan_evidence(index, occurrence, interval.start, end)
+    moved, streams = traffic_across(index, occurrence, interval.start, end)
     evidence += passed + disproved + moved
-    first_cut = _cut_at_once(account, interval, usable)
+    first_cut = _cut_at_once(index, interval, usable)
     begun = [t for w in first_cut if (t := w.first(False, interval.start, end)) is not None]
     silent = [w for w in usable if w.state(middle) is False]
     if silent:
         text = f"heartbeats stopped on {len(silent)} of {len(usable)} monitored node pairs"
         evidence.append(Evidence("heartbeats", "none pass", text, min(begun, default=None), not passed))
-    healed, healed_at, left = verify_heal(account, usable, end)
+    healed, healed_at, left = verify_heal(index, usable, end)
     if left:
         evidence.append(
             Evidence("heartbeats after the heal", "all pass", left, end, False if healed is False else None)
@@ -74,12 +74,12 @@ def cut_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> C
     unseen = len(silent) < len(usable) and not disproof
     effective = False if disproof else (None if unseen and not silent and not swept else True)
     seen = {w.pair for w in (*silent, *excluded)}
-    unproved = "" if swept or disproof else _unmonitored_link(account, trial, middle, seen)
+    unproved = "" if swept or disproof else _unmonitored_link(index, occurrence, middle, seen)
     unproved = (
         unproved
-        or _never_reachable(account, trial, middle, pairs)
-        or monitoring_gap(account, interval.start, end)
-        or bypass_reason(account, trial)
+        or _never_reachable(index, occurrence, middle, pairs)
+        or monitoring_gap(index, interval.start, end)
+        or bypass_reason(index, occurrence)
     )
     if effective and unproved:
         effective = None
@@ -102,10 +102,10 @@ def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats
     return [p for p in pairs if change and index.line.is_cut(change.done, *p.pair)] or pairs
 
 
-def active_midpoint(account: JournalIndex, trial: Occurrence, interval: Interval, end: float) -> float:
+def active_midpoint(index: JournalIndex, occurrence: Occurrence, interval: Interval, end: float) -> float:
     """Return the midpoint of the time in which the partition is both applied and observable."""
-    known = min((since for n, since in account.hidden.items() if n in trial.touched), default=end)
-    change = account.line.near(interval.start)
+    known = min((since for n, since in index.hidden.items() if n in occurrence.touched), default=end)
+    change = index.line.near(interval.start)
     return (max(interval.start, change.done if change else interval.start) + min(end, known)) / 2
 
 
@@ -163,18 +163,18 @@ def _cut_links(
             yield blocks[i], blocks[j]
 
 
-def bypass_reason(account: JournalIndex, trial: Occurrence, start: float = -inf, end: float = inf) -> str:
+def bypass_reason(index: JournalIndex, occurrence: Occurrence, start: float = -inf, end: float = inf) -> str:
     """Describe why traffic could have bypassed the partition, or return an empty string.
 
     Dropped heartbeats do not prove that the nodes were isolated. A path exists with or without the
     partition, so by default it counts whenever it was seen.
     """
-    for event in account.streams:
+    for event in index.streams:
         inside = start <= float(event["from"]) and float(event["to"]) <= end + TOLERANCE_S
-        if event.get("trial") == trial.name and inside:
+        if event.get("trial") == occurrence.name and inside:
             for a, b, why in event.get("beyond", ()):
                 return f"{a} and {b} {why}"
-    return NAT_UNCHECKED if account.pending_nat_checks.get(trial.name) else ""
+    return NAT_UNCHECKED if index.pending_nat_checks.get(occurrence.name) else ""
 
 
 def _scan_evidence(
@@ -214,18 +214,18 @@ def _scan_evidence(
 
 
 def traffic_across(
-    account: JournalIndex, trial: Occurrence, start: float, end: float
+    index: JournalIndex, occurrence: Occurrence, start: float, end: float
 ) -> tuple[list[Evidence], bool]:
     """Return evidence of traffic across the partition, and whether any connection was observed."""
     counterexamples, observed = [], False
-    for event in account.streams:
+    for event in index.streams:
         since, until = float(event["from"]), float(event["to"])
-        if event.get("trial") != trial.name or since < start or until > end + TOLERANCE_S:
+        if event.get("trial") != occurrence.name or since < start or until > end + TOLERANCE_S:
             continue
         moved = [f"{a}–{b}" for a, b in event.get("moved", ())]
         observed = observed or bool(moved or event.get("idle"))
         if moved:
-            text = f"data was transferred on {names(moved, 5)} {format_span(since, until, account.start)}"
+            text = f"data was transferred on {names(moved, 5)} {format_span(since, until, index.start)}"
             counterexamples.append(
                 Evidence("connections across the partition", "no byte is acknowledged", text, since, False)
             )

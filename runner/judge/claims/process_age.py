@@ -16,30 +16,30 @@ EXIT_REPORT_S = 1.0
 
 
 def verify_new_processes(
-    account: JournalIndex, node: str, since: float, told: float
+    index: JournalIndex, node: str, since: float, reported_at: float
 ) -> tuple[bool | None, str]:
     """Check that all of a node's processes started at ``since`` or later.
 
-    ``told`` is when the start was reported; both are run-clock seconds. Return the result and an explanation.
-    Processes that exited again before the next sample are assumed to have existed.
+    ``reported_at`` is when the start was reported; both are run-clock seconds. Return the result and an
+    explanation. Processes that exited again before the next sample are assumed to have existed.
     """
-    sample = first_sample_after(account, node, told)
+    sample = first_sample_after(index, node, reported_at)
     if sample is None:
         return None, f"the processes of {node} were not sampled after the start"
     if sample.state == "none":
-        if _ended(account, node, told, sample.t):
+        if _ended(index, node, reported_at, sample.t):
             return True, "the new processes exited immediately"
-        return False, f"no process was running at {sample.t - account.start:.2f} s"
+        return False, f"no process was running at {sample.t - index.start:.2f} s"
     if sample.born is None:
         return None, f"the start time of the processes of {node} was not observed"
     if sample.born < since - TOLERANCE_S:
-        return False, f"an old process, started at {sample.born - account.start:.2f} s, was still running"
-    return True, f"the oldest process started at {sample.born - account.start:.2f} s"
+        return False, f"an old process, started at {sample.born - index.start:.2f} s, was still running"
+    return True, f"the oldest process started at {sample.born - index.start:.2f} s"
 
 
-def first_sample_after(account: JournalIndex, node: str, t: float) -> ProcessSample | None:
+def first_sample_after(index: JournalIndex, node: str, t: float) -> ProcessSample | None:
     """Return the node's first process sample more than the tolerance after ``t``."""
-    return next((s for s in account.looks.get(node, ()) if s.t > t + TOLERANCE_S), None)
+    return next((s for s in index.looks.get(node, ()) if s.t > t + TOLERANCE_S), None)
 
 
 def _ended(index: JournalIndex, node: str, start: float, end: float) -> bool:

@@ -44,8 +44,8 @@ def process_claim(claim: ProcessClaim) -> Callable[[JournalIndex, Occurrence, In
     return verify_lasting if claim in EXPECTED else momentary
 
 
-def _nodes(trial: Occurrence, interval: Interval) -> list[str]:
-    return [n for n in trial.targets if interval.units is None or n in interval.units]
+def _nodes(occurrence: Occurrence, interval: Interval) -> list[str]:
+    return [n for n in occurrence.targets if interval.units is None or n in interval.units]
 
 
 def _find(index: JournalIndex, kind: str, node: str, start: float, end: float) -> LifeEvent | None:
@@ -372,8 +372,8 @@ class ProcessMeasurement(Measurement):
 
     def begun(self, phase: Phase) -> None:
         """Schedule a sample shortly after the phase starts."""
-        for trial in phase.present:
-            nodes = list(phase.state_of(trial).get(NodeStatus.key, ()))
+        for occurrence in phase.present:
+            nodes = list(phase.state_of(occurrence).get(NodeStatus.key, ()))
             if nodes:
                 self._run.look(
                     phase.now_s + min(SAMPLE_DELAY_S, phase.length_s / 2), partial(self._sample, nodes)

@@ -59,23 +59,23 @@ SPEED_S = 1.3
 """The time needed to measure the throughput of a throttled disk."""
 
 
-def limits_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the resource limits in one interval of a fault occurrence."""
-    end = account.closed if interval.end is None else interval.end
-    nodes = [n for n in trial.targets if interval.units is None or n in interval.units]
+    end = index.closed if interval.end is None else interval.end
+    nodes = [n for n in occurrence.targets if interval.units is None or n in interval.units]
     evidence: list[Evidence] = []
     reasons: list[str] = []
     results: list[bool | None] = []
     heals: list[tuple[bool | None, str]] = []
-    applied, removed = account.line.near(interval.start), account.line.near(end)
+    applied, removed = index.line.near(interval.start), index.line.near(end)
     since, until = applied.done if applied else interval.start, removed.at if removed else end + TOLERANCE_S
     for node in nodes:
-        for kind, limit in _limits(account, node, interval.start, end):
-            samples = _samples(account, node, since, until)
+        for kind, limit in _limits(index, node, interval.start, end):
+            samples = _samples(index, node, since, until)
             if kind in ("cpu", "memory"):  # a node that is down has no processes that could be limited
-                samples = [s for s in samples if account.line.status(float(s["at"]), node) != "down"]
+                samples = [s for s in samples if index.line.status(float(s["at"]), node) != "down"]
             if kind == "disk_bytes_s":
-                agrees, finding, reason = _disk_rate(samples, limit, _unthrottled_samples(account, node))
+                agrees, finding, reason = _disk_rate(samples, limit, _unthrottled_samples(index, node))
             else:
                 agrees, finding, reason = _ACTIVE_CHECKS[kind](samples, limit)
                 if agrees and float(samples[-1]["at"]) < (since + until) / 2:
@@ -90,8 +90,8 @@ def limits_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -
             )
             if agrees is None:
                 reasons.append(f"{node}: {reason}")
-            if not trial.permanent:
-                heals.append(_verify_heal(account, node, kind, limit, end, evidence))
+            if not occurrence.permanent:
+                heals.append(_verify_heal(index, node, kind, limit, end, evidence))
     effective = False if False in results else (None if reasons or not results else True)
     healed, heal_problem = all_healed(heals)
     reason = (
@@ -100,7 +100,7 @@ def limits_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -
         else (reasons[0] if reasons else "the targets' resource usage was not measured")
     )
     measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
-    return as_commanded(account, interval, end, measured)
+    return as_commanded(index, interval, end, measured)
 
 
 def _limits(index: JournalIndex, node: str, start: float, end: float) -> Iterator[tuple[str, Any]]:
@@ -340,44 +340,44 @@ class UsageMeasurement(Measurement):
         self._on: dict[str, Mapping[str, ResourceLimits]] = {}
         """Limits by node, for each occurrence that is active or awaits its heal check."""
 
-    def forget(self, trials: Collection[str]) -> None:
+    def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""
-        for trial in trials:
-            self._on.pop(trial, None)
+        for occurrence in occurrences:
+            self._on.pop(occurrence, None)
 
-    def before(self, plan: Plan, trials: Sequence[PlannedTrial], room_s: float) -> None:
+    def before(self, plan: Plan, occurrences: Sequence[PlannedTrial], room_s: float) -> None:
         """Sample the baseline usage of the nodes that will be limited."""
         limits: dict[str, ResourceLimits] = {}
-        for trial in trials:
-            for t in future_activations(trial, self._run.timeline()):
-                limits |= own_effect(trial, self._run.names, t).on_nodes(ResourceLimits)
+        for occurrence in occurrences:
+            for t in future_activations(occurrence, self._run.timeline()):
+                limits |= own_effect(occurrence, self._run.names, t).on_nodes(ResourceLimits)
         if limits:
             self._sample(limits)
 
     def begun(self, phase: Phase) -> None:
         """Schedule samples at the start and end of the phase, or two samples after a fault ends."""
-        for trial in phase.plan.trials:
-            if "starved" not in trial.fault.claims():
+        for occurrence in phase.plan.trials:
+            if "starved" not in occurrence.fault.claims():
                 continue
-            if phase.has(trial):
-                self._on[trial.name] = own_effect(trial, self._run.names, phase.change.at_s).on_nodes(
-                    ResourceLimits
-                )
-                self._during(trial.name, phase)
-            elif trial.name in self._on:
-                limits = self._on[trial.name]
+            if phase.has(occurrence):
+                self._on[occurrence.name] = own_effect(
+                    occurrence, self._run.names, phase.change.at_s
+                ).on_nodes(ResourceLimits)
+                self._during(occurrence.name, phase)
+            elif occurrence.name in self._on:
+                limits = self._on[occurrence.name]
                 for at in (phase.now_s + SETTLE_S, phase.now_s + SETTLE_S + SECOND_SAMPLE_S):
-                    self._run.at(at, partial(self._sample, limits, trial.name))
+                    self._run.at(at, partial(self._sample, limits, occurrence.name))
 
-    def _during(self, trial: str, phase: Phase) -> None:
-        limits, first = self._on[trial], phase.now_s + SETTLE_S
+    def _during(self, occurrence: str, phase: Phase) -> None:
+        limits, first = self._on[occurrence], phase.now_s + SETTLE_S
         last = (
             phase.now_s + OPEN_PHASE_SAMPLE_S if phase.until_s is None else phase.until_s - USE_BEFORE_END_S
         )
         slow = any(one.disk_bytes_s for one in limits.values())
         timed = slow and last - first >= SPEED_S
         if slow and not timed:
-            self._run.missed(f"the phase is too short to measure disk throughput for '{trial}'")
+            self._run.missed(f"the phase is too short to measure disk throughput for '{occurrence}'")
         self._run.at(first, partial(self._sample, limits, timed=timed))
         if timed and last - first >= 2 * SPEED_S:
             self._run.at(last - SPEED_S, partial(self._sample, limits))

@@ -39,9 +39,9 @@ def all_healed(lefts: Sequence[tuple[bool | None, str]]) -> tuple[bool | None, s
     return healed, next((why for gone, why in lefts if gone is healed), "")
 
 
-def as_commanded(account: JournalIndex, interval: Interval, end: float, measured: ClaimResult) -> ClaimResult:
+def as_commanded(index: JournalIndex, interval: Interval, end: float, measured: ClaimResult) -> ClaimResult:
     """Date a verified fault and its heal by the kernel changes, the most precise times known."""
-    begun, ended = account.line.near(interval.start), account.line.near(end)
+    begun, ended = index.line.near(interval.start), index.line.near(end)
     return replace(
         measured,
         effective_at=(begun.done if begun else interval.start) if measured.effective else None,

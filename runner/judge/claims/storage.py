@@ -27,8 +27,8 @@ _WHILE_DOWN = {
 """Disk operation → its expected effect."""
 
 
-def _targets(trial: Occurrence, interval: Interval) -> list[str]:
-    return [n for n in trial.targets if interval.units is None or n in interval.units]
+def _targets(occurrence: Occurrence, interval: Interval) -> list[str]:
+    return [n for n in occurrence.targets if interval.units is None or n in interval.units]
 
 
 def _events(index: JournalIndex, kind: str, node: str, start: float, end: float) -> list[StorageEvent]:

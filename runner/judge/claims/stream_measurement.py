@@ -47,9 +47,9 @@ class StreamMeasurement(Measurement):
         self._cuts: dict[tuple[str, str], _Cut] = {}
         """By occurrence and shape."""
 
-    def forget(self, trials: Collection[str]) -> None:
+    def forget(self, occurrences: Collection[str]) -> None:
         """Stop sampling the connections of these fault occurrences."""
-        self._cuts = {key: cut for key, cut in self._cuts.items() if cut.trial not in trials}
+        self._cuts = {key: cut for key, cut in self._cuts.items() if cut.trial not in occurrences}
 
     def begun(self, phase: Phase) -> None:
         """Schedule several samples if the phase is long enough.
@@ -57,10 +57,10 @@ class StreamMeasurement(Measurement):
         Paths through NAT exist with or without the cut, so a cut that was too short is sampled afterwards.
         """
         active = set()
-        for trial in () if phase.healed else phase.present:
-            if state := phase.state_of(trial).get(self.of):
-                active.add(key := (trial.name, repr(state)))
-                cut = self._cuts[key] = self._cuts.get(key) or self._register(trial.name, state)
+        for occurrence in () if phase.healed else phase.present:
+            if state := phase.state_of(occurrence).get(self.of):
+                active.add(key := (occurrence.name, repr(state)))
+                cut = self._cuts[key] = self._cuts.get(key) or self._register(occurrence.name, state)
                 if phase.length_s > 2 * SETTLE_S + BEFORE_END_S:
                     for end_s in _sampling_ends(phase, needs_nat_check=cut.needs_nat_check):
                         self._plan(cut, phase, end_s)
@@ -70,11 +70,11 @@ class StreamMeasurement(Measurement):
                 cut.has_late_samples = True
                 self._plan_late(cut, NatTraffic(cut.state, self._run.fleet.unlisted), last=False)
 
-    def _register(self, trial: str, state: Mapping[str, Any]) -> _Cut:
+    def _register(self, occurrence: str, state: Mapping[str, Any]) -> _Cut:
         """Journal that a new cut across hosts is unverified until its NAT check is done."""
-        cut = _Cut(trial, state, needs_nat_check=self._run.fleet.several)
+        cut = _Cut(occurrence, state, needs_nat_check=self._run.fleet.several)
         if cut.needs_nat_check:
-            emit(self._run.write, NatCheckEvent, trial=trial, done=False)
+            emit(self._run.write, NatCheckEvent, trial=occurrence, done=False)
         return cut
 
     def _plan(self, cut: _Cut, phase: Phase, end_s: float) -> None:

@@ -8,9 +8,9 @@ from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 
 
-def undisturbed_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def undisturbed_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Report the fault as effective and healed at the planned times."""
-    end = account.closed if interval.end is None else interval.end
+    end = index.closed if interval.end is None else interval.end
     return ClaimResult(True, True, interval.start, end)
 
 

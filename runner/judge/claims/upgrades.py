@@ -20,31 +20,31 @@ GRACE_S = 2.0
 """Grace period after which an event counts as missing. Within it, the run may have ended first."""
 
 
-def version_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the versions in one interval of a fault occurrence."""
-    start, end = interval.start, account.closed if interval.end is None else interval.end
-    nodes = [n for n in trial.targets if interval.units is None or n in interval.units]
-    change = account.line.near(start)
-    state = change.state if change is not None else account.line.state(start + TOLERANCE_S)
+    start, end = interval.start, index.closed if interval.end is None else interval.end
+    nodes = [n for n in occurrence.targets if interval.units is None or n in interval.units]
+    change = index.line.near(start)
+    state = change.state if change is not None else index.line.state(start + TOLERANCE_S)
     versions = {n: str(v) for n, v in state.get("versions", {}).items() if n in nodes}
-    down = [n for n in nodes if _is_down(account, n, start, end)]
-    starts = {
-        n: _since(account, n, versions[n], start, end) for n in nodes if n in versions and n not in down
-    }
-    overlaps = {n: overtaken_upgrade(account, n, versions[n], (start, end), t) for n, t in starts.items()}
+    down = [n for n in nodes if _is_down(index, n, start, end)]
+    starts = {n: _since(index, n, versions[n], start, end) for n in nodes if n in versions and n not in down}
+    overlaps = {n: overtaken_upgrade(index, n, versions[n], (start, end), t) for n, t in starts.items()}
     upgraded = {n: t for n, t in starts.items() if t is not None and not overlaps[n]}
     refutations = [
-        e for n, t in upgraded.items() for e in _wrong_starts(account, trial, n, versions[n], (t, end))
+        e for n, t in upgraded.items() for e in _wrong_starts(index, occurrence, n, versions[n], (t, end))
     ]
     unreported = [n for n in nodes if n not in upgraded and not (upgraded and n in down)]
-    checks = {n: verify_new_processes(account, n, start, t) for n, t in upgraded.items() if t > start}
+    checks = {n: verify_new_processes(index, n, start, t) for n, t in upgraded.items() if t > start}
     refutations += [
-        _stale_process(n, upgraded[n], trial, reason)
+        _stale_process(n, upgraded[n], occurrence, reason)
         for n, (agrees, reason) in checks.items()
         if agrees is False
     ]
     refutations += [
-        e for n, t in upgraded.items() for e in _unreported_processes(account, trial, n, (max(t, start), end))
+        e
+        for n, t in upgraded.items()
+        for e in _unreported_processes(index, occurrence, n, (max(t, start), end))
     ]
     gaps = [reason for agrees, reason in checks.values() if agrees is None]
     evidence = list(refutations)
@@ -52,8 +52,8 @@ def version_claim(account: JournalIndex, trial: Occurrence, interval: Interval) 
         expected = ", ".join(sorted(set(versions.values())))
         text = f"{names(list(upgraded), 6)}: started as {expected}"
         evidence.append(Evidence("programs", expected, text, max(upgraded.values()), True))
-        evidence += _reported(account, versions, upgraded, start, end)
-    healed, healed_at, heal_problem = _verify_rollback(account, nodes, versions, start, end)
+        evidence += _reported(index, versions, upgraded, start, end)
+    healed, healed_at, heal_problem = _verify_rollback(index, nodes, versions, start, end)
     disproved = any(e.agrees is False for e in evidence)
     return ClaimResult(
         False if disproved else (None if unreported or gaps or not nodes else True),
@@ -69,9 +69,9 @@ def version_claim(account: JournalIndex, trial: Occurrence, interval: Interval) 
     )
 
 
-def _stale_process(node: str, t: float, trial: Occurrence, seen: str) -> Evidence:
+def _stale_process(node: str, t: float, occurrence: Occurrence, seen: str) -> Evidence:
     """Build evidence that the monitor process contradicts a reported restart."""
-    expected = f"only processes started after '{trial.name}' began"
+    expected = f"only processes started after '{occurrence.name}' began"
     return Evidence(f"sampled processes of {node}", expected, seen, t, False)
 
 
@@ -123,7 +123,7 @@ def _since(index: JournalIndex, node: str, version: str, start: float, end: floa
 
 
 def _wrong_starts(
-    index: JournalIndex, trial: Occurrence, node: str, version: str, span: tuple[float, float]
+    index: JournalIndex, occurrence: Occurrence, node: str, version: str, span: tuple[float, float]
 ) -> Iterator[Evidence]:
     """Yield evidence of starts with another version while ``version`` should be running."""
     since, end = span
@@ -131,7 +131,10 @@ def _wrong_starts(
         if event.get("version") != version:
             t = float(event["t"])
             other = event.get("version") or "its original version"
-            text = f"{node} was started as {other} at {t - index.start:.2f} s while '{trial.name}' was active"
+            text = (
+                f"{node} was started as {other} at {t - index.start:.2f} s while "
+                f"'{occurrence.name}' was active"
+            )
             yield Evidence(f"program of {node}", version, text, t, False)
 
 

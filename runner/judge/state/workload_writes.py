@@ -98,7 +98,7 @@ def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) 
         for reason, numbers in (reasons or {}).items():
             for first, last in parse_ranges(numbers):
                 check_due(stream, last, stream.heard)
-                stream.whys[reason] += last - first + 1
+                stream.failure_reasons[reason] += last - first + 1
                 _settle(stream, first, bytes([code]) * (last - first + 1))
                 if first in client_starts:
                     load.client_failure = reason
@@ -139,12 +139,12 @@ def check_due(stream: Stream, number: int, t: float) -> None:
 
 
 def finalize(
-    loads: WorkloadHistories, trials: Collection[Occurrence], begun: float | None, closed: float
+    loads: WorkloadHistories, occurrences: Collection[Occurrence], begun: float | None, closed: float
 ) -> None:
     """Derive what needs the whole journal: the extent of the faults, and the requests during each."""
-    record_baseline_period(loads, trials, begun)
-    loads.needed = max((min(t.end or t.start, closed) for t in trials), default=loads.needed)
-    loads.faults = {t.name: (t.start, closed if t.end is None else min(t.end, closed)) for t in trials}
+    record_baseline_period(loads, occurrences, begun)
+    loads.needed = max((min(t.end or t.start, closed) for t in occurrences), default=loads.needed)
+    loads.faults = {t.name: (t.start, closed if t.end is None else min(t.end, closed)) for t in occurrences}
     for load in loads.values():
         load.whole = True
         load.during = {
@@ -169,7 +169,7 @@ def excuse(
 
 
 def record_baseline_period(
-    loads: WorkloadHistories, trials: Iterable[Occurrence], begun: float | None
+    loads: WorkloadHistories, occurrences: Iterable[Occurrence], begun: float | None
 ) -> None:
     """Record the fault-free period before the first fault."""
-    loads.calm = begun or -inf, min((trial.start for trial in trials), default=inf)
+    loads.calm = begun or -inf, min((occurrence.start for occurrence in occurrences), default=inf)

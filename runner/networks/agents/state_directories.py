@@ -73,7 +73,7 @@ def roots() -> list[Path]:
     return paths
 
 
-def folder_for(sought: Iterable[tuple[str, str]]) -> Path:
+def folder_for(selectors: Iterable[tuple[str, str]]) -> Path:
     """Return the state directory for a network with these (method, value) node selectors.
 
     Runs with the same selectors share the directory. Raises NetworkError if this user has no state root.
@@ -83,12 +83,12 @@ def folder_for(sought: Iterable[tuple[str, str]]) -> Path:
             "no state directory for locks and undo records: run as root, or set "
             "SEATRIAL_STATE to a writable directory"
         )
-    return roots()[0] / key_for(sought)
+    return roots()[0] / key_for(selectors)
 
 
-def key_for(sought: Iterable[tuple[str, str]]) -> str:
+def key_for(selectors: Iterable[tuple[str, str]]) -> str:
     """Return the state directory name for these selectors, on any host."""
-    return hashlib.sha256(json.dumps(sorted(sought)).encode()).hexdigest()[:16]
+    return hashlib.sha256(json.dumps(sorted(selectors)).encode()).hexdigest()[:16]
 
 
 def lab_folder(run: str, directory: Path | None = None) -> Path | None:

@@ -88,7 +88,7 @@ class KubernetesDriver(FoundDriver):
     def foretell(network: Network) -> Iterator[str]:
         """Describe the cluster resources that a run would create; see ``drivers.foretell``."""
         cluster, namespace = Cluster(str(network.place.get("context", ""))), str(network.place["namespace"])
-        _agents(cluster, network, run="none", complaints=Path(os.devnull))
+        _agents(cluster, network, run="none", stderr_file=Path(os.devnull))
         hosts = join_names(sorted({node.host for node in describe_nodes(network)}))
         image, where = image_of(network.place), agent_namespace(network.place)
         yield (
@@ -191,7 +191,7 @@ class KubernetesDriver(FoundDriver):
             raise NetworkError(
                 f"{join_names(alone)}: no controller would replace the pod; remove 'restart: pod'"
             )
-        agents = _agents(self._cluster, self.network, run=self._run, complaints=self._complaints)
+        agents = _agents(self._cluster, self.network, run=self._run, stderr_file=self._complaints)
         self._hold = NamespaceLock(
             self._cluster, self._namespace, run=self._run, owner=self._owner, lease_s=self._lease_s
         )
@@ -333,12 +333,12 @@ class KubernetesDriver(FoundDriver):
         self.link.move(name, pod.host, self._described(next(n for n in self.nodes if n.name == name)))
 
 
-def _agents(cluster: Cluster, network: Network, *, run: str, complaints: Path) -> AgentPods:
+def _agents(cluster: Cluster, network: Network, *, run: str, stderr_file: Path) -> AgentPods:
     """Prepare a run's agents without creating pods. Raises NetworkError if creation would fail."""
     place, mechanism = network.place, network.place.get("mechanism")
     namespace, option = str(place["namespace"]), f" --mechanism {mechanism}" if mechanism else ""
     for lack in rbac.missing(cluster, namespace, agent_namespace(place), mechanism=mechanism):
         raise NetworkError(f"{lack}: 'seatrial kube plan-rights{option}' prints the required RBAC rules")
-    agents = AgentPods(cluster, place, run=run, state=state_of(namespace), complaints=complaints)
+    agents = AgentPods(cluster, place, run=run, state=state_of(namespace), complaints=stderr_file)
     agents.dry_run()
     return agents

@@ -73,7 +73,7 @@ class ExecStream:
         """Start the stream. It writes stderr to the descriptor ``complaints`` and closes it."""
         self._sock = sock
         self._stderr_file = complaints
-        self.said = b""
+        self.stderr_tail = b""
         """The tail of the command's stderr."""
         self.status: dict[str, object] | None = None
         """The exit status reported by the API server; None if it has not arrived."""
@@ -191,7 +191,7 @@ class ExecStream:
         if self._channel == STDOUT and body:
             self._to_us.append(body)
         elif self._channel == STDERR:
-            self.said = (self.said + body)[-CHUNK:]
+            self.stderr_tail = (self.stderr_tail + body)[-CHUNK:]
             if self._stderr_file is not None:
                 os.write(self._stderr_file, body)
         elif self._channel == STATUS:
@@ -214,7 +214,7 @@ def exchange(sock: socket.socket, data: bytes = b"", *, within_s: float) -> byte
     stream.wait(1)
     timer.cancel()
     if stream.status is None or stream.status.get("status") != "Success":
-        lines = stream.said.decode(errors="replace").strip().splitlines()[-1:]
+        lines = stream.stderr_tail.decode(errors="replace").strip().splitlines()[-1:]
         reasons = lines or [str((stream.status or {}).get("message", "no response"))]
         raise ValueError(reasons[0].removeprefix("seatrial: ")[:300])
     return stdout

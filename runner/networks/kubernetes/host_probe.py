@@ -22,9 +22,9 @@ _DIAL_ERRORS = ("error dialing backend", "error sending request")
 """The dial error messages of the API server and of its kubelet client."""
 
 
-def dial_failure(said: str) -> str:
+def dial_failure(stderr: str) -> str:
     """Extract the cause from a kubelet dial error; return an empty string for other errors."""
-    return said.rpartition(": ")[2] if any(sign in said for sign in _DIAL_ERRORS) else ""
+    return stderr.rpartition(": ")[2] if any(sign in stderr for sign in _DIAL_ERRORS) else ""
 
 
 class HostProbes:

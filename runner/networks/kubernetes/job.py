@@ -75,7 +75,7 @@ class RunnerJob:
         namespace: str,
         *,
         image: str,
-        account: str,
+        service_account: str,
         argv: Sequence[str],
         environment: Mapping[str, str],
         pods: int | None = None,
@@ -96,7 +96,7 @@ class RunnerJob:
         spec = {
             "backoffLimit": 0,
             "ttlSecondsAfterFinished": 0,
-            "template": _pod(options.template, container, account),
+            "template": _pod(options.template, container, service_account),
         }
         if pods is not None:
             many = {"completionMode": "Indexed", "completions": pods, "parallelism": pods}

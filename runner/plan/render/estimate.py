@@ -25,11 +25,11 @@ class Estimate:
     @property
     def trials(self) -> tuple[PlannedTrial, ...]:
         """The fault occurrences whose times are estimates."""
-        return tuple(trial for trial in self.plan.trials if trial.step in self.steps)
+        return tuple(occurrence for occurrence in self.plan.trials if occurrence.step in self.steps)
 
     def times(self) -> set[float]:
         """Return the estimated times at which faults begin or end."""
-        spans = (span for trial in self.trials for span in trial.spans)
+        spans = (span for occurrence in self.trials for span in occurrence.spans)
         return {at for span in spans for at in (span.start_s, span.end_s) if at is not None}
 
 
@@ -54,7 +54,9 @@ def estimate(plan: Plan) -> Estimate:
             estimated = worst_case_plan(started)
             assumptions += _assumptions(estimated, name)
             assumptions += [WORST_CASE_NOTE] if estimated.open_steps != started.open_steps else []
-    steps = {trial.step for trial in estimated.trials} - {trial.step for trial in plan.trials}
+    steps = {occurrence.step for occurrence in estimated.trials} - {
+        occurrence.step for occurrence in plan.trials
+    }
     return Estimate(estimated, frozenset(steps), tuple(dict.fromkeys(assumptions)), rejected)
 
 
@@ -64,10 +66,10 @@ def _start_s(plan: Plan, name: str) -> float | None:
     if at is None or not plan.steps[name].after_recovery:
         return None if at is None else max(at, 0.0)
     above = set(takewhile(lambda step: step != name, plan.steps))
-    trials = [trial for trial in plan.trials if trial.step in above]
-    if above.intersection(plan.open_steps) or any(trial.pending for trial in trials):
+    occurrences = [occurrence for occurrence in plan.trials if occurrence.step in above]
+    if above.intersection(plan.open_steps) or any(occurrence.pending for occurrence in occurrences):
         return None
-    ended = max((t.start_s if t.end_s is None else t.end_s for t in trials), default=0.0)
+    ended = max((t.start_s if t.end_s is None else t.end_s for t in occurrences), default=0.0)
     recoveries = (e for e in plan.scenario.expect if (e.phase, e.of) == ("after", "faults"))
     units = plan.scenario.network.units
     return max(at, ended + max((times.seconds(e.within, units) for e in recoveries if e.within), default=0.0))

@@ -68,9 +68,9 @@ def svg(plan: Plan) -> str:
     y = 56
     for name in steps:
         parts.append(_label("~" * (name in estimated.steps) + name, y))
-        for trial in plan.trials:
-            if trial.step == name:
-                parts += _bars(trial, y, horizon, x)
+        for occurrence in plan.trials:
+            if occurrence.step == name:
+                parts += _bars(occurrence, y, horizon, x)
         y += LANE
     for name, windows in expectations:
         parts.append(_label(name, y, soft=True))
@@ -103,14 +103,20 @@ def _label(name: str, y: int, *, soft: bool = False) -> str:
     return f'<text{SOFT if soft else ""} x="12" y="{y + 12}">{escape(shown)}</text>'
 
 
-def _bars(trial: PlannedTrial, y: int, horizon: float, x: Columns) -> Iterator[str]:
-    colour = next((c for claim, c in COLOURS.items() if claim in trial.fault.claims()), OTHER)
-    unit_count = len(trial.fault.units(trial.chosen)) if any(s.units is not None for s in trial.spans) else 1
-    title = escape(f"{descriptions.describe_fault(trial.fault)}; {descriptions.describe_duration(trial)}")
+def _bars(occurrence: PlannedTrial, y: int, horizon: float, x: Columns) -> Iterator[str]:
+    colour = next((c for claim, c in COLOURS.items() if claim in occurrence.fault.claims()), OTHER)
+    unit_count = (
+        len(occurrence.fault.units(occurrence.chosen))
+        if any(s.units is not None for s in occurrence.spans)
+        else 1
+    )
+    title = escape(
+        f"{descriptions.describe_fault(occurrence.fault)}; {descriptions.describe_duration(occurrence)}"
+    )
     yield f"<g><title>{title}</title>"
-    for span in trial.spans:
+    for span in occurrence.spans:
         left = x(span.start_s)
-        if trial.fault.momentary:
+        if occurrence.fault.momentary:
             yield f'<path fill="{colour}" d="M{left} {y + BAR}l-5 -{BAR}h10z"/>'
             continue
         right = x(horizon if span.end_s is None else span.end_s)

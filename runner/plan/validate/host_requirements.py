@@ -134,7 +134,7 @@ def _possible_targets(plan: Plan, step: str) -> set[str]:
 
 def last_fault_end_s(plan: Plan) -> float | None:
     """Return the end time of the last fault, or None if unknown or if an effect is permanent."""
-    ends = [trial.end_s for trial in plan.trials]
+    ends = [occurrence.end_s for occurrence in plan.trials]
     known = [end for end in ends if end is not None]
     return max(known) if known == ends and known and not (plan.open_steps or plan.normal) else None
 

@@ -17,12 +17,16 @@ def relaying_helpers(plan: Plan, activate: Activate | None) -> Iterator[str]:
     if not any(node.helper for node in plan.nodes):
         return
     warned = set()
-    for within, trial in _occurrences(plan, activate):
-        if trial.step not in warned and "cut" in trial.fault.claims() and (relays := _relays(within, trial)):
-            warned.add(trial.step)
+    for within, occurrence in _occurrences(plan, activate):
+        if (
+            occurrence.step not in warned
+            and "cut" in occurrence.fault.claims()
+            and (relays := _relays(within, occurrence))
+        ):
+            warned.add(occurrence.step)
             listed = ", ".join(relays[:3]) + (f" and {len(relays) - 3} more" if len(relays) > 3 else "")
             yield (
-                f"{trial.step}: the partition leaves its sides connected through the helper"
+                f"{occurrence.step}: the partition leaves its sides connected through the helper"
                 f"{'s' if len(relays) > 1 else ''} {listed}, which can relay data across it; if that is not"
                 " intended, put each helper on a side, or isolate it"
             )
@@ -30,18 +34,20 @@ def relaying_helpers(plan: Plan, activate: Activate | None) -> Iterator[str]:
 
 def _occurrences(plan: Plan, activate: Activate | None) -> Iterator[tuple[Plan, PlannedTrial]]:
     """Yield the planned occurrences, and a tentative one for each partition without a start time."""
-    yield from ((plan, trial) for trial in plan.trials)
+    yield from ((plan, occurrence) for occurrence in plan.trials)
     for name in plan.open_steps:
         if activate and "cut" in plan.steps[name].fault.claims():
             with suppress(PlanError):
                 tentative = activate(plan, name, 0.0)
-                yield from ((tentative, trial) for trial in tentative.trials if trial.step == name)
+                yield from (
+                    (tentative, occurrence) for occurrence in tentative.trials if occurrence.step == name
+                )
 
 
-def _relays(plan: Plan, trial: PlannedTrial) -> list[str]:
+def _relays(plan: Plan, occurrence: PlannedTrial) -> list[str]:
     """Return the helpers that join otherwise separate components once the fault is fully active."""
     helpers = {node.name for node in plan.nodes if node.helper}
-    model = model_at(plan, max((span.start_s for span in trial.spans), default=trial.start_s))
+    model = model_at(plan, max((span.start_s for span in occurrence.spans), default=occurrence.start_s))
     running = model.running()
     sides = model.components(tuple(name for name in running if name not in helpers))
     joined = [part for part in model.components(running) if sum(side <= part for side in sides) > 1]

@@ -23,6 +23,6 @@ def unrestartable_nodes(plan: Plan) -> Iterator[PlanProblem]:
             yield PlanProblem(text, occurrence.name, plan.steps[occurrence.step].line)
 
 
-def _down(plan: Plan, trial: PlannedTrial, at_s: float) -> list[str]:
-    status = model_at(plan, at_s, among=[trial]).on_nodes(NodeStatus)
+def _down(plan: Plan, occurrence: PlannedTrial, at_s: float) -> list[str]:
+    status = model_at(plan, at_s, among=[occurrence]).on_nodes(NodeStatus)
     return [n for n, s in status.items() if s.status is Status.DOWN]

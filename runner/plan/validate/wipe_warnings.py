@@ -17,11 +17,12 @@ def unknown_disks(plan: Plan) -> Iterator[str]:
     unknown = {name for group in network.groups if group.data is None for name in group.members}
     supports_data = keys.groups is None or "data" not in keys.groups.refused
     remedy = "set 'data' in the node group, or set 'wipe: false'" if supports_data else "set 'wipe: false'"
-    for trial in plan.trials:
-        targets = [n for n in trial.chosen.targets if n in unknown]
-        if targets and getattr(trial.fault, "wipe", False):
+    for occurrence in plan.trials:
+        targets = [n for n in occurrence.chosen.targets if n in unknown]
+        if targets and getattr(occurrence.fault, "wipe", False):
             who = ", ".join(targets[:5]) + (" …" if len(targets) > 5 else "")
             yield (
-                f"{trial.name}: the disk of {who} cannot be wiped because the data directory is unknown, so"
+                f"{occurrence.name}: the disk of {who} cannot be wiped because the data "
+                "directory is unknown, so"
                 f" the trial will be inconclusive: {remedy}"
             )

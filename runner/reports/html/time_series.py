@@ -179,7 +179,7 @@ class Recording:
 def record(
     scenario: Scenario,
     journal: Iterable[Event],
-    account: JournalIndex,
+    index: JournalIndex,
     *,
     violated: Sequence[str] = (),
     conflicts: Mapping[str, int] | None = None,
@@ -190,18 +190,18 @@ def record(
     Raises JournalError.
     """
     requested = required_facts(scenario)
-    names = tuple(node.name for node in account.nodes)
+    names = tuple(node.name for node in index.nodes)
     facts = tuple(fact for fact in dict.fromkeys([*violated, *sorted(requested)]) if fact not in _CHAIN)
     computed = tuple(fact for fact in facts if fact in violated and fact in COMPUTED_FACTS)
-    history = History(account, requested, groups=declarations(scenario.network))
+    history = History(index, requested, groups=declarations(scenario.network))
     recording = Recording(names, facts, computed, conflicts or {})
-    each, seen = max(1, -(-len(account.samples) // MAX_BUCKETS)), 0
+    each, seen = max(1, -(-len(index.samples) // MAX_BUCKETS)), 0
     for event in journal:
         for snapshot in history.feed(event):
             if seen % each == 0:
                 recording.times.append(0.0)
             seen += 1
-            recording.times[-1] = round(snapshot.t - account.start, 2)
+            recording.times[-1] = round(snapshot.t - index.start, 2)
             recording.add_snapshot(len(recording.times) - 1, snapshot, history)
     kind = "overlay" if "overlay" in recording.edges else "sockets"
     return {

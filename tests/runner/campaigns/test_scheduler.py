@@ -99,7 +99,7 @@ def test_trial_that_leaves_the_network_unhealthy_counts_as_violated(run):
     asked = gate(running("a", 3), held="2/3")
     decision, course, _ = run(asked, {"a": ["held", "unwell", "held", "held"]})
     assert decision.answer == "launch"
-    assert [(r.left_unwell, r.unwell) for r in course.results[:2]] == [(True, False), (False, True)]
+    assert [(r.left_unhealthy, r.unhealthy) for r in course.results[:2]] == [(True, False), (False, True)]
     assert decision.tallies[0].violated == 1
 
 
@@ -107,7 +107,7 @@ def test_unhealthy_network_after_a_killed_trial_is_not_a_violation(run):
     asked = gate(running("a", 2), inconclusive=1)
     decision, course, _ = run(asked, {"a": ["killed", "unwell", "held"]})
     assert decision.answer == "launch", decision
-    assert not any(r.left_unwell for r in course.results)
+    assert not any(r.left_unhealthy for r in course.results)
     assert (decision.tallies[0].held, decision.tallies[0].violated) == (2, 0)
 
 

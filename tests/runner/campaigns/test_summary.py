@@ -102,7 +102,7 @@ def test_summary_uses_the_gates_own_records_of_its_trials(run, tmp_path):
     run("second")
     put(run("cut-off") / "verdict.json", '"verdict": "held"', '"verdict": "inconclusive"')
     known = [
-        Result(GateTrial("halves", 1), "first", "held", left_unwell=True),
+        Result(GateTrial("halves", 1), "first", "held", left_unhealthy=True),
         Result(GateTrial("halves", 2), "second", "held"),
         Result(GateTrial("halves", 3), "", "inconclusive", reasons=("no way to the place",)),
     ]

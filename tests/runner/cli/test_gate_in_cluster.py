@@ -60,7 +60,7 @@ class Stream:
     """A command's input and output, as ``runner.networks.kubernetes.exec_stream`` gives them."""
 
     def __init__(self, process):
-        self._process, self.said, self.status = process, b"", None
+        self._process, self.stderr_tail, self.status = process, b"", None
         self.read_fd, self.write_fd = os.dup(process.stdout.fileno()), os.dup(process.stdin.fileno())
         process.stdout.close()
         process.stdin.close()

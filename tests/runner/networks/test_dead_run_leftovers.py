@@ -148,12 +148,13 @@ def cluster(monkeypatch):
     )  # fmt: skip
     made.lease["spec"]["leaseDurationSeconds"] = 1
     made.agents = [agent("h1", "net"), agent("h2", "other")]
-    made.said = {"undone": [{"n": 1, "what": "table", "of": DEAD}], "left": [], "holder": None}
+    made.heal_report = {"undone": [{"n": 1, "what": "table", "of": DEAD}], "left": [], "holder": None}
     monkeypatch.setattr(healing, "Cluster", lambda context: made)
     monkeypatch.setattr("runner.networks.kubernetes.namespace_lock.LATE_S", 0.0)
     monkeypatch.setattr("runner.networks.kubernetes.namespace_lock.POLL_S", 0.01)
     monkeypatch.setattr(
-        "runner.networks.kubernetes.agent_pods.AgentPods._exec", lambda *_: json.dumps(made.said).encode()
+        "runner.networks.kubernetes.agent_pods.AgentPods._exec",
+        lambda *_: json.dumps(made.heal_report).encode(),
     )
     return made
 
@@ -184,7 +185,7 @@ def test_heal_skips_a_run_that_renews_its_lock_but_has_no_agents_yet(cluster, mo
 
 
 def test_heal_skips_a_run_whose_client_is_connected(cluster):
-    cluster.said["holder"] = {**DEAD, "pid": 9, "client": True}
+    cluster.heal_report["holder"] = {**DEAD, "pid": 9, "client": True}
     told = dict(healing.heal(NETWORK))
     assert told["h1"].holder["run"] == DEAD["run"]
     assert (list(told), cluster.deleted) == (["h1"], [])

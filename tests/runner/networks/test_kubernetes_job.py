@@ -35,7 +35,9 @@ def pod(name, index, status=None, **metadata):
 def test_the_template_is_merged_into_the_job(tmp_path):
     (tmp_path / "pod.yaml").write_text(TEMPLATE)
     api, options = Api(), PodOptions(pod_template.read(tmp_path / "pod.yaml"))
-    RunnerJob.send(api, "ns", image="i", account="a", argv=["x"], environment={"A": "b"}, options=options)
+    RunnerJob.send(
+        api, "ns", image="i", service_account="a", argv=["x"], environment={"A": "b"}, options=options
+    )
     made = api.job["spec"]["template"]
     (container,) = made["spec"]["containers"]
     assert made["metadata"] == {"labels": {"team": "chain", "app.kubernetes.io/name": "seatrial-run"}}

@@ -38,7 +38,7 @@ def test_nodes_are_assigned_round_robin_to_the_hosts_of_their_group(tmp_path):
     ("keys", "warns"), [("", True), ("count: 1,", True), ("count: 2,", False), ("host: eu,", False)]
 )
 def test_selected_hosts_without_a_node_cause_a_warning(keys, warns):
-    notes = load(network(f"{{{keys} find: {{unit: chain}}}}")).told
+    notes = load(network(f"{{{keys} find: {{unit: chain}}}}")).notes
     assert any("no node on west; set count: 2" in note for note in notes) is warns
 
 
@@ -86,7 +86,7 @@ def of_state(folder, more):
 def test_only_allowlisted_machines_of_a_terraform_state_become_hosts(tmp_path):
     loaded = load(of_state(tmp_path, ("host: v", ", allow: [t-1]")), file=str(tmp_path / "s.yaml"))
     assert loaded.problems == []
-    assert loaded.told == [
+    assert loaded.notes == [
         "state.json: 1 of 3 machines are allowed as targets",
         "  t-1  192.0.2.1  digitalocean_droplet.t-1",
         "  excluded, because 'allow' does not match them: t-2, prod",
@@ -96,7 +96,7 @@ def test_only_allowlisted_machines_of_a_terraform_state_become_hosts(tmp_path):
     assert [host["name"] for host in loaded.scenario.network.place["inventory"]] == ["t-1"]
     (tmp_path / "state.json").unlink()
     again = load(loaded.scenario.resolved)
-    assert (again.problems, again.told) == ([], [])
+    assert (again.problems, again.notes) == ([], [])
     assert again.scenario.network == loaded.scenario.network
 
 
@@ -124,7 +124,7 @@ def test_missing_or_invalid_terraform_allowlist_or_host_is_rejected(tmp_path, mo
 
 def test_a_missing_address_is_not_reported_as_an_exclusion(tmp_path):
     loaded = load(of_state(tmp_path, ("host: v", ", allow: [t-*]")), file=str(tmp_path / "s.yaml"))
-    assert (len(loaded.problems), loaded.told) == (1, [])
+    assert (len(loaded.problems), loaded.notes) == (1, [])
 
 
 def test_consul_token_source_and_destination_are_validated(tmp_path, monkeypatch):

@@ -71,7 +71,7 @@ def test_a_run_whose_package_is_gone_is_unknown_but_keeps_its_other_results(tmp_
     assert [plugin[:3] for plugin in ran.plugins] == [("predicate", "below", "extra 1.0")]
     (tmp_path / "site/extra.py").write_text(PREDICATES + "# edited")
     restart()
-    assert "whose code has changed" in load(ran.resolved).told[0]
+    assert "whose code has changed" in load(ran.resolved).notes[0]
     (tmp_path / "site").rename(tmp_path / "gone")
     restart()
     stored = valid(ran.resolved)

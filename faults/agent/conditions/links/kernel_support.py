@@ -66,9 +66,9 @@ class _ProbeThread(threading.Thread):
 
 @cache
 def _probe_thread() -> _ProbeThread:
-    trial = _ProbeThread()
-    trial.start()
-    return trial
+    probe = _ProbeThread()
+    probe.start()
+    return probe
 
 
 def start_probe() -> None:
@@ -78,9 +78,9 @@ def start_probe() -> None:
 
 def shaping_support() -> ShapingSupport:
     """Wait for the probe and return its result. Needs permission to create network namespaces."""
-    trial = _probe_thread()
-    trial.join()
-    return trial.found
+    probe = _probe_thread()
+    probe.join()
+    return probe.found
 
 
 def _try_all() -> ShapingSupport:

@@ -74,10 +74,10 @@ def test_series_with_only_inconclusive_trials_is_abandoned():
 
 
 def test_unhealthy_network_at_trial_start_counts_against_the_previous_trial():
-    held, unwell = results("a", "+"), results("a", "?", first=2, unwell=True)
+    held, unhealthy = results("a", "+"), results("a", "?", first=2, unhealthy=True)
     asked = gate(("a", 2))
-    assert decide(asked, [replace(held[0], left_unwell=True), *unwell]).answer == "do not launch"
-    assert [t.number for t in still(asked, [*held, *unwell])] == [3]
+    assert decide(asked, [replace(held[0], left_unhealthy=True), *unhealthy]).answer == "do not launch"
+    assert [t.number for t in still(asked, [*held, *unhealthy])] == [3]
 
 
 def test_violated_control_trial_fails_the_gate_with_its_own_reason():

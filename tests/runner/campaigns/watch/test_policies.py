@@ -21,8 +21,10 @@ def berlin(text):
     return datetime.fromisoformat(text).replace(tzinfo=BERLIN)
 
 
-def past(outcome="held", *, at=NOON, took_s=60.0, series="a", unwell=False, run="r"):
-    result = Result(GateTrial(series, 1), run, outcome, reasons=("because",), unwell=unwell, took_s=took_s)
+def past(outcome="held", *, at=NOON, took_s=60.0, series="a", unhealthy=False, run="r"):
+    result = Result(
+        GateTrial(series, 1), run, outcome, reasons=("because",), unhealthy=unhealthy, took_s=took_s
+    )
     return HistoryEntry(at, at + timedelta(seconds=took_s), result)
 
 
@@ -64,7 +66,7 @@ def test_pause_between_trials_has_deterministic_jitter():
 
 
 def test_unhealthy_network_is_checked_again_after_one_minute():
-    last = past("inconclusive", unwell=True)
+    last = past("inconclusive", unhealthy=True)
     assert Pace(1800).next([last], "a", last.ended).begins == last.ended + timedelta(minutes=1)
 
 
@@ -88,7 +90,7 @@ def test_series_alternate_by_weight_and_a_failed_health_check_keeps_the_turn():
     for _ in range(6):
         done.append(past(series=next_trial(series, done).series))
     assert [p.result.trial.series for p in done] == ["a", "b", "a", "a", "b", "a"]
-    assert next_trial(series, []) == next_trial(series, [past("inconclusive", unwell=True)])
+    assert next_trial(series, []) == next_trial(series, [past("inconclusive", unhealthy=True)])
 
 
 def test_violated_trials_within_the_window_exhaust_the_error_budget():
@@ -102,10 +104,10 @@ def test_violated_trials_within_the_window_exhaust_the_error_budget():
 
 def test_unhealthy_time_consumes_the_error_budget_but_unobserved_time_does_not():
     budget = options.error_budget("9m in 7d")
-    looks = [past("inconclusive", unwell=True, at=NOON + timedelta(minutes=2 * n)) for n in range(5)]
+    looks = [past("inconclusive", unhealthy=True, at=NOON + timedelta(minutes=2 * n)) for n in range(5)]
     assert budget.spent(looks, NOON + timedelta(minutes=9)) == "the network was unhealthy for 9m in 168h"
     assert budget.spent(looks[:4], NOON + timedelta(minutes=9)) == ""
-    apart = [past("inconclusive", unwell=True, at=NOON + timedelta(hours=n)) for n in range(5)]
+    apart = [past("inconclusive", unhealthy=True, at=NOON + timedelta(hours=n)) for n in range(5)]
     assert budget.spent(apart, NOON + timedelta(hours=5)) == ""
 
 
