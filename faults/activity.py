@@ -45,9 +45,9 @@ class Activity(Fault, ActivityFields, kind="activity", momentary=True):
 
     def of_step(self, name: str) -> Activity:
         """Return a copy that uses the step's name as its default name."""
-        made = self.model_copy()
-        made._step = name
-        return made
+        activity_copy = self.model_copy()
+        activity_copy._step = name
+        return activity_copy
 
     @property
     def activity(self) -> dict[str, Any]:

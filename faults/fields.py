@@ -260,7 +260,7 @@ def _bound_value(text: str) -> int | float | str | Duration:
     return text
 
 
-def _range_parser(one: str, read: Callable[[str], float], code: str, how: str) -> Callable[[Any], Range]:
+def _range_parser(one: str, read: Callable[[str], float], code: str, usage: str) -> Callable[[Any], Range]:
     def parse(value: Any) -> Range:
         if isinstance(value, Range):
             return value
@@ -273,7 +273,7 @@ def _range_parser(one: str, read: Callable[[str], float], code: str, how: str) -
                 if low > high:
                     raise problem(code, "the range {v} is empty: write the lower end first", v=repr(value))
                 return Range(low, high)
-        raise problem(code, "{v} is not " + how, v=format_value(value))
+        raise problem(code, "{v} is not " + usage, v=format_value(value))
 
     return parse
 
@@ -430,8 +430,8 @@ _GRAPH_CRITERION = rf"({'|'.join(GRAPH_MEASURES)})(?: in (\S+))?"
 
 def graph_criterion(by: str | None) -> tuple[str, str] | None:
     """Return the measure and the graph that a value of ``by`` names, or None if it needs no graph."""
-    found = re.fullmatch(_GRAPH_CRITERION, by) if by else None
-    return (found[1], found[2] or DEFAULT_GRAPH) if found else None
+    match = re.fullmatch(_GRAPH_CRITERION, by) if by else None
+    return (match[1], match[2] or DEFAULT_GRAPH) if match else None
 
 
 def _parse_criterion(value: Any) -> str:

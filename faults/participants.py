@@ -94,10 +94,10 @@ class Participants:
 
     def split(self, names: Iterable[str]) -> list[tuple[str, ...]]:
         """Group the names by participant."""
-        found: dict[str, list[str]] = {}
+        by_participant: dict[str, list[str]] = {}
         for name in names:
-            found.setdefault(self.key(name), []).append(name)
-        return [tuple(clients) for clients in found.values()]
+            by_participant.setdefault(self.key(name), []).append(name)
+        return [tuple(clients) for clients in by_participant.values()]
 
     def representatives(self, names: Iterable[str]) -> list[str]:
         """Return one of the names for each participant, from the consensus layer if possible."""

@@ -79,40 +79,42 @@ def gate(
         raise InputError("--keep-failed cannot be used with --in-cluster: replay the failed trial instead")
     manifest.validate_key(key)
     with loading.campaign_errors():
-        own, stored = load_resumed(source)
+        resumed_gate, stored = load_resumed(source)
         network = resumed_network(stored.gate, session.network) if stored else session.network
-        pins, source = ChartPins(own), Path(stored.gate.file) if stored else source
+        pins, source = ChartPins(resumed_gate), Path(stored.gate.file) if stored else source
         read = loading.load_gate(source, network, allow_exec=session.allow_exec, survey=pins.survey)
         assert read.gate is not None
         if stored and stored.gate.sha256 != read.gate.sha256:
             raise InputError(f"{stored.gate.file} has changed since the gate started; start a new gate")
-        asked, before = choose_baseline(
-            str(baseline or ""), read.gate, session.out, own, stored, note=output.warn
+        definition, before = choose_baseline(
+            str(baseline or ""), read.gate, session.out, resumed_gate, stored, note=output.warn
         )
-        parallel = session.jobs or asked.parallel
+        parallel = session.jobs or definition.parallel
         pods = _pod_settings(read, in_cluster, parallel) if in_cluster else None
-        folder = GateFolder(own or session.create_folder(asked.name))
-        asked = pins.apply(replace(asked, image=pods.image) if pods else asked, folder.path, read.scenarios)
+        folder = GateFolder(resumed_gate or session.create_folder(definition.name))
+        definition = pins.apply(
+            replace(definition, image=pods.image) if pods else definition, folder.path, read.scenarios
+        )
     listed = stored.cache.results if stored and stored.cache else ()
     earlier = len(stored.history.results) if stored else 0
-    session.note(f"{asked.name}: {asked.trials()} trials; {folder.path}")
+    session.note(f"{definition.name}: {definition.trials()} trials; {folder.path}")
     with session.running():
         scheduler = CampaignScheduler(
-            asked,
+            definition,
             folder,
             parallel=parallel,
             baseline=before,
             results=listed,
             whole=run_all,
             options=session.trial_options(keep_failed=keep_failed),
-            told=output.trial_reporter(earlier, quiet=session.quiet),
+            on_trial=output.trial_reporter(earlier, quiet=session.quiet),
             note=session.note,
             trials=lambda: session.processes(
                 parallel, _pod_pool(pods, session, folder.path) if pods else None
             ),
-            prepare=lambda: resume.prepare_gate(asked, folder.path, before, listed),
+            prepare=lambda: resume.prepare_gate(definition, folder.path, before, listed),
         )
-        data = _run(asked, scheduler, folder)
+        data = _run(definition, scheduler, folder)
         if stored and data["answer"] == "launch" and len(data["trials"]) == earlier:
             output.warn("no trial was left to run; the decision is about the recorded inputs")
         if session.exports:

@@ -73,7 +73,7 @@ def explore(
         [arguments.path(scenario)], network=session.network, allow_exec=session.allow_exec,
         params=arguments.assignments("params", params), sets=arguments.assignments("overrides", overrides),
     )  # fmt: skip
-    (most, within_s), shared = parse_budget(str(budget)), shared_network(loaded.network)
+    (max_trials, within_s), shared = parse_budget(str(budget)), shared_network(loaded.network)
     with loading.campaign_errors():
         candidates = arguments.path(faults) if faults else None
         most_steps = arguments.integer("steps", steps, 8) or 3
@@ -103,7 +103,7 @@ def explore(
     try:
         with session.running():
             try:
-                search.run(most=most, within_s=within_s, rehearsals=SIMULATIONS)
+                search.run(most=max_trials, within_s=within_s, rehearsals=SIMULATIONS)
             except (DirectoryError, OSError) as error:
                 raise SearchError(str(error), exit_codes.ABORTED) from None
     except Interrupted as ended:

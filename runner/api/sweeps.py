@@ -68,7 +68,7 @@ def sweep(
             results=done,
             options=session.trial_options(keep_failed=keep_failed, seed=definition.seed),
             whole=True,
-            told=output.trial_reporter(len(done), quiet=session.quiet),
+            on_trial=output.trial_reporter(len(done), quiet=session.quiet),
             trials=lambda: session.processes(jobs),
             note=session.note,
             prepare=lambda: sweep_setup.require_same_inputs(gate, path, done),

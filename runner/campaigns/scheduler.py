@@ -78,7 +78,7 @@ class CampaignScheduler:
         results: Sequence[Result] = (),
         words: Sequence[str] = (),
         whole: bool = False,
-        told: Callable[[Result], None] = lambda result: None,
+        on_trial: Callable[[Result], None] = lambda result: None,
         note: Callable[[str], None] = lambda text: None,
         trials: Callable[[], TrialProcesses] = TrialProcesses,
         prepare: Callable[[], None] = lambda: None,
@@ -86,7 +86,7 @@ class CampaignScheduler:
         options: RunOptions | None = None,
     ) -> None:
         self._gate, self._folder, self._baseline, self._run_all = gate, folder, baseline, whole
-        self._report, self._trials, self._listed, self._prepare = told, trials, results, prepare
+        self._report, self._trials, self._listed, self._prepare = on_trial, trials, results, prepare
         self._first_seed, self._options = first_seed, options or RunOptions()
         self._series = {s.name: s for s in gate.series}
         self._clock = RunClock()

@@ -69,17 +69,19 @@ def export(
     for step in scenarios[file].timeline:
         if step.kind in TIMELINE_ONLY:
             console.fail(f"{file}:{step.line}: '{step.kind}' has no Chaos Toolkit action: use 'seatrial run'")
-    made = exported(scenarios[file])
+    translation = exported(scenarios[file])
     if output is not None and output.suffix in (".yaml", ".yml"):
         import yaml
 
-        text = yaml.safe_dump(made.experiment, sort_keys=False, allow_unicode=True, width=110)
+        text = yaml.safe_dump(translation.experiment, sort_keys=False, allow_unicode=True, width=110)
     else:
-        text = jsonlib.dumps(made.experiment, indent=2, ensure_ascii=False) + "\n"
+        text = jsonlib.dumps(translation.experiment, indent=2, ensure_ascii=False) + "\n"
     if output is not None:
         write_output(output, text, "w")
-    then = f"{output} written: 'chaos run {output}' runs it"
-    print_conversion({"experiment": made.experiment}, text, made.left_out, output, then, json=json)
+    hint = f"{output} written: 'chaos run {output}' runs it"
+    print_conversion(
+        {"experiment": translation.experiment}, text, translation.left_out, output, hint, json=json
+    )
 
 
 def _export_history(run: Path, output: Path | None, *, json: bool) -> None:
@@ -97,5 +99,5 @@ def _export_history(run: Path, output: Path | None, *, json: bool) -> None:
     text = "".join(jepsen_history(operations))
     if output is not None:
         write_output(output, text, "w")
-    then = f"{output} written: {len(operations)} operations"
-    print_conversion({"history": text}, text, (), output, then, json=json)
+    hint = f"{output} written: {len(operations)} operations"
+    print_conversion({"history": text}, text, (), output, hint, json=json)

@@ -55,14 +55,21 @@ def import_(
     folder = output.parent if output is not None else Path()
     name = os.path.relpath(network, folder) if network is not None else ""
     try:
-        made = imported(read(experiment), network=name, file=str(output or "scenario.yaml"))
+        translation = imported(read(experiment), network=name, file=str(output or "scenario.yaml"))
     except ExperimentError as error:
         console.fail(str(error))
     if output is not None:
-        write_output(output, made.text, "x")
-    more = "" if made.complete else " --network FILE"
-    then = f"{output} written: 'seatrial plan {output}{more}' shows what it would do"
-    noted = {"notes": list(made.notes)} if made.notes else {}
-    print_conversion({"scenario": made.text, **noted}, made.text, made.left_out, output, then, json=json)
-    for note in () if json else made.notes:
+        write_output(output, translation.text, "x")
+    more = "" if translation.complete else " --network FILE"
+    hint = f"{output} written: 'seatrial plan {output}{more}' shows what it would do"
+    noted = {"notes": list(translation.notes)} if translation.notes else {}
+    print_conversion(
+        {"scenario": translation.text, **noted},
+        translation.text,
+        translation.left_out,
+        output,
+        hint,
+        json=json,
+    )
+    for note in () if json else translation.notes:
         console.note(clean(f"note: {note}"))

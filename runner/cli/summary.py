@@ -67,14 +67,14 @@ def summary(
     from runner.campaigns.summary import summarize
     from runner.reports.quantities import QuantityError
 
-    found = summarize(find(runs))
-    conclusive = any(group["held"] or group["violated"] for group in found["groups"])
+    result = summarize(find(runs))
+    conclusive = any(group["held"] or group["violated"] for group in result["groups"])
     names = [name for text in quantity for name in text.split(",")] if conclusive else []
     try:
-        write_summary_files(found, csv=csv, plot=plot, markdown=markdown, quantities=names)
+        write_summary_files(result, csv=csv, plot=plot, markdown=markdown, quantities=names)
     except QuantityError as error:
         console.fail(f"--quantity: {error}")
-    print_summary(found, json=json, color=not no_color, quantities=names)
-    if not found["groups"]:
+    print_summary(result, json=json, color=not no_color, quantities=names)
+    if not result["groups"]:
         raise typer.Exit(exit_codes.BAD_INPUT)
     raise typer.Exit(exit_codes.HELD if conclusive else exit_codes.INCONCLUSIVE)

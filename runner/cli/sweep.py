@@ -141,8 +141,8 @@ def sweep(
         except CampaignInterrupt as interrupt:
             result = interrupt.result
     write_summary_files(result.summary, csv=csv, plot=plot, markdown=markdown)
-    found = {**result.summary, "folder": str(result.folder), "ended_by": result.ended_by}
-    print_summary(found, json=json, color=not no_color)
+    data = {**result.summary, "folder": str(result.folder), "ended_by": result.ended_by}
+    print_summary(data, json=json, color=not no_color)
     if not json:
         console.out(clean(f"report.html, table.csv and plot.svg are in {result.folder}"))
     raise typer.Exit(result.exit_code)

@@ -82,9 +82,9 @@ class Activities:
         self._requests = RequestSteps(live, AdminRequests(live.driver, Path(scenario.folder)))
         specs = probes(scenario)
         self._probes = [_Probe(k, a, i * EVERY_S / len(specs)) for i, (k, a) in enumerate(specs.items())]
-        self._begun: dict[str, float] = {}
+        self._started_at: dict[str, float] = {}
         """Trial name → start time of its activity."""
-        self._checked = self._over = False
+        self._checked = self._ended = False
 
     # -- before the network starts
 
@@ -93,13 +93,14 @@ class Activities:
 
         Returns early if the run is interrupted.
         """
-        wanted = list(self._all_activities())
+        activities = list(self._all_activities())
         problems: list[str] = []
-        if not wanted:
+        if not activities:
             return problems
-        if gone := ", ".join(redacted_secrets(self._scenario.chaostoolkit.secrets)):
+        if redacted := ", ".join(redacted_secrets(self._scenario.chaostoolkit.secrets)):
             text = (
-                f"inline secrets ({gone}) are not stored in a run directory: run the original scenario file,"
+                f"inline secrets ({redacted}) are not stored in a run directory: run the "
+                "original scenario file,"
                 f" or read them from the environment: {{type: env, key: NAME}}"
             )
             return [str(Problem(self._scenario.file, 0, 0, text))]
@@ -107,7 +108,7 @@ class Activities:
         def opened(answer: Reply) -> None:
             if text := answer.get("problem"):  # absent if the run ended meanwhile
                 if answer.get("about") == ALL:
-                    kind, activity = wanted[0]  # report it at the first use
+                    kind, activity = activities[0]  # report it at the first use
                     problems.append(self._with_position((kind,), activity, text))
                 else:
                     problems.append(self._with_position(("control", "configuration"), answer, text))
@@ -122,7 +123,7 @@ class Activities:
 
         self._process.open(opened)
         self._wait(stopped)
-        for kind, activity in [] if problems else wanted:
+        for kind, activity in [] if problems else activities:
             if not stopped():
                 self._process.ask("check", partial(checked, kind, activity), CHECK_S, activity=activity)
                 self._wait(stopped)
@@ -166,15 +167,15 @@ class Activities:
 
     def on_change(self, change: PlannedChange) -> None:
         """Start the Chaos Toolkit activities that are scheduled for this point of the timeline."""
-        for trial in self._live.scheduler.plan.trials:
-            new = trial.name in change.starts and trial.name not in self._begun
-            if new and (activity := trial.fault.toolkit_activity()):
-                self._begun[trial.name] = self._live.clock.now()
-                self._run(activity, partial(self._on_activity_result, trial.name, activity["name"]))
-            elif new and (request := trial.fault.admin_request()):
-                self._begun[trial.name] = self._live.clock.now()
-                then = partial(self._on_activity_result, trial.name, trial.step)
-                self._requests.start(trial.name, request, trial.chosen.targets, then)
+        for occurrence in self._live.scheduler.plan.occurrences:
+            new = occurrence.name in change.starts and occurrence.name not in self._started_at
+            if new and (activity := occurrence.fault.toolkit_activity()):
+                self._started_at[occurrence.name] = self._live.clock.now()
+                self._run(activity, partial(self._on_activity_result, occurrence.name, activity["name"]))
+            elif new and (request := occurrence.fault.admin_request()):
+                self._started_at[occurrence.name] = self._live.clock.now()
+                callback = partial(self._on_activity_result, occurrence.name, occurrence.step)
+                self._requests.start(occurrence.name, request, occurrence.chosen.targets, callback)
 
     def has_left(self, node: str) -> bool:
         """Return whether a request has asked a node to leave, and none has brought it back."""
@@ -195,14 +196,16 @@ class Activities:
                 self._run(probe.activity, partial(self._on_probe_result, probe))
         self._process.kill_if_overdue()
 
-    def _run(self, activity: Mapping[str, Any], then: Callable[[Reply], None], *, keep: bool = False) -> None:
+    def _run(
+        self, activity: Mapping[str, Any], callback: Callable[[Reply], None], *, keep: bool = False
+    ) -> None:
         """Run an activity; with ``keep``, its child processes may outlive the run."""
         limit_s = activity_timeout_s(activity)
-        self._process.ask("run", then, limit_s, activity=activity, within_s=limit_s, keep=keep)
+        self._process.ask("run", callback, limit_s, activity=activity, within_s=limit_s, keep=keep)
 
     def _on_probe_result(self, probe: _Probe, answer: Reply) -> None:
         requested_at, probe.asked = probe.asked, None
-        if not self._over:
+        if not self._ended:
             fields = self._result_fields(answer, requested_at)
             emit(
                 self._live.write,
@@ -213,24 +216,24 @@ class Activities:
                 **fields,
             )
 
-    def _on_activity_result(self, trial: str, name: str, answer: Reply) -> None:
-        fields = self._result_fields(answer, self._begun[trial])
+    def _on_activity_result(self, occurrence: str, name: str, answer: Reply) -> None:
+        fields = self._result_fields(answer, self._started_at[occurrence])
         emit(
             self._live.write,
             ActivityEvent,
-            trial=trial,
+            trial=occurrence,
             name=name,
             of="step",
             status=answer["status"],
             **fields,
         )
-        if self._over:
+        if self._ended:
             return
         live = self._live
         try:
-            live.switch_plan(finish(live.scheduler.plan, trial, live.clock.timeline()))
+            live.switch_plan(finish(live.scheduler.plan, occurrence, live.clock.timeline()))
         except PlanError as error:
-            live.end("abort", f"the steps after '{trial}' could not be scheduled: {error}")
+            live.end("abort", f"the steps after '{occurrence}' could not be scheduled: {error}")
         live.after_sample()
 
     def _result_fields(self, answer: Reply, requested_at: float | None) -> Result:
@@ -251,7 +254,7 @@ class Activities:
 
     def roll_back(self) -> list[str]:
         """Cancel running activities, run the rollbacks in order, and return their failure messages."""
-        self._over = True
+        self._ended = True
         left = self._undo_requests()
         if self._checked:
             if self._process.busy:
@@ -295,5 +298,5 @@ class Activities:
 
     def close(self) -> None:
         """Stop the worker and its activities."""
-        self._over = True
+        self._ended = True
         self._process.close()

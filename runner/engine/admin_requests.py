@@ -47,8 +47,8 @@ class AdminRequests:
     def deliver_results(self) -> None:
         """Run the callbacks of finished requests."""
         while not self._results.empty():
-            then, result = self._results.get()
-            then(result)
+            callback, result = self._results.get()
+            callback(result)
 
     def close(self) -> None:
         """Stop repeating failed requests."""

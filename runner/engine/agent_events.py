@@ -83,7 +83,7 @@ class AgentEvents:
         self._handlers: dict[str, Callable[[Mapping[str, Any]], None]] = {
             **dict.fromkeys(JOURNALLED_EVENTS, self._on_node_event),
             "sample": self._sample,
-            "beat": lambda event: live.witness.on_heartbeat(event),
+            "beat": lambda event: live.reachability.on_heartbeat(event),
             "began": lambda event: live.scheduler.on_applied(event),
             "line": self._line,
             **dict.fromkeys(("log_read", "log_gap"), lambda event: live.logs.handle_event(event)),
@@ -210,11 +210,11 @@ class AgentEvents:
             live.lease.renew_soon()
             live.scheduler.on_reconnect(event["generation"])
             self.seen = live.clock.now()
-            live.if_reachable(lambda: live.witness.watch(live.scheduler.plan))
+            live.if_reachable(lambda: live.reachability.watch(live.scheduler.plan))
         self._journal({k: v for k, v in event.items() if k != "generation"})
 
     def _sample(self, event: Mapping[str, Any]) -> None:
-        live, reachability = self._live, self._live.witness
+        live, reachability = self._live, self._live.reachability
         self.drops_samples |= live.is_abandoned and live.clock.now() - self._time(event["at"]) > MAX_BACKLOG_S
         if self.drops_samples:
             return

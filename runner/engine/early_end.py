@@ -50,19 +50,19 @@ class EarlyEnd:
         lost = [
             p for p in pending if p.answer is Answer.VIOLATED and (p.phase == "always" or p.state == "closed")
         ]
-        over = closes_at(plan, ())
+        closes_s = closes_at(plan, ())
         windows = [p for p in pending if p.phase == "after"]
         awaited = {e.name for e in self._scenario.expect if e.phase == "after"} - {p.name for p in windows}
         is_finished = not awaited and all(p.state in ("held", "closed") for p in windows)
-        is_over = self._early == "decided" and over is not None and at > over + AFTER_S
+        is_over = self._early == "decided" and closes_s is not None and at > closes_s + AFTER_S
         if not lost and not (is_finished and is_over):
             return ""
         # Confirm with the full judge: unlike the live watch, it shifts windows for late restarts.
-        found = judge(self._scenario, events, unreported_s=UNREPORTED_S if lost else 0.0, stages=False)
-        if any(e.verdict == "violated" for e in found.expectations):
+        verdict = judge(self._scenario, events, unreported_s=UNREPORTED_S if lost else 0.0, stages=False)
+        if any(e.verdict == "violated" for e in verdict.expectations):
             return "violated"
         may_fail = any(p.phase == "always" for p in lost)
-        if is_finished and is_over and not may_fail and _is_certain(found, at, at - (over or 0.0)):
+        if is_finished and is_over and not may_fail and _is_certain(verdict, at, at - (closes_s or 0.0)):
             return "decided"
         self._every_s = min(2 * self._every_s, MAX_INTERVAL_S)  # judging a large network is slow
         return ""

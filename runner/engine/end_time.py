@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from runner.plan.model import Plan, PlannedTrial
-from runner.plan.windows import trial_windows
+from runner.plan.model import Plan, PlannedOccurrence
+from runner.plan.windows import occurrence_windows
 from runner.scenario.model import Expectation
 
 AFTER_LAST_S = 1.0
@@ -20,16 +20,16 @@ def closes_at(plan: Plan, expectations: Iterable[Expectation]) -> float | None:
     A fault without an end (``for: rest``) lasts until all other windows close. An unfinished activity is
     awaited until its timeout.
     """
-    if plan.open_steps or any(t.pending for t in plan.trials):
+    if plan.open_steps or any(t.pending for t in plan.occurrences):
         return None
-    last = max(map(_occurrence_end, plan.trials), default=0.0)
+    last = max(map(_occurrence_end, plan.occurrences), default=0.0)
     for expectation in expectations:
-        for window in trial_windows(plan, expectation):
+        for window in occurrence_windows(plan, expectation):
             last = max(last, window.opens_s, window.closes_s or 0.0)
     return last + AFTER_LAST_S
 
 
-def _occurrence_end(occurrence: PlannedTrial) -> float:
+def _occurrence_end(occurrence: PlannedOccurrence) -> float:
     """Return a fault occurrence's end time, or the deadline of an unfinished activity."""
     if occurrence.awaited and occurrence.fault.beside:
         return occurrence.start_s + occurrence.fault.longest_wait_s() + RESULT_GRACE_S
@@ -46,10 +46,10 @@ def judged_at(plan: Plan, expectations: Iterable[Expectation], others: Iterable[
     all_close_s = closes_at(plan, others)
     selected = tuple(expectations)
     if not selected:
-        stays = any(t.permanent or any(s.end_s is None for s in t.spans) for t in plan.trials)
+        stays = any(t.permanent or any(s.end_s is None for s in t.spans) for t in plan.occurrences)
         return all_close_s if stays else closes_at(plan, ())
     for expectation in selected:
-        windows = trial_windows(plan, expectation)
+        windows = occurrence_windows(plan, expectation)
         if not windows and expectation.phase != "before":
             return all_close_s
         for window in windows:

@@ -57,7 +57,7 @@ def _await_hosts(live: HealContext, hosts: frozenset[str]) -> None:
 
 
 def _heal_and_watch(live: HealContext) -> list[str]:
-    live.witness.end()
+    live.reachability.end()
     key = live.scheduler.heal()
     until = live.clock.now() + HEAL_WITHIN_S
     while not live.scheduler.has_begun(key):
@@ -73,7 +73,7 @@ def _heal_and_watch(live: HealContext) -> list[str]:
         live.process_events()
         live.activities.poll_probes()
         live.lease.renew_if_due()
-        live.witness.run_due()
+        live.reachability.run_due()
     return []
 
 
@@ -82,4 +82,4 @@ def _keep_observing(live: HealContext, since_s: float) -> bool:
     events = live.agent_events
     is_sampling = live.clock.zero is not None and not events.drops_samples
     unseen = is_sampling and events.sampled < events.risen + SEEN_AFTER_S
-    return since_s < MIN_OBSERVATION_S or ((live.witness.busy or unseen) and since_s < MEASURED_WITHIN_S)
+    return since_s < MIN_OBSERVATION_S or ((live.reachability.busy or unseen) and since_s < MEASURED_WITHIN_S)

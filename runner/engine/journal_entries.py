@@ -13,7 +13,7 @@ from runner.judge.state.desired_state import AppliedState
 from runner.judge.state.occurrences import Occurrence as Hit
 from runner.networks.description import Network
 from runner.plan.membership import waiting_nodes
-from runner.plan.model import Plan, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence
 from runner.predicates.visibility import STARTUP_GRACE_S
 from runner.records.events.run import Node, RunEvent, StepEvent
 from runner.records.migration.journals import REVISION
@@ -56,7 +56,7 @@ def startup_graces(network: Network) -> dict[str, float]:
     }
 
 
-def step(occurrence: PlannedTrial, zero: float) -> StepEvent:
+def step(occurrence: PlannedOccurrence, zero: float) -> StepEvent:
     """Return the fields of ``step``; ``zero`` is the timeline's origin on the run clock."""
 
     def moved(at_s: float | None) -> float | None:

@@ -49,7 +49,7 @@ from runner.networks.agents.link import LinkError
 from runner.networks.deploy.driver import DeployedDriver
 from runner.networks.drivers import driver_of, lease_of
 from runner.plan import edits
-from runner.plan.model import Plan, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence
 from runner.plan.validate.host_requirements import faulted_disks, intercepted_nodes, last_fault_end_s
 from runner.records.events.nodes import ProblemEvent
 from runner.records.events.run import (
@@ -123,7 +123,7 @@ class LiveRun:
         self.watch = LiveJudge(self._scenario)
         self.observation = Observation(self._scenario, self._names)
         self.scheduler: Scheduler
-        self.witness: ReachabilityMonitor
+        self.reachability: ReachabilityMonitor
         self._log_archive = LogArchive(directory.logs, self.clock.now)
         self.logs = LogFollower(
             self.driver,
@@ -223,9 +223,11 @@ class LiveRun:
         )  # now with addresses, which facts may refer to
         link = self.driver.link
         self.scheduler = Scheduler(self._plan, link, self.clock, lease_s=self.lease.lasts_s, write=self.write)
-        self.witness = ReachabilityMonitor(link, self.clock, self._names, self._plan.seed, self.write)
+        self.reachability = ReachabilityMonitor(link, self.clock, self._names, self._plan.seed, self.write)
         self.scheduler.on_begun.append(
-            lambda change, at: self.witness.on_change(change, self.scheduler.plan, self.scheduler.next_at())
+            lambda change, at: self.reachability.on_change(
+                change, self.scheduler.plan, self.scheduler.next_at()
+            )
         )
         self.scheduler.on_begun.append(lambda change, at: self.activities.on_change(change))
         self.lease.renew()
@@ -239,7 +241,7 @@ class LiveRun:
             self.end("interrupt", self.stop.why)
             return
         self._observe()
-        self.witness.watch(self._plan)
+        self.reachability.watch(self._plan)
         self._control = ControlServer(self._directory.path, self._events.put)
 
     def _write_header(self) -> None:
@@ -286,8 +288,8 @@ class LiveRun:
         self.if_reachable(self.lease.renew_if_due)
 
     def _observe(self) -> None:
-        self.observation.begin(self.driver, swept=self.witness.scans_every_sample)
-        self.logs.follow(anew=True)
+        self.observation.begin(self.driver, swept=self.reachability.scans_every_sample)
+        self.logs.follow(restart=True)
 
     # -- the timeline
 
@@ -326,7 +328,7 @@ class LiveRun:
         if self.agent_events.moved:
             self.lease.renew()
             self._observe()
-            self.witness.watch(self.scheduler.plan, restart=True)
+            self.reachability.watch(self.scheduler.plan, restart=True)
             self.agent_events.moved = False
         if self.clock.zero is None:
             self._steady_state.check()
@@ -356,16 +358,16 @@ class LiveRun:
         """Record the steady state as the timeline's origin, and journal the planned steps."""
         self.clock.zero = now
         emit(self.write, SteadyEvent, t=now, zero=now, learnt=learnt)
-        for occurrence in self._plan.trials:
+        for occurrence in self._plan.occurrences:
             self._write_step(occurrence)
 
     def _advance_timeline(self) -> None:
-        self.witness.run_due()
+        self.reachability.run_due()
         self.scheduler.send_ahead()
         if self._closes[0] is not self.scheduler.plan:
             self._closes = self.scheduler.plan, closes_at(self.scheduler.plan, self._scenario.expect)
         closes, late_s = self._closes[1], self.agent_events.restart_delay_s(self.clock.now())
-        is_waiting = self.witness.busy or self.readiness.is_waiting or self.activities.has_probes
+        is_waiting = self.reachability.busy or self.readiness.is_waiting or self.activities.has_probes
         is_quiet = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes)
         self._set_quiet(is_quiet and not is_waiting)
         overdue_s = -1.0 if closes is None else self.clock.timeline() - closes - late_s
@@ -386,7 +388,7 @@ class LiveRun:
     def _set_quiet(self, quiet: bool) -> None:
         if quiet or self._is_quiet:
             self._is_quiet = quiet
-            self.if_reachable(lambda: self.witness.set_quiet(quiet))
+            self.if_reachable(lambda: self.reachability.set_quiet(quiet))
 
     def after_sample(self) -> None:
         """Evaluate triggers and abort conditions against the latest observations."""
@@ -397,7 +399,7 @@ class LiveRun:
             soon = self.clock.timeline() + INTERACTIVE_LEAD_S
             self.switch_plan(edits.cancel_steps(self.scheduler.plan, {result.step}, soon))
         elif result.abort or result.unmet:
-            ends = [occurrence.last_s for occurrence in self.scheduler.plan.trials]
+            ends = [occurrence.last_s for occurrence in self.scheduler.plan.occurrences]
             if result.step and ends and not self._ended:
                 self.stalled = max(ends) < self.clock.timeline()
             self.end("abort", result.abort or result.unmet)
@@ -407,14 +409,14 @@ class LiveRun:
     def switch_plan(self, plan: Plan) -> None:
         """Switch to a new plan, and journal its new or changed fault occurrences."""
         self._set_quiet(False)
-        before = {t.name: t for t in self.scheduler.plan.trials}
+        before = {t.name: t for t in self.scheduler.plan.occurrences}
         self.scheduler.set_plan(plan)
-        for occurrence in plan.trials:
+        for occurrence in plan.occurrences:
             if before.get(occurrence.name) != occurrence:
                 self._write_step(occurrence)
-        self.if_reachable(lambda: self.witness.watch(plan))
+        self.if_reachable(lambda: self.reachability.watch(plan))
 
-    def _write_step(self, occurrence: PlannedTrial) -> None:
+    def _write_step(self, occurrence: PlannedOccurrence) -> None:
         emit(self.write, StepEvent, **journal_entries.step(occurrence, self.clock.zero or 0.0))
 
     # -- events
@@ -554,6 +556,6 @@ class LiveRun:
         if self.agent_events.drops_samples:  # samples are deltas, so begin again with a full one
             self.agent_events.drops_samples = False
             self.if_reachable(
-                lambda: self.observation.begin(self.driver, swept=self.witness.scans_every_sample)
+                lambda: self.observation.begin(self.driver, swept=self.reachability.scans_every_sample)
             )
-        keep_running(self, self.scheduler, self.readiness, self.witness)
+        keep_running(self, self.scheduler, self.readiness, self.reachability)

@@ -38,7 +38,8 @@ def check_hosts(plan: Plan, scheduler: Scheduler, fleet: Fleet) -> None:
     problems = [refused] if refused else []
     if not problems and fleet.several:
         reasons = (
-            unverifiable(plan, occurrence, fleet.probe_routes, fleet.host_of) for occurrence in plan.trials
+            unverifiable(plan, occurrence, fleet.probe_routes, fleet.host_of)
+            for occurrence in plan.occurrences
         )
         problems = list(dict.fromkeys(one.text for one in reasons if one and one.fixable))
     if problems:

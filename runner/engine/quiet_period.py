@@ -28,7 +28,7 @@ class QuietPeriods:
         if plan is not self._plan or at_s >= self._valid_until_s:
             self._plan = plan
             busy = [(0.0, AFTER_S)]
-            for occurrence in plan.trials:
+            for occurrence in plan.occurrences:
                 ends_s = inf if occurrence.awaited else occurrence.last_s + AFTER_S
                 busy.append((occurrence.start_s - BEFORE_S, ends_s))
             self._cached_result = not any(start <= at_s < end for start, end in busy)

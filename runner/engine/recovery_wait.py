@@ -14,7 +14,7 @@ LATE_WINDOW_S = 5.0
 def earlier_faults(plan: Plan, step: str) -> tuple[float, float] | None:
     """Return the first start and last end of the steps listed before ``step``; None if not all known."""
     above = set(takewhile(lambda name: name != step, plan.steps))
-    occurrences = [t for t in plan.trials if t.step in above]
+    occurrences = [t for t in plan.occurrences if t.step in above]
     if above.intersection(plan.open_steps) or any(t.pending or t.awaited for t in occurrences):
         return None
     ends = (t.start_s if t.end_s is None else t.end_s for t in occurrences)

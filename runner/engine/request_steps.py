@@ -64,7 +64,7 @@ class RequestSteps:
         for undo in self._open:
             if undo.due <= now or (self._is_ending and undo.due < inf):
                 undo.due, undo.attempts = inf, undo.attempts + 1
-                self._send(undo.trial, undo.request, undo.nodes, partial(self._on_undo_result, undo))
+                self._send(undo.occurrence, undo.request, undo.nodes, partial(self._on_undo_result, undo))
 
     def undo_now(self) -> None:
         """Make every undo due, because the run is ending."""
@@ -73,7 +73,8 @@ class RequestSteps:
     def not_undone(self) -> list[str]:
         """Describe the steps whose undo has not succeeded."""
         return [
-            f"request '{undo.trial}' was not undone at {', '.join(undo.nodes)}: send {undo.request.summary}"
+            f"request '{undo.occurrence}' was not undone at {', '.join(undo.nodes)}: send "
+            f"{undo.request.summary}"
             for undo in (*self._failed, *self._open)
         ]
 

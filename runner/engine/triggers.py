@@ -18,7 +18,7 @@ from runner.engine.scheduler import LEAD_S
 from runner.engine.wait_notices import WaitNotices
 from runner.judge.live import LiveJudge
 from runner.plan import planner as planning
-from runner.plan.model import Plan, PlanError, PlannedTrial
+from runner.plan.model import Plan, PlanError, PlannedOccurrence
 from runner.predicates.predicate import Answer
 from runner.records.events.evidence import PostponedEvent
 from runner.records.events.run import ProgressEvent, TriggerEvent
@@ -205,7 +205,7 @@ class Triggers:
             )
             if step.fault.graphs_needed() and (earliest := self._clock.timeline() + LEAD_S) > at_s:
                 # Analyzing a large graph uses up the lead time. Start later, so the fault keeps its duration.
-                chosen = {t.name: t.chosen for t in activated.trials if t.step == step.name}
+                chosen = {t.name: t.chosen for t in activated.occurrences if t.step == step.name}
                 activated = planning.activate(
                     replace(plan, choices={**plan.choices, **chosen}), step.name, earliest
                 )
@@ -214,7 +214,7 @@ class Triggers:
             return plan, f"a step could not be scheduled: {error}"
 
     def _until(self, plan: Plan, step: Step, now: float) -> Plan:
-        for occurrence in plan.trials:
+        for occurrence in plan.occurrences:
             if (
                 occurrence.step != step.name
                 or not occurrence.start_s <= now
@@ -231,7 +231,7 @@ class Triggers:
         return plan
 
     def _roll(self, plan: Plan, step: Step, condition: That, now: float) -> tuple[Plan, str]:
-        for occurrence in plan.trials:
+        for occurrence in plan.occurrences:
             if occurrence.step != step.name or not occurrence.pending:
                 continue
             began, names = _last_batch(occurrence)
@@ -267,7 +267,7 @@ def _hold(abort: Abort, plan: Plan) -> float:
     return abort.hold.seconds(plan.scenario.network.units)
 
 
-def _last_batch(occurrence: PlannedTrial) -> tuple[float, tuple[str, ...]]:
+def _last_batch(occurrence: PlannedOccurrence) -> tuple[float, tuple[str, ...]]:
     """Return the completion time and the nodes of a rolling fault's latest batch.
 
     A batch completes when its fault ends, or at its start if the fault persists.

@@ -11,7 +11,7 @@ from faults.conditions.ports import PortCut
 from faults.model import NetworkModel
 from runner.judge.claims.link_sampling import own_effect
 from runner.networks.agents.probe_routes import Pair, ProbeRoutes
-from runner.plan.model import Plan, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence
 from runner.plan.ports import ports_of
 from runner.predicates.share import names
 
@@ -34,7 +34,7 @@ def describe_unreachable(pairs: Collection[Pair]) -> str:
 
 
 def unverifiable(
-    plan: Plan, occurrence: PlannedTrial, routes: ProbeRoutes, host_of: Callable[[str], str]
+    plan: Plan, occurrence: PlannedOccurrence, routes: ProbeRoutes, host_of: Callable[[str], str]
 ) -> Unverifiable | None:
     """Return why a fault occurrence on several hosts cannot be verified, or None."""
     nodes = [node.name for node in plan.nodes]

@@ -18,7 +18,7 @@ class ActiveFaults:
     """Tracks the active faults and their target nodes."""
 
     def __init__(self) -> None:
-        self.trials: dict[str, Occurrence] = {}
+        self.occurrences: dict[str, Occurrence] = {}
         self.hit: dict[str, frozenset[str]] = {}
         """Active occurrence of a step → its target nodes."""
         self._healing = False
@@ -28,10 +28,10 @@ class ActiveFaults:
         """Process one event. On a change, ``hit`` is replaced instead of mutated."""
         match event["event"]:
             case "run":
-                self.trials, self.hit, self._healing = {}, {}, False
+                self.occurrences, self.hit, self._healing = {}, {}, False
                 self._applied_until = -inf
             case "step":
-                self.trials[str(event["trial"])] = occurrence_of(cast("StepEvent", event))
+                self.occurrences[str(event["trial"])] = occurrence_of(cast("StepEvent", event))
             case "heal":
                 self._healing = True
             case "healed" if not event.get("left"):
@@ -49,7 +49,9 @@ class ActiveFaults:
 
     def _at(self, t: float) -> dict[str, frozenset[str]]:
         done = {
-            name: occurrence for name, occurrence in self.trials.items() if CLAIM not in occurrence.claims
+            name: occurrence
+            for name, occurrence in self.occurrences.items()
+            if CLAIM not in occurrence.claims
         }
         return {
             name: nodes

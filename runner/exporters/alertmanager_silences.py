@@ -56,7 +56,7 @@ class Silences:
         self._recover_s, self._clock = recover_s, clock
         self._headers = {"Content-Type": "application/json", **authorization(SECRETS)}
         self._notices = Notices()
-        self._given: Sequence[Event] = ()
+        self._last_batch: Sequence[Event] = ()
         self._on: dict[tuple[str, str], str] = {}
         """(run, occurrence) → a description of each active fault."""
         self._comment = ""
@@ -72,8 +72,8 @@ class Silences:
 
     def send(self, events: Sequence[Event]) -> float | None:
         """Update the silence from the events and renew it when due. Raises RetryableError, PermanentError."""
-        if events is not self._given:
-            self._given = events
+        if events is not self._last_batch:
+            self._last_batch = events
             for event in events:
                 for notice in self._notices.of(event):
                     self._handle_notice(notice)
@@ -95,10 +95,10 @@ class Silences:
             case "run-began":
                 self._unwanted = False
             case "fault-began" | "fault-done":
-                about = notice.about
+                attributes = notice.about
                 self._on[key] = (
-                    f"scenario {notice.scenario}, fault {about['trial']} ({about['kind']}) on "
-                    f"{describe_targets(about)}, run {notice.run}"
+                    f"scenario {notice.scenario}, fault {attributes['trial']} ({attributes['kind']}) on "
+                    f"{describe_targets(attributes)}, run {notice.run}"
                 )
                 self._comment, self._fits = _comment(self._on.values()), False
                 if notice.event == "fault-done":
@@ -112,9 +112,9 @@ class Silences:
                 self._end([k for k in self._on if k[0] == notice.run])
                 self._recovered_at = 0.0
 
-    def _end(self, over: Sequence[tuple[str, str]]) -> None:
+    def _end(self, ended: Sequence[tuple[str, str]]) -> None:
         """Mark faults as ended and start the recovery period."""
-        for key in over:
+        for key in ended:
             self._on.pop(key, None)
         self._recovered_at, self._fits = self._clock() + self._recover_s, False
 
@@ -130,23 +130,23 @@ class Silences:
         self._fits, self._renewed_at = True, self._clock()
 
     def _update_silence(self) -> None:
-        there = self._fetch_silence()
+        existing = self._fetch_silence()
         now = self._clock()
         ends_at = now + SILENCE_TTL_S if self._on else self._recovered_at
         if self._unwanted:
             return
         if ends_at <= now:
-            if there:
+            if existing:
                 self._request("DELETE", f"/silence/{self._id}")
                 self._id = ""
             return
         silence = {
             "matchers": self._matchers,
-            "startsAt": there["startsAt"] if there else self._timestamp(now),
+            "startsAt": existing["startsAt"] if existing else self._timestamp(now),
             "endsAt": self._timestamp(ends_at),
             "createdBy": "Seatrial",
             "comment": self._comment,
-            **({"id": self._id} if there else {}),
+            **({"id": self._id} if existing else {}),
         }
         self._id = self._request("POST", "/silences", silence)["silenceID"]
         self._ends_at = ends_at
@@ -158,15 +158,15 @@ class Silences:
                 self._request("GET", "/status")
             return {}
         try:
-            found: Mapping[str, Any] = self._request("GET", f"/silence/{self._id}")
+            silence: Mapping[str, Any] = self._request("GET", f"/silence/{self._id}")
         except HttpStatusError as error:
             if error.status != 404:
                 raise
             return {}  # Alertmanager restarted and lost the silence
-        if found["status"]["state"] != "expired":
-            return found
+        if silence["status"]["state"] != "expired":
+            return silence
         self._id = ""
-        self._unwanted |= datetime.fromisoformat(found["endsAt"]) < self._at(self._ends_at - EARLY_S)
+        self._unwanted |= datetime.fromisoformat(silence["endsAt"]) < self._at(self._ends_at - EARLY_S)
         return {}
 
     def _request(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> Any:
@@ -206,8 +206,8 @@ def alertmanager(where: str) -> Callable[[], Exporter]:
     Seatrial does not recreate it until the next run. An alert with ``for: 0s`` and a very short
     ``group_wait`` may be sent before the silence exists. Tested with Alertmanager 0.25.
     """
-    found = re.match(r"[^\s,]*", where)
-    address = found[0] if found else ""
+    match = re.match(r"[^\s,]*", where)
+    address = match[0] if match else ""
     expected = "expected a URL and label matchers, such as 'alertmanager:https://HOST:9093,testnet=alpha'"
     url = parse_server_url(address, expected, SECRETS, asks=True)
     chosen = matchers(where[len(address) :])

@@ -99,5 +99,5 @@ def _code(text: str) -> str:
     return f"```text\n{plain}\n```"
 
 
-def _truncate(line: str, most: int) -> str:
-    return line if len(line) <= most else f"{line[: most - 1]}…"
+def _truncate(line: str, limit: int) -> str:
+    return line if len(line) <= limit else f"{line[: limit - 1]}…"

@@ -63,7 +63,7 @@ class _Run:
         """Yield the event's document, then one for each fault that began or ended."""
         if event["event"] == "run":
             self._run = event
-        before, occurrences = self._faults.hit, self._faults.trials
+        before, occurrences = self._faults.hit, self._faults.occurrences
         self._faults.feed(event)
         now = self._faults.hit
         yield self._document(event, str(event["event"]), _message(event), _searchable_fields(event))

@@ -66,13 +66,17 @@ class Metrics:
 
     def families(self) -> list[Family]:
         """Return every metric that has a sample, in a fixed order."""
-        found: dict[str, Family] = {}
+        families: dict[str, Family] = {}
         for run, metrics in self._runs.items():
             for family in metrics.families():
-                own = tuple(({"run": run, **labels} if run else labels, v) for labels, v in family.samples)
-                before = found.get(family.name)
-                found[family.name] = replace(family, samples=(*(before.samples if before else ()), *own))
-        return [*found.values(), *(f for f in self._campaign_metrics() if f.samples)]
+                samples = tuple(
+                    ({"run": run, **labels} if run else labels, v) for labels, v in family.samples
+                )
+                before = families.get(family.name)
+                families[family.name] = replace(
+                    family, samples=(*(before.samples if before else ()), *samples)
+                )
+        return [*families.values(), *(f for f in self._campaign_metrics() if f.samples)]
 
     def _forget(self, before: float) -> None:
         self._runs = {
@@ -127,8 +131,8 @@ class RunMetrics:
             self.began = _seconds(event)
         before = self.faults.hit
         self.faults.feed(event)
-        for trial in self.faults.hit.keys() - before.keys():
-            self.begun[self.faults.trials[trial].step] += 1
+        for occurrence in self.faults.hit.keys() - before.keys():
+            self.begun[self.faults.occurrences[occurrence].step] += 1
         if kind == "run":
             self.run = event
         elif kind == "load":
@@ -186,16 +190,16 @@ class RunMetrics:
         )
 
     def _fault_metrics(self) -> Iterable[Family]:
-        trials, hit = self.faults.trials, self.faults.hit
-        kinds = {t.step: t.kind for t in trials.values()}
-        now = {trials[name].step for name in hit}
+        occurrences, hit = self.faults.occurrences, self.faults.hit
+        kinds = {t.step: t.kind for t in occurrences.values()}
+        now = {occurrences[name].step for name in hit}
         group = {n["name"]: str(n["group"]) for n in self.run.get("nodes", ())}
         where: dict[tuple[str, str], set[str]] = {
-            (t.step, group[n]): set() for t in trials.values() for n in t.touched if n in group
+            (t.step, group[n]): set() for t in occurrences.values() for n in t.touched if n in group
         }
         for name, nodes in hit.items():
             for node in nodes & group.keys():
-                where.setdefault((trials[name].step, group[node]), set()).add(node)
+                where.setdefault((occurrences[name].step, group[node]), set()).add(node)
         yield _family(
             "seatrial_fault_in_force",
             tuple(({"fault": step, "kind": kind}, step in now) for step, kind in kinds.items()),

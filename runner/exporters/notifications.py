@@ -111,7 +111,7 @@ class _Run:
     def _changed(self, event: Event) -> Iterator[Notice]:
         """Yield notices for the faults that began or ended since the previous event."""
         now = float(event.get("asked", event["t"])) + SLACK_S
-        hit, occurrences = self._faults.hit, self._faults.trials
+        hit, occurrences = self._faults.hit, self._faults.occurrences
         for name in [
             n for n in self._on if n not in hit and (self._heals or not _will_recur(occurrences[n], now))
         ]:

@@ -38,7 +38,7 @@ class Otlp:
         self._headers = {"Content-Type": "application/json", **headers}
         self._resource = resource()
         self._unwanted = {s for s in ("metrics", "traces", "logs") if _is_disabled(s)}
-        self._lacks: set[str] = set()
+        self._unsupported: set[str] = set()
         self._takes = False
         self._metrics = Metrics()
         self._started = datetime.now(UTC)
@@ -91,9 +91,9 @@ class Otlp:
         if self._spans:
             self._post("traces", otlp_json.traces(self._resource, self._spans))
             self._spans = []
-        if self._lacks and not self._takes:
+        if self._unsupported and not self._takes:
             raise PermanentError(
-                f"{NOT_FOUND}: the server has no /v1/{' and no /v1/'.join(sorted(self._lacks))}"
+                f"{NOT_FOUND}: the server has no /v1/{' and no /v1/'.join(sorted(self._unsupported))}"
             )
         if refused := self._refused:
             self._refused = []
@@ -101,7 +101,7 @@ class Otlp:
 
     def _post(self, signal: str, message: otlp_json.Message) -> None:
         """Post a message unless its signal is disabled or unsupported. Raises RetryableError."""
-        if signal in self._unwanted or (signal in self._lacks and self._takes):
+        if signal in self._unwanted or (signal in self._unsupported and self._takes):
             return
         try:
             answer = send_request(
@@ -109,7 +109,7 @@ class Otlp:
             )
         except HttpStatusError as error:
             if error.status == NOT_FOUND:
-                self._lacks.add(signal)
+                self._unsupported.add(signal)
             else:
                 self._refused.append(f"{signal}: {error}")
             return
@@ -135,27 +135,27 @@ def otlp(where: str) -> Callable[[], Exporter]:
     expected = "expected an OTLP/HTTP endpoint, such as otlp:http://HOST:4318"
     parse_server_url(where, expected, [HEADERS])
     try:
-        own = headers()
+        parsed = headers()
     except OSError as error:
         raise BadTarget(f"{HEADERS}_FILE cannot be read: {error.strerror}") from None
-    return lambda: Otlp(where, own)
+    return lambda: Otlp(where, parsed)
 
 
 def headers() -> dict[str, str]:
     """Parse the request headers in OTEL_EXPORTER_OTLP_HEADERS. Raises BadTarget, OSError."""
-    found = {}
+    parsed = {}
     for pair in filter(None, (part.strip() for part in secret(HEADERS).split(","))):
         name, equals, value = (unquote(part).strip() for part in pair.partition("="))
         text = f"{name}{value}"
         if not equals or not name or not text.isascii() or not text.isprintable():
             raise BadTarget(f"{HEADERS} is invalid: expected NAME=VALUE,NAME=VALUE")
-        found[name] = register(value)
-    return found
+        parsed[name] = register(value)
+    return parsed
 
 
 def resource() -> otlp_json.Message:
     """Build the OTLP resource from defaults and the ``OTEL_*`` environment variables."""
-    about: dict[str, Any] = {
+    attributes: dict[str, Any] = {
         "service.name": "seatrial",
         "service.version": __version__,
         "service.instance.id": f"{socket.gethostname()}:{os.getpid()}",
@@ -163,10 +163,10 @@ def resource() -> otlp_json.Message:
     for pair in os.environ.get("OTEL_RESOURCE_ATTRIBUTES", "").split(","):
         name, equals, value = pair.partition("=")
         if equals:
-            about[unquote(name).strip()] = unquote(value).strip()
+            attributes[unquote(name).strip()] = unquote(value).strip()
     if service := os.environ.get("OTEL_SERVICE_NAME"):
-        about["service.name"] = service
-    return {"attributes": otlp_json.attributes(about)}
+        attributes["service.name"] = service
+    return {"attributes": otlp_json.attributes(attributes)}
 
 
 def _is_disabled(signal: str) -> bool:

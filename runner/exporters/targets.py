@@ -59,10 +59,10 @@ def _metrics_endpoint(where: str) -> ExporterFactory:
     The endpoint is ``http://127.0.0.1:PORT/metrics``. Set ``ADDRESS`` to allow scrapes from other machines.
     There is no authentication.
     """
-    found = re.fullmatch(r"(?:\[(?P<six>[0-9A-Fa-f:.]+)\]:|(?P<host>[^:\[\]/]+):)?(?P<port>\d{1,5})", where)
-    if not found or not 0 < int(found["port"]) < 65536:
+    match = re.fullmatch(r"(?:\[(?P<six>[0-9A-Fa-f:.]+)\]:|(?P<host>[^:\[\]/]+):)?(?P<port>\d{1,5})", where)
+    if not match or not 0 < int(match["port"]) < 65536:
         raise BadTarget("expected a port or ADDRESS:PORT to listen on, such as prometheus:0.0.0.0:9469")
-    host, port = found["six"] or found["host"] or "127.0.0.1", int(found["port"])
+    host, port = match["six"] or match["host"] or "127.0.0.1", int(match["port"])
     return lambda: MetricsEndpoint(host, port)
 
 

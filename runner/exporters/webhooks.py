@@ -43,29 +43,29 @@ class Webhook:
         self._headers = {"Content-Type": "application/json; charset=utf-8", **(headers or {})}
         _register_address(url)
         self._notices = Notices()
-        self._given: Sequence[Event] = ()
-        self._untold: list[Notice] = []
-        self._left: list[Body] = []
+        self._last_batch: Sequence[Event] = ()
+        self._pending_notices: list[Notice] = []
+        self._unsent_bodies: list[Body] = []
         self._refused: list[str] = []
-        self._rest_s = rest_s
+        self._pause_s = rest_s
 
     def send(self, events: Sequence[Event]) -> float | None:
         """Post the events' notices, or defer them if rate-limited. Raises RetryableError, PermanentError."""
-        if events is not self._given:
-            self._untold += [n for event in events for n in self._notices.of(event)]
-            self._given = events
-        if self._untold and not self._left and (rest_s := self._rest_s()) > 0:
+        if events is not self._last_batch:
+            self._pending_notices += [n for event in events for n in self._notices.of(event)]
+            self._last_batch = events
+        if self._pending_notices and not self._unsent_bodies and (rest_s := self._pause_s()) > 0:
             return rest_s
         self.close()
         return None
 
     def close(self) -> None:
         """Post all pending notices. Raises RetryableError, PermanentError."""
-        self._left += self._bodies(self._untold)
-        self._untold = []
-        while self._left:
-            self._post(self._left[0])
-            del self._left[0]
+        self._unsent_bodies += self._bodies(self._pending_notices)
+        self._pending_notices = []
+        while self._unsent_bodies:
+            self._post(self._unsent_bodies[0])
+            del self._unsent_bodies[0]
         if refused := self._refused:
             self._refused = []
             raise PermanentError(refused[0], count=len(refused))
@@ -114,13 +114,13 @@ class _PayloadBuilder:
     """Builds generic webhook payloads. A retry has the same ``id``, which allows deduplication."""
 
     def __init__(self) -> None:
-        self._own, self._number = uuid.uuid4().hex[:12], 0
+        self._id_prefix, self._number = uuid.uuid4().hex[:12], 0
 
     def bodies(self, notices: Sequence[Notice]) -> Iterable[Body]:
         for notice in notices:
             self._number += 1
             yield {
-                "id": f"{self._own}-{self._number}",
+                "id": f"{self._id_prefix}-{self._number}",
                 "event": notice.event,
                 "time": notice.time,
                 "run": notice.run,

@@ -268,4 +268,6 @@ def _at(frame: Frame, t: float) -> str:
 
 
 def _origin(frame: Frame) -> str:
-    return frame.origin or ("the last fault" if frame.trial == "faults" else f"the end of {frame.trial}")
+    return frame.origin or (
+        "the last fault" if frame.occurrence == "faults" else f"the end of {frame.occurrence}"
+    )

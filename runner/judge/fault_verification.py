@@ -27,7 +27,7 @@ EndedBy = Literal["plan", "abort", "lease", "run_end"]
 class Proof:
     """The evidence for one fault occurrence, by interval. Times are on the run clock."""
 
-    trial: Occurrence
+    occurrence: Occurrence
     intervals: tuple[VerifiedInterval, ...]
     effective: bool | None
     healed: bool | None
@@ -58,9 +58,9 @@ class Proof:
             return None if t is None else t - zero
 
         return records.FaultVerdict(
-            self.trial.name,
-            self.trial.kind,
-            self.trial.targets,
+            self.occurrence.name,
+            self.occurrence.kind,
+            self.occurrence.targets,
             tuple(
                 records.Interval(at(i.start), at(i.effective), at(i.end), at(i.healed), i.leaked_s)
                 for i in self.intervals
@@ -69,7 +69,7 @@ class Proof:
             self.effective,
             self.healed,
             tuple(records.Evidence(e.what, e.expected, e.seen, at(e.at_s), e.agrees) for e in self.evidence),
-            self.trial.stays,
+            self.occurrence.stays,
             self.reason,
             (self.remedy or self._remedy()) if self.effective is None else "",
         )
@@ -90,7 +90,7 @@ class VerifiedInterval:
 
 def prove(index: JournalIndex) -> dict[str, Proof]:
     """Return the proof of every journaled fault occurrence, by name."""
-    return {name: _prove(index, occurrence) for name, occurrence in index.trials.items()}
+    return {name: _prove(index, occurrence) for name, occurrence in index.occurrences.items()}
 
 
 def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:

@@ -15,7 +15,7 @@ from runner.predicates.visibility import Span
 class Frame:
     """The times of a window, in seconds on the run's clock."""
 
-    trial: str
+    occurrence: str
     opens: float
     limit: float
     """The latest start of the hold."""

@@ -21,7 +21,7 @@ def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, Nod
         return ""
     skewed = {
         node: occurrence.name
-        for occurrence in index.trials.values()
+        for occurrence in index.occurrences.values()
         if "clock" in occurrence.claims and occurrence.start < window.frame.closes
         for node in occurrence.targets
         if node in nodes and nodes[node].verdict != "held"

@@ -118,7 +118,10 @@ class HostStalls:
 def _recorded(index: JournalIndex) -> Iterator[Stall]:
     """Yield the recorded stalls, and the times in which the monitor or the sampling stood still."""
     limits = [
-        i for occurrence in index.trials.values() if occurrence.kind == "starve" for i in occurrence.intervals
+        i
+        for occurrence in index.occurrences.values()
+        if occurrence.kind == "starve"
+        for i in occurrence.intervals
     ]
     for event in index.stalls:
         start, end = float(event["from"]), float(event["to"])

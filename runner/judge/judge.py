@@ -161,7 +161,7 @@ def _stalled_facts(cases: Iterable[Case]) -> set[str]:
     """Return the facts whose ``progress`` failed at some sample."""
     tracks = (track for case in cases for track in case.window.members)
     failed = (t.that for t in tracks if any(mark.answer is Answer.VIOLATED for mark in t.marks))
-    return {fact for that in failed if (fact := progress_fact(that))}
+    return {fact for expression in failed if (fact := progress_fact(expression))}
 
 
 def index_of(journal: Iterable[Event]) -> tuple[JournalIndex, int]:
@@ -198,7 +198,7 @@ def _cases(
             (part, part_frame)
             for part in conjuncts(expectation.that)
             for part_frame in frames_of(replace(expectation, that=part), index, proofs, units, rolling)
-            if part_frame.trial == frame.trial and not part_frame.caveats
+            if part_frame.occurrence == frame.occurrence and not part_frame.caveats
         ]
         parts = All(tuple(part for part, _ in wider))
         return Window(replace(expectation, that=parts), wider[0][1]) if wider else None
@@ -206,7 +206,7 @@ def _cases(
     cases = []
     for frame in frames:
         window = Window(expectation, frame)
-        name = f"{expectation.name} ({frame.trial})" if len(frames) > 1 else expectation.name
+        name = f"{expectation.name} ({frame.occurrence})" if len(frames) > 1 else expectation.name
         stages = recovery.stage_windows(window) if expectation.phase == "after" and frame.spans else {}
         cases.append(Case(window, name, stages, ramps=ramp_window(frame) if frame.caveats else None))
     return cases
@@ -271,7 +271,7 @@ def _replay(
             until=until,
             missing=window.expectation.missing,
             reopened=frame.reopened(now.t),
-            occurrence=frame.trial,
+            occurrence=frame.occurrence,
         )
 
     def close(window: Window, t: float) -> None:
@@ -332,7 +332,7 @@ def _verdict(
     within_s = expectation.within.seconds(units) if expectation.within else None
     recovery_s = result.start - frame.opens if result.start is not None and window.phase == "after" else None
     distance = None if result.distance is None else BoundDistance(result.distance, result.unit)
-    flow_s = recovery.flow_s(proofs.get(frame.trial), frame.opens) if window.phase == "after" else None
+    flow_s = recovery.flow_s(proofs.get(frame.occurrence), frame.opens) if window.phase == "after" else None
     stages: dict[str, float | None] = {}
     if case.stages:
         stages = {"flow_s": flow_s, **recovery.stages_of(case.stages)}
@@ -348,10 +348,10 @@ def _verdict(
         flow_s,
         distance,
         nodes,
-        frame.trial,
+        frame.occurrence,
         stages,
         recovery.since_planned_s(result.start, frame, index)
-        if recovery_s is not None and frame.trial
+        if recovery_s is not None and frame.occurrence
         else None,
         tuple(CoverageCount(item.unit, item.examined, item.required) for item in result.coverage),
         result.caveats,
@@ -373,12 +373,14 @@ def _only_with_evidence(
     """
     if window.phase not in ("during", "after"):
         return result
-    own_fault = window.frame.trial
+    own_fault = window.frame.occurrence
     for proof in proofs.values():
-        is_relevant = own_fault in (proof.trial.name, "faults") or overlaps(index, proof.trial, window.frame)
+        is_relevant = own_fault in (proof.occurrence.name, "faults") or overlaps(
+            index, proof.occurrence, window.frame
+        )
         if is_relevant and proof.intervals and not proof.is_proved:
             text = (
-                f"{result.reason}; not counted as a violation, because fault '{proof.trial.name}' was "
+                f"{result.reason}; not counted as a violation, because fault '{proof.occurrence.name}' was "
                 f"not verified: {proof.reason}"
             )
             return result._replace(answer=Answer.UNKNOWN, reason=text, remedy=UNVERIFIED, causes=())

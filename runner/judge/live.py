@@ -55,7 +55,7 @@ class ExpectationStatus:
 
     name: str
     phase: str
-    trial: str
+    occurrence: str
     state: Literal["waits", "open", "held", "closed"]
     answer: Answer
     reason: str
@@ -280,9 +280,9 @@ class LiveJudge:
                     expectation, name, opens, begun
                 )
                 if recovery.wants(snapshot.t):
-                    own_faults = self.history.trials if name == "faults" else [name]
+                    own_faults = self.history.occurrences if name == "faults" else [name]
                     others = other_faults(
-                        self.history.trials.values(), own_faults, opens, expectation.despite
+                        self.history.occurrences.values(), own_faults, opens, expectation.despite
                     )
                     self._feed(recovery, snapshot.t, name, others.excused_from)
         self._followed = [one for one in self._followed if not one.is_closed(snapshot.t)]
@@ -348,7 +348,7 @@ class LiveJudge:
         return window_times(expectation, self._units, begins, ends)
 
     def _occurrences(self, expectation: Expectation) -> list[Occurrence]:
-        occurrences = self.history.trials.values()
+        occurrences = self.history.occurrences.values()
         if expectation.of == "faults":
             return [t for t in occurrences if not t.permanent]
         return [t for t in occurrences if expectation.of in (t.step, t.name)]
@@ -372,7 +372,7 @@ class LiveJudge:
         ends = [(o, self._ended(o)) for o in occurrences]
         if expectation.of == "faults":
             end_times = [e for _, e in ends if e is not None]
-            counts = Counter(o.step for o in self.history.trials.values())
+            counts = Counter(o.step for o in self.history.occurrences.values())
             undecided = any(
                 counts[s.name] < (s.repeat.times if s.repeat else 1) for s in self._scenario.timeline
             )

@@ -56,7 +56,7 @@ def evidence_gaps(index: JournalIndex) -> dict[str, str]:
     gaps = {f"host {outage.host}": outage.text(index.start) for outage in index.outages}
     gaps |= {text: text for text in index.command_failures}
     for proof in prove(index).values():
-        fault, occurrence = proof.verdict(index.start), proof.trial
+        fault, occurrence = proof.verdict(index.start), proof.occurrence
         has_ended = occurrence.end is not None and occurrence.end <= index.last_t and not fault.permanent
         if occurrence.start <= index.last_t and (not proof.is_proved or (has_ended and not fault.healed)):
             gaps[occurrence.name] = unproved_reason(fault)

@@ -89,7 +89,7 @@ def conclude(
     if left or stayed:
         code = NOT_HEALED
     if not reasons:
-        no_ops = {name for name, one in index.trials.items() if "undisturbed" in one.claims}
+        no_ops = {name for name, one in index.occurrences.items() if "undisturbed" in one.claims}
         injected = [fault for fault in faults if fault.name not in no_ops]
         is_control = index.header.get("undisturbed") or (no_ops and not injected)
         left_out = ", without any fault" if is_control else ""

@@ -56,7 +56,9 @@ def _spread(pattern: str, latency_s: float, index: JournalIndex, history: Histor
     nodes = [node for node in members if node in logs.read_until and node not in lossy]
     end = min([index.closed, *(logs.read_until[node] for node in nodes)])
     faults = [
-        (i.start, inf if i.end is None else i.end) for one in index.trials.values() for i in one.intervals
+        (i.start, inf if i.end is None else i.end)
+        for one in index.occurrences.values()
+        for i in one.intervals
     ]
     messages = []
     for message in logs.arrivals[pattern].between(index.start, end - latency_s):

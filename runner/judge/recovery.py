@@ -53,7 +53,9 @@ def since_planned_s(start: float | None, frame: Frame, index: JournalIndex) -> f
 
     For ``after: faults``, count from the last planned end.
     """
-    occurrences = index.trials.values() if frame.trial == "faults" else [index.trials[frame.trial]]
+    occurrences = (
+        index.occurrences.values() if frame.occurrence == "faults" else [index.occurrences[frame.occurrence]]
+    )
     ends = [t.end for t in occurrences if t.end is not None]
     return None if start is None or not ends else start - max(ends)
 
@@ -63,7 +65,7 @@ def flow_s(proof: Proof | None, opens: float) -> float | None:
 
     Return None if the fault cut no link or the heal was not observed.
     """
-    if proof is None or "cut" not in proof.trial.claims or not proof.intervals:
+    if proof is None or "cut" not in proof.occurrence.claims or not proof.intervals:
         return None
     healed = [m.healed_at for claim, m in proof.intervals[-1].measured if claim == "cut"]
     return max(0.0, healed[-1] - opens) if healed and healed[-1] is not None else None
@@ -151,8 +153,8 @@ def summary(expectations: Iterable[ExpectationVerdict], proofs: Mapping[str, Pro
 
 def _hit(occurrence: str, proofs: Mapping[str, Proof]) -> frozenset[str]:
     if occurrence in proofs:
-        return frozenset(proofs[occurrence].trial.targets)
-    return frozenset(n for p in proofs.values() for n in p.trial.targets)
+        return frozenset(proofs[occurrence].occurrence.targets)
+    return frozenset(n for p in proofs.values() for n in p.occurrence.targets)
 
 
 def _spread(times: Mapping[str, float]) -> dict[str, Any] | None:

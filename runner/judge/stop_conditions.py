@@ -61,7 +61,7 @@ def conditions(scenario: Scenario, index: JournalIndex) -> Iterator[WatchedCondi
     for abort in scenario.abort:
         yield WatchedCondition("to abort the run", abort.when, index.begun, index.healing)
     for step in scenario.timeline:
-        for occurrence in index.trials.values():
+        for occurrence in index.occurrences.values():
             if step.until is not None and occurrence.step == step.name:
                 end = index.healing if occurrence.end is None else min(occurrence.end, index.healing)
                 yield WatchedCondition(f"to end '{step.name}' early", step.until, occurrence.start, end)

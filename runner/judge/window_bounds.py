@@ -71,7 +71,7 @@ def _frames(
     elif expectation.of == "faults":
         yield _after(expectation, index, [*proofs.values()], "faults", units)
     else:
-        occurrences = [o for o in index.trials.values() if expectation.of in (o.step, o.name)]
+        occurrences = [o for o in index.occurrences.values() if expectation.of in (o.step, o.name)]
         if not occurrences:
             yield _none(
                 expectation.of, f"'{expectation.of}' was never started", "check the step's 'at' or 'when'"
@@ -103,13 +103,13 @@ def _check_frames(
     ``within`` counts from the last start or end of a fault, so that a late call extends no deadline.
     """
     called_at = index.checks[expectation.name]
-    earlier = {t.name for t in index.trials.values() if t.end is not None and t.end <= called_at}
+    earlier = {t.name for t in index.occurrences.values() if t.end is not None and t.end <= called_at}
     within_s, hold_s = within_and_hold(expectation, units, 2 * float(index.learnt.get("hold_s") or HOLD_S))
 
     def deadline(fault_name: str, begun: float, opens: float, origin: str) -> Frame:
         watched = _deadline(expectation, index, fault_name, begun, max(called_at, opens), units)
         spans = ((opens, watched.spans[0][1]),)
-        others = other_faults(index.trials.values(), earlier, opens, expectation.despite)
+        others = other_faults(index.occurrences.values(), earlier, opens, expectation.despite)
         return replace(watched.among(others), opens=opens, limit=opens + within_s, spans=spans, origin=origin)
 
     if not expectation.of:
@@ -122,8 +122,8 @@ def _check_frames(
         if frame.why_unknown:
             yield frame
         elif expectation.phase == "after":
-            origin = CALL if from_call else f"the end of {frame.trial}"
-            yield deadline(frame.trial, frame.begun, max(since, frame.opens), origin)
+            origin = CALL if from_call else f"the end of {frame.occurrence}"
+            yield deadline(frame.occurrence, frame.begun, max(since, frame.opens), origin)
         else:
             start = max(since, frame.onsets[0])
             yield _clipped(frame, start + within_s, max(called_at, start) + within_s + hold_s)
@@ -153,7 +153,7 @@ def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
     """Return the part of a ``during`` window between two times."""
     spans = tuple((max(a, opens), min(b, closes)) for a, b in frame.spans if a < closes and b > opens)
     if not spans:
-        return replace(_ended_too_soon(frame.trial), closes=closes)
+        return replace(_ended_too_soon(frame.occurrence), closes=closes)
     start = spans[0][0]
     is_from_onset = frame.claimed is not None and opens <= frame.onsets[0]
     claimed = (frame.claimed[0], spans[-1][1]) if frame.claimed and is_from_onset else None
@@ -200,21 +200,21 @@ def _always(index: JournalIndex) -> Frame:
 
 def ended(index: JournalIndex, proof: Proof) -> float | None:
     """Return the time by which a fault was removed and its targets ran again; None if never."""
-    if proof.trial.permanent or not proof.intervals or proof.trial.end is None:
+    if proof.occurrence.permanent or not proof.intervals or proof.occurrence.end is None:
         return None
-    if index.closed < proof.trial.end and proof.ended_by != "plan":
+    if index.closed < proof.occurrence.end and proof.ended_by != "plan":
         return None
-    if "activity" in proof.trial.claims and all(i.healed is None for i in proof.intervals):
+    if "activity" in proof.occurrence.claims and all(i.healed is None for i in proof.intervals):
         return None  # The activity's end was not reported.
-    change = index.line.near(proof.trial.end)
-    at = change.done if change else proof.trial.end
-    finished = [i for i in proof.intervals if i.end is not None and i.end <= proof.trial.end]
-    last = max((i.end for i in finished if i.end is not None), default=proof.trial.end)
-    claims = proof.trial.claims & {"activity", "down", "paused", "restarted", "started", "version"}
+    change = index.line.near(proof.occurrence.end)
+    at = change.done if change else proof.occurrence.end
+    finished = [i for i in proof.intervals if i.end is not None and i.end <= proof.occurrence.end]
+    last = max((i.end for i in finished if i.end is not None), default=proof.occurrence.end)
+    claims = proof.occurrence.claims & {"activity", "down", "paused", "restarted", "started", "version"}
     healed_times = [
         m.healed_at for i in finished if i.end == last for claim, m in i.measured if claim in claims
     ]
-    hit = proof.trial.targets
+    hit = proof.occurrence.targets
     if hit and not any(index.line.status(last + TOLERANCE_S, n) == "running" for n in hit):
         healed_times = []  # Do not wait for nodes that other faults keep down or paused.
     # A lasting change ends once it is applied everywhere. Nodes that have left are not awaited.
@@ -229,23 +229,23 @@ def _after(
     fault_name: str,
     units: Mapping[str, float],
 ) -> Frame:
-    temporary = [p for p in proofs if not p.trial.permanent]
+    temporary = [p for p in proofs if not p.occurrence.permanent]
     if not temporary:
         return _none(fault_name, "there was no fault that ended", "give the fault a duration with 'for'")
     ends = [ended(index, p) for p in temporary]
     if None in ends:
-        unfinished = next(p.trial.name for p, e in zip(temporary, ends, strict=True) if e is None)
+        unfinished = next(p.occurrence.name for p, e in zip(temporary, ends, strict=True) if e is None)
         return _none(fault_name, f"the run was over before '{unfinished}' had ended")
-    begun = min(p.trial.start for p in temporary)
+    begun = min(p.occurrence.start for p in temporary)
     frame = _deadline(expectation, index, fault_name, begun, max(e for e in ends if e is not None), units)
-    own_faults = {p.trial.name for p in temporary}
-    others = other_faults(index.trials.values(), own_faults, frame.opens, expectation.despite)
+    own_faults = {p.occurrence.name for p in temporary}
+    others = other_faults(index.occurrences.values(), own_faults, frame.opens, expectation.despite)
     return replace(frame.among(others), claimed=(_healed_at(index, temporary, frame.opens), frame.closes))
 
 
 def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:
     """Return when the last fault was removed. Its nodes run again only when the window opens."""
-    last = max(proofs, key=lambda proof: proof.trial.end or 0.0).trial
+    last = max(proofs, key=lambda proof: proof.occurrence.end or 0.0).occurrence
     has_duration = all(i.end is not None and i.end > i.start for i in last.intervals)
     change = index.line.near(last.end) if last.end is not None and has_duration else None
     return min(opens, change.done) if change else opens
@@ -254,7 +254,7 @@ def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> fl
 def _during(
     expectation: Expectation, index: JournalIndex, proof: Proof, units: Mapping[str, float], *, rolls: bool
 ) -> Frame:
-    occurrence = proof.trial
+    occurrence = proof.occurrence
     if not proof.intervals:
         return _none(occurrence.name, f"the run was over before '{occurrence.name}' began")
     active = _active_periods(index, proof)
@@ -297,7 +297,7 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
         change = index.line.near(end)
         return change.at if change else end
 
-    occurrence = proof.trial
+    occurrence = proof.occurrence
     has_instants = any(i.start == i.end for i in proof.intervals) and bool(
         occurrence.claims - instantaneous_claims()
     )

@@ -69,7 +69,7 @@ def confirmed_losses(load: WorkloadHistory) -> tuple[MissingWrites, bool]:
     if not controls.finds_written:  # a lookup that never works proves no loss
         return MissingWrites(), False
     losses = missing(load)
-    return losses, all(controls.rejects_unsent.values()) and load.sought is not None and not losses.unread
+    return losses, all(controls.rejects_unsent.values()) and load.read_back is not None and not losses.unread
 
 
 def _outage(
@@ -97,7 +97,7 @@ def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Ta
     """Count the requests before the first fault, during faults, and in later fault-free periods."""
     end = load.stopped + load.every
     faults = [
-        *_merge_spans((t.start, index.closed if t.end is None else t.end) for t in index.trials.values())
+        *_merge_spans((t.start, index.closed if t.end is None else t.end) for t in index.occurrences.values())
     ]
     edges = [load.ready or load.at, *(t for span in faults for t in span), end]
     fault_free = [*zip(edges[::2], edges[1::2], strict=True)]

@@ -37,9 +37,9 @@ class AttachDriver(FoundDriver):
         self.state = state_directories.folder_for(item for n in self.nodes for item in self._find(n).items())
         return {HOST: local_transport(self.state, self._run, self._complaints)}
 
-    def _programs(self, found: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
+    def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
         for node in self.nodes:
-            yield from fingerprints.of_process(node.group, *found[node.name]["pids"])
+            yield from fingerprints.of_process(node.group, *reply[node.name]["pids"])
 
     def _host_of(self, node: NodeInfo) -> str:
         return HOST

@@ -75,18 +75,18 @@ def resolve_tls(tls: TlsFields, folder: Path, put: Callable[[str], str]) -> dict
     from faults.agent.monitor.queries.tls import read_tls
     from faults.agent.reply import Refused
 
-    out: dict[str, Any] = {"verify": tls.verify, "server_name": put(tls.server_name or "")}
+    settings: dict[str, Any] = {"verify": tls.verify, "server_name": put(tls.server_name or "")}
     for name in ("ca", "cert", "key"):
         if (source := getattr(tls, name)) is not None:
-            out[name] = _read(name, source, folder, put)
-            for line in out[name].partition("PRIVATE KEY-----")[2].partition("-----END")[0].split():
+            settings[name] = _read(name, source, folder, put)
+            for line in settings[name].partition("PRIVATE KEY-----")[2].partition("-----END")[0].split():
                 if len(line) >= _KEY_LINE:
                     register(line)
     try:
-        read_tls(out)
+        read_tls(settings)
     except Refused as error:
         raise TlsUnavailable(str(error)) from None
-    return out
+    return settings
 
 
 def _read(name: str, source: SecretFields, folder: Path, put: Callable[[str], str]) -> str:

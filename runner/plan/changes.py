@@ -10,7 +10,7 @@ from faults import voting
 from faults.fault import Hit, Unit
 from faults.model import NetworkModel, Status
 from runner.plan.membership import event_of, healthy_model, participants_at, stake_changes
-from runner.plan.model import Plan, PlannedChange, PlannedPhase, PlannedTrial, Span
+from runner.plan.model import Plan, PlannedChange, PlannedOccurrence, PlannedPhase, Span
 from runner.plan.spans import round_time
 
 PLANNED_KEY_PREFIX = "t"
@@ -18,7 +18,7 @@ PLANNED_KEY_PREFIX = "t"
 
 
 def model_at(
-    plan: Plan, t: float, *, only: str | None = None, among: Iterable[PlannedTrial] | None = None
+    plan: Plan, t: float, *, only: str | None = None, among: Iterable[PlannedOccurrence] | None = None
 ) -> NetworkModel:
     """Return the model at ``t`` seconds: the healthy network with all active faults applied.
 
@@ -26,13 +26,13 @@ def model_at(
     start and excludes its end.
     """
     model = healthy_model(plan, t)
-    for trial in plan.index.within(t, t) if among is None else among:
-        if not trial.fault.momentary and only in (None, trial.name):
-            hit = active_units(_candidates(trial.spans, t), t)
-            if trial.fault.undated and None not in hit.values():
+    for occurrence in plan.index.within(t, t) if among is None else among:
+        if not occurrence.fault.momentary and only in (None, occurrence.name):
+            hit = active_units(_candidates(occurrence.spans, t), t)
+            if occurrence.fault.undated and None not in hit.values():
                 hit = {min(hit): frozenset().union(*(u for u in hit.values() if u))} if hit else {}
             for since, units in hit.items():
-                model = trial.fault.effect(model, Hit(trial.chosen, since, units))
+                model = occurrence.fault.effect(model, Hit(occurrence.chosen, since, units))
     return model
 
 
@@ -49,12 +49,12 @@ def _candidates(spans: tuple[Span, ...], t: float) -> tuple[Span, ...]:
 
 def active_units(spans: Iterable[Span], t: float) -> dict[float, frozenset[Unit] | None]:
     """Return the nodes or links faulted at ``t``, grouped by fault start time. None means all."""
-    found: dict[float, frozenset[Unit] | None] = {}
+    by_time: dict[float, frozenset[Unit] | None] = {}
     for span in spans:
         if span.start_s <= t and (span.end_s is None or t < span.end_s):
-            before = found.get(span.start_s, frozenset())
-            found[span.start_s] = None if span.units is None or before is None else before | span.units
-    return found
+            before = by_time.get(span.start_s, frozenset())
+            by_time[span.start_s] = None if span.units is None or before is None else before | span.units
+    return by_time
 
 
 def changes(plan: Plan, after_s: float = float("-inf")) -> list[PlannedChange]:
@@ -69,31 +69,31 @@ def changes(plan: Plan, after_s: float = float("-inf")) -> list[PlannedChange]:
 
 def change_times(plan: Plan) -> list[float]:
     """Return the times of all changes, in ascending order."""
-    found: set[float] = set()
-    for trial in plan.trials:
-        ends = [trial.start_s, *(e for s in trial.spans for e in (s.start_s, s.end_s))]
-        if not trial.fault.beside:  # an activity's end changes nothing and is only known afterwards
-            ends.append(trial.end_s)
-        found.update(e for e in ends if e is not None)
-    return sorted(found)
+    times: set[float] = set()
+    for occurrence in plan.occurrences:
+        ends = [occurrence.start_s, *(e for s in occurrence.spans for e in (s.start_s, s.end_s))]
+        if not occurrence.fault.beside:  # an activity's end changes nothing and is only known afterwards
+            ends.append(occurrence.end_s)
+        times.update(e for e in ends if e is not None)
+    return sorted(times)
 
 
 def change_at(plan: Plan, at: float) -> PlannedChange:
     """Return the scheduled network change at time ``at``. Computing its network model is slow."""
-    there = plan.index.within(at, at)
+    active = plan.index.within(at, at)
     events = [
         event
-        for trial in there
-        for span in trial.spans
-        if span.start_s == at == span.end_s and (event := event_of(trial, span)) is not None
+        for occurrence in active
+        for span in occurrence.spans
+        if span.start_s == at == span.end_s and (event := event_of(occurrence, span)) is not None
     ]
     return PlannedChange(
         at_s=at,
         key=f"{PLANNED_KEY_PREFIX}{round_time(at):.6f}".rstrip("0").rstrip("."),
         model=model_at(plan, at),
         events=tuple(events),
-        starts=tuple(t.name for t in there if t.start_s == at),
-        ends=tuple(t.name for t in there if t.end_s == at and not (t.pending or t.awaited)),
+        starts=tuple(t.name for t in active if t.start_s == at),
+        ends=tuple(t.name for t in active if t.end_s == at and not (t.pending or t.awaited)),
     )
 
 
@@ -107,7 +107,7 @@ def phases(plan: Plan) -> list[PlannedPhase]:
     starts = [0.0, *(at for at in sorted({*change_times(plan), *changed}) if at > 0)]
     participants, original = plan.participants, twin_originals(plan)
     helpers = {n.name for n in plan.nodes if n.helper and n.name not in original}
-    found: list[PlannedPhase] = []
+    result: list[PlannedPhase] = []
     parts: dict[object, dict[frozenset[str], float]] = {}
     """Components and their votes, cached by running nodes and link rules, which many phases share."""
     for start, end in zip(starts, [*starts[1:], None], strict=True):
@@ -123,10 +123,10 @@ def phases(plan: Plan) -> list[PlannedPhase]:
             }
         total = participants.stake(model.nodes)
         quorate = {part: votes for part, votes in parts[key].items() if holds_quorum(votes, total, plan)}
-        active, components = active_trials(plan, start), tuple(parts[key])
+        active, components = active_occurrences(plan, start), tuple(parts[key])
         votes = tuple(quorate.values())
-        found.append(PlannedPhase(start, end, model, active, components, tuple(quorate), votes=votes))
-    return found
+        result.append(PlannedPhase(start, end, model, active, components, tuple(quorate), votes=votes))
+    return result
 
 
 def surviving_stake(plan: Plan, model: NetworkModel, at_s: float) -> tuple[float, float]:
@@ -164,10 +164,11 @@ def _exceeds_fraction(stake: float, total: float, share: float) -> bool:
     return Fraction(str(stake)) > Fraction(str(total)) * Fraction(share).limit_denominator(1000)
 
 
-def active_trials(plan: Plan, t: float) -> tuple[str, ...]:
+def active_occurrences(plan: Plan, t: float) -> tuple[str, ...]:
     """Return the fault occurrences in progress at ``t``, including flapping faults that are off."""
     return tuple(
-        trial.name
-        for trial in plan.index.within(t, t)
-        if trial.start_s <= t and (trial.end_s is None or bool(trial.pending) or t < trial.end_s)
+        occurrence.name
+        for occurrence in plan.index.within(t, t)
+        if occurrence.start_s <= t
+        and (occurrence.end_s is None or bool(occurrence.pending) or t < occurrence.end_s)
     )

@@ -12,7 +12,7 @@ from faults.fields import Range, Targets
 from faults.quantities import FORMATTERS
 from faults.select import describe
 from runner.plan.changes import honest_quorum
-from runner.plan.model import Plan, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence
 from runner.scenario.model import Step
 
 UNITS = {"offset": "s", "strobe": "s", "drift": "ppm"}
@@ -115,7 +115,7 @@ def _format_random_value(name: str, value: float) -> str:
     return f"{value:{'+' if name in SIGNED else ''}.9g}{UNITS.get(name, '')}"
 
 
-def describe_targets(occurrence: PlannedTrial, plan: Plan) -> list[str]:
+def describe_targets(occurrence: PlannedOccurrence, plan: Plan) -> list[str]:
     """Describe a fault occurrence's partition sides if it has any, otherwise its target nodes."""
     if occurrence.fault.toolkit_activity():
         return []
@@ -150,7 +150,7 @@ def _describe_twins(twins: Mapping[str, str], plan: Plan) -> list[str]:
     return [pairs, f"the twins {bound}"]
 
 
-def describe_churn(occurrence: PlannedTrial) -> list[str]:
+def describe_churn(occurrence: PlannedOccurrence) -> list[str]:
     """Describe when each target of a churn-like fault is absent from the network or joins it."""
     absences, joins = [], []
     for span in occurrence.spans:
@@ -165,7 +165,7 @@ def describe_churn(occurrence: PlannedTrial) -> list[str]:
     ]
 
 
-def describe_duration(occurrence: PlannedTrial) -> str:
+def describe_duration(occurrence: PlannedOccurrence) -> str:
     """Describe a fault occurrence's start, end and duration."""
     if occurrence.awaited and occurrence.fault.beside:
         return (

@@ -14,7 +14,7 @@ from pydantic_core import PydanticCustomError
 from faults.fields import Duration, parse_moment
 from runner.plan import planner as planning
 from runner.plan.dependencies import step_dependencies
-from runner.plan.model import Plan, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence
 from runner.scenario import Problem, load
 from runner.scenario.model import Limits, Scenario
 
@@ -44,7 +44,7 @@ def with_steps(
     if seed is not None:
         reseeded = planning.again(replace(extended, seed=seed))
         extended = replace(
-            extended, choices={**extended.choices, **{t.name: t.chosen for t in reseeded.trials}}
+            extended, choices={**extended.choices, **{t.name: t.chosen for t in reseeded.occurrences}}
         )
     return planning.again(extended)
 
@@ -100,7 +100,7 @@ def without_steps(scenario: Scenario) -> Scenario:
 def with_actual_durations(plan: Plan) -> Scenario:
     """Return the plan's scenario with a duration for each ``for: rest`` step that has been healed."""
     steps = _raw_steps(plan)
-    healed = [t for t in plan.trials if t.name in plan.finished and steps[t.step].get("for") == "rest"]
+    healed = [t for t in plan.occurrences if t.name in plan.finished and steps[t.step].get("for") == "rest"]
     if not healed:
         return plan.scenario
     for occurrence in healed:
@@ -127,12 +127,14 @@ def end_faults(plan: Plan, at_s: float, steps: Collection[str] | None = None) ->
 
     ``steps`` restricts this to the named steps. Later faults remain scheduled.
     """
-    for name in [t.name for t in plan.trials if (steps is None or t.step in steps) and _is_active(t, at_s)]:
+    for name in [
+        t.name for t in plan.occurrences if (steps is None or t.step in steps) and _is_active(t, at_s)
+    ]:
         plan = planning.finish(plan, name, at_s)
     return plan
 
 
-def _is_active(occurrence: PlannedTrial, at_s: float) -> bool:
+def _is_active(occurrence: PlannedOccurrence, at_s: float) -> bool:
     return occurrence.start_s <= at_s and (
         occurrence.end_s is None or occurrence.end_s > at_s or bool(occurrence.pending)
     )
@@ -144,13 +146,13 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
     Their active faults end at ``at_s``. Their pending faults, and steps that depend on those, are dropped.
     """
     plan = end_faults(plan, at_s, steps)
-    begun = {t.step: t.start_s for t in reversed(plan.trials) if t.start_s <= at_s}
+    begun = {t.step: t.start_s for t in reversed(plan.occurrences) if t.start_s <= at_s}
     named = step_dependencies(plan)
     cancelled = {name for name in steps if name in named and name not in begun}
     coming = named.keys() - begun.keys()
     while more := {n for n in coming - cancelled if named[n] & cancelled}:
         cancelled |= more
-    cancelled |= {t.name for t in plan.trials if t.step in steps and t.start_s > at_s}
+    cancelled |= {t.name for t in plan.occurrences if t.step in steps and t.start_s > at_s}
     cancelled |= {draw.name for step, draw in plan.next_draws.items() if step in steps}
     activated = {**begun, **plan.activated}
     return planning.again(replace(plan, withdrawn=plan.withdrawn | cancelled, activated=activated))
@@ -161,7 +163,7 @@ def clear_faults(plan: Plan, at_s: float) -> Plan:
 
     Only steps that have already started nodes remain.
     """
-    stay = {t.step for t in plan.trials if "started" in t.fault.claims() and t.start_s <= at_s}
+    stay = {t.step for t in plan.occurrences if "started" in t.fault.claims() and t.start_s <= at_s}
     return replace(_keep_steps(plan, stay), open_steps=(), next_draws={})
 
 
@@ -171,10 +173,10 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
     Their names become reusable. Steps that the remaining steps depend on are kept.
     """
     named = step_dependencies(plan)
-    stay = {t.step for t in plan.trials if not _is_past(t, until_s)} | {*plan.open_steps}
+    stay = {t.step for t in plan.occurrences if not _is_past(t, until_s)} | {*plan.open_steps}
     while more := {n for s in stay for n in named[s]} - stay:
         stay |= more
-    pruned = {t.name for t in plan.trials if t.step not in stay}
+    pruned = {t.name for t in plan.occurrences if t.step not in stay}
     return replace(
         _keep_steps(plan, stay),
         open_steps=tuple(s for s in plan.open_steps if s in stay),
@@ -185,7 +187,7 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
     )
 
 
-def _is_past(occurrence: PlannedTrial, at_s: float) -> bool:
+def _is_past(occurrence: PlannedOccurrence, at_s: float) -> bool:
     """Return whether a fault occurrence has ended by ``at_s`` and has no lasting effect."""
     leaves = (
         occurrence.fault.stays
@@ -216,6 +218,6 @@ def _keep_steps(plan: Plan, stay: Collection[str]) -> Plan:
         scenario=replace(
             plan.scenario, timeline=timeline, abort=(), resolved=_reduced_document(plan.scenario, raw)
         ),
-        trials=tuple(t for t in plan.trials if t.step in stay),
+        occurrences=tuple(t for t in plan.occurrences if t.step in stay),
         withdrawn=frozenset(name for name in plan.withdrawn if name.partition(".")[0] in stay),
     )

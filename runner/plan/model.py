@@ -33,7 +33,7 @@ class Span:
 
 
 @dataclass(frozen=True)
-class PlannedTrial:
+class PlannedOccurrence:
     """One occurrence of a step. ``name`` is the step's, numbered with ``repeat``: ``split.2``."""
 
     step: str
@@ -72,12 +72,12 @@ class NextDraw:
     at_s: float
 
 
-class TrialIndex:
+class OccurrenceIndex:
     """An index of fault occurrences by step and time, which avoids quadratic planning time."""
 
-    def __init__(self, occurrences: Iterable[PlannedTrial] = ()) -> None:
-        self._by_step: dict[str, list[PlannedTrial]] = {}
-        self._times: IntervalIndex[PlannedTrial] = IntervalIndex()
+    def __init__(self, occurrences: Iterable[PlannedOccurrence] = ()) -> None:
+        self._by_step: dict[str, list[PlannedOccurrence]] = {}
+        self._times: IntervalIndex[PlannedOccurrence] = IntervalIndex()
         self.up_from: dict[str, float] = {}
         """Node → when a ``start`` step first brings it up."""
         self.next_draws: dict[str, NextDraw] = {}
@@ -85,7 +85,7 @@ class TrialIndex:
         for occurrence in occurrences:
             self.add(occurrence)
 
-    def add(self, trial: PlannedTrial) -> None:
+    def add(self, trial: PlannedOccurrence) -> None:
         """Add a fault occurrence to the index."""
         self._by_step.setdefault(trial.step, []).append(trial)
         self._times.add(trial.start_s, trial.last_s, trial)
@@ -95,11 +95,11 @@ class TrialIndex:
                     if span.units is None or node in span.units:
                         self.up_from[node] = min(span.start_s, self.up_from.get(node, math.inf))
 
-    def by_name(self, name: str) -> list[PlannedTrial]:
+    def by_name(self, name: str) -> list[PlannedOccurrence]:
         """Return all fault occurrences of the named step, or the single occurrence with this name."""
         return [t for t in self._by_step.get(name.partition(".")[0], ()) if name in (t.step, t.name)]
 
-    def within(self, first_s: float, last_s: float) -> list[PlannedTrial]:
+    def within(self, first_s: float, last_s: float) -> list[PlannedOccurrence]:
         """Return the fault occurrences that may have an effect during this interval, in insertion order."""
         return self._times.within(first_s, last_s)
 
@@ -143,7 +143,7 @@ class Plan:
     scenario: Scenario
     nodes: tuple[NodeInfo, ...]
     seed: int
-    trials: tuple[PlannedTrial, ...]
+    occurrences: tuple[PlannedOccurrence, ...]
     open_steps: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     normal: tuple[LinkRule, ...] = ()
@@ -172,9 +172,9 @@ class Plan:
         return Participants(self.nodes)
 
     @cached_property
-    def index(self) -> TrialIndex:
+    def index(self) -> OccurrenceIndex:
         """The trials, indexed by step and time."""
-        return TrialIndex(self.trials)
+        return OccurrenceIndex(self.occurrences)
 
 
 @dataclass(frozen=True)

@@ -20,7 +20,7 @@ from runner.networks.baseline_links import LinksError, baseline_rules
 from runner.plan import spans, times
 from runner.plan.dependencies import step_dependencies
 from runner.plan.membership import absent_nodes, departed_nodes, resolve_takeovers
-from runner.plan.model import NextDraw, Plan, PlanError, PlannedTrial, PlanProblem, TrialIndex
+from runner.plan.model import NextDraw, OccurrenceIndex, Plan, PlanError, PlannedOccurrence, PlanProblem
 from runner.plan.step_targets import StepTargets
 from runner.plan.validate import errors, size_limits, warnings
 from runner.scenario.model import Scenario, Spread, Step
@@ -74,7 +74,7 @@ def finish(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
     keep their start times.
     """
     _occurrence(plan, occurrence_name)
-    begun = {t.step: t.start_s for t in reversed(plan.trials) if t.start_s <= at_s}
+    begun = {t.step: t.start_s for t in reversed(plan.occurrences) if t.start_s <= at_s}
     return again(
         replace(
             plan,
@@ -135,8 +135,8 @@ def why_open(plan: Plan, step_name: str) -> str:
     return "node facts, to select its targets"
 
 
-def _occurrence(plan: Plan, name: str) -> PlannedTrial:
-    return {t.name: t for t in plan.trials}[name]
+def _occurrence(plan: Plan, name: str) -> PlannedOccurrence:
+    return {t.name: t for t in plan.occurrences}[name]
 
 
 def again(
@@ -148,7 +148,7 @@ def again(
 
     ``facts`` and ``graphs`` hold the observations for target selection, by step. Raises PlanError.
     """
-    kept = {**plan.choices, **{t.name: t.chosen for t in plan.trials}}
+    kept = {**plan.choices, **{t.name: t.chosen for t in plan.occurrences}}
     solved, problems = _solve(replace(plan, choices=kept), facts, graphs)
     problems += errors.plan_errors(solved)
     if problems:
@@ -177,11 +177,11 @@ def _solve(
             break
         waiting = later
     order = {s.name: i for i, s in enumerate(plan.scenario.timeline)}
-    occurrences = tuple(sorted(state.trials, key=lambda t: order[t.step]))
+    occurrences = tuple(sorted(state.occurrences, key=lambda t: order[t.step]))
     draws = state.index.next_draws
     open_steps = (*(s.name for s in later), *draws)
     return replace(
-        plan, trials=resolve_takeovers(occurrences), open_steps=open_steps, next_draws=draws
+        plan, occurrences=resolve_takeovers(occurrences), open_steps=open_steps, next_draws=draws
     ), problems
 
 
@@ -192,15 +192,15 @@ class _PlannerState:
     plan: Plan
     facts: Mapping[str, Facts]
     graphs: Mapping[str, GraphReader]
-    trials: list[PlannedTrial] = field(default_factory=list)
-    index: TrialIndex = field(default_factory=TrialIndex)
-    timed: list[PlannedTrial] = field(default_factory=list)
+    trials: list[PlannedOccurrence] = field(default_factory=list)
+    index: OccurrenceIndex = field(default_factory=OccurrenceIndex)
+    timed: list[PlannedOccurrence] = field(default_factory=list)
     """Trials of self-scheduled faults (churn), whose effect may outlast their step."""
     span_count: int = 0
 
-    def add_occurrences(self, occurrences: Sequence[PlannedTrial]) -> None:
+    def add_occurrences(self, occurrences: Sequence[PlannedOccurrence]) -> None:
         """Record the planned fault occurrences of a step."""
-        self.trials.extend(occurrences)
+        self.occurrences.extend(occurrences)
         self.timed.extend(t for t in occurrences if t.fault.timed)
         for occurrence in occurrences:
             self.index.add(occurrence)
@@ -221,13 +221,13 @@ class _PlannerState:
         )
 
 
-def _occurrences(step: Step, state: _PlannerState) -> list[PlannedTrial]:
+def _occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrence]:
     """Plan the fault occurrences of a step. Raises Undecided, ChoiceError and TimeError."""
     start = _start(step, state)
     times_, every = 1, 0.0
     if step.repeat is not None:
         times_, every = step.repeat.times, times.seconds(step.repeat.every, state.units)
-    planned: list[PlannedTrial] = []
+    planned: list[PlannedOccurrence] = []
     late = False  # whether the previous occurrence had to wait for facts
     for number in range(times_):
         name = step.name if step.repeat is None else f"{step.name}.{number + 1}"
@@ -273,11 +273,11 @@ def _start(step: Step, state: _PlannerState) -> float:
 
 
 def _choose(
-    step: Step, name: str, number: int, at_s: float, state: _PlannerState, former: Sequence[PlannedTrial]
+    step: Step, name: str, number: int, at_s: float, state: _PlannerState, former: Sequence[PlannedOccurrence]
 ) -> Chosen:
     """Select a fault occurrence's target nodes. ``former`` holds the step's earlier occurrences."""
     plan = state.plan
-    own = TrialIndex(former if "started" in step.fault.claims() else ()).up_from
+    own = OccurrenceIndex(former if "started" in step.fault.claims() else ()).up_from
     up = {node for node, since in own.items() if since <= at_s}
     departed = departed_nodes([*state.timed, *(t for t in former if t.fault.timed)], at_s)
     reused = plan.choices.get(name)
@@ -325,7 +325,7 @@ def _duration_s(step: Step, units: Mapping[str, float]) -> float | None:
 
 def _schedule_occurrence(
     step: Step, name: str, number: int, at_s: float, chosen: Chosen, state: _PlannerState
-) -> PlannedTrial:
+) -> PlannedOccurrence:
     units, plan = state.units, state.plan
     stays = step.fault.stays and step.lasting is None
     duration_s = None if stays else _duration_s(step, units)
@@ -364,7 +364,7 @@ def _schedule_occurrence(
     else:
         schedule = spans.expand_units(spans.schedule_spans(timing, unit_names), unit_groups)
     end_s = plan.finished.get(name) if step.fault.beside else schedule.end_s
-    return PlannedTrial(
+    return PlannedOccurrence(
         step=step.name,
         name=name,
         kind=step.kind,

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 
 from faults.conditions.ports import PortCut
 from faults.model import NetworkModel
-from runner.plan.model import Plan, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence
 
 RESERVED_PORTS = frozenset({9, 19})
 """The ports that Seatrial uses for heartbeats and reachability scans."""
@@ -18,7 +18,7 @@ def ports_of(plan: Plan) -> dict[str, Mapping[str, int]]:
     return {member: group.known_ports for group in plan.scenario.network.groups for member in group.members}
 
 
-def port_errors(plan: Plan, occurrence: PlannedTrial) -> Iterator[str]:
+def port_errors(plan: Plan, occurrence: PlannedOccurrence) -> Iterator[str]:
     """Report ports that cannot be blocked: reserved ports, and names unknown to both link ends."""
     if not (blocked := occurrence.fault.blocked_ports()):
         return

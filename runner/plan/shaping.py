@@ -12,7 +12,7 @@ from runner.networks.regions import region_sets
 from runner.plan import descriptions
 from runner.plan.changes import model_at
 from runner.plan.membership import healthy_model
-from runner.plan.model import Plan, PlannedPhase, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence, PlannedPhase
 
 LONG_DELAY_S = 0.25
 """The delay from which the heartbeat timeout has to be extended."""
@@ -83,7 +83,7 @@ def shaping_warnings(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[
             if rate is not None and 0 < rate.base < MIN_MEASURABLE_RATE:
                 caveat = "a few hundred probe packets may not be enough to verify it"
                 yield f"{step.name}: a {text} rate of {rate} is very low: {caveat}"
-    for occurrence in plan.trials:
+    for occurrence in plan.occurrences:
         if "starved" in occurrence.fault.claims():
             min_memory = min(occurrence.chosen.draws.get("memory", {}).values(), default=SMALL_MEMORY)
             if min_memory < SMALL_MEMORY:
@@ -116,11 +116,11 @@ def _max_delay_s(plan: Plan) -> float:
     """Return an upper bound on link delay in seconds, assuming that all faults overlap."""
     full_model = NetworkModel(tuple(n.name for n in plan.nodes), rules=plan.normal)
     normal = full_model.on_links(LinkCondition)[1].values()
-    added_s = sum(occurrence.fault.added_delay_s() for occurrence in plan.trials)
+    added_s = sum(occurrence.fault.added_delay_s() for occurrence in plan.occurrences)
     return max((c.delay_s + c.jitter_s for c in normal), default=0.0) + added_s
 
 
-def all_cut(plan: Plan, occurrence: PlannedTrial, at: float) -> bool:
+def all_cut(plan: Plan, occurrence: PlannedOccurrence, at: float) -> bool:
     """Return whether other faults cut every link that this fault degrades at time ``at``."""
     model, isolated = model_at(plan, at), model_at(plan, at, among=[occurrence])
     own_model = NetworkModel(isolated.nodes, rules=isolated.rules[len(healthy_model(plan, at).rules) :])

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 
 from faults.fault import ChoiceError, Undecided
-from runner.plan.model import TrialIndex
+from runner.plan.model import OccurrenceIndex
 
 
 class StepTargets(Mapping[str, tuple[str, ...]]):
@@ -14,7 +14,9 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
     A step name resolves to its latest trial started by ``at_s``, or to its first if none has started.
     """
 
-    def __init__(self, steps: Collection[str], occurrences: TrialIndex, asking: str, at_s: float) -> None:
+    def __init__(
+        self, steps: Collection[str], occurrences: OccurrenceIndex, asking: str, at_s: float
+    ) -> None:
         self._steps, self._occurrences, self._requester, self._at_s = steps, occurrences, asking, at_s
 
     def __contains__(self, word: object) -> bool:

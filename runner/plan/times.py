@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from faults.fault import Undecided
 from faults.fields import Duration, Moment
-from runner.plan.model import TrialIndex
+from runner.plan.model import OccurrenceIndex
 from runner.plan.spans import round_time
 
 
@@ -23,7 +23,7 @@ def seconds(duration: Duration, units: Mapping[str, float]) -> float:
         raise TimeError(f"the network has no unit '{duration.unit}'{known}") from None
 
 
-def resolve_time(moment: Moment, occurrences: TrialIndex, units: Mapping[str, float]) -> float:
+def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[str, float]) -> float:
     """Resolve a scheduled time to seconds on the timeline.
 
     Raises Undecided if it depends on run-time information (a protocol time boundary or an open step), and

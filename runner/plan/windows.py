@@ -21,7 +21,7 @@ class PlannedWindow:
     """
 
     expectation: str
-    trial: str
+    occurrence: str
     opens_s: float
     closes_s: float | None
 
@@ -31,7 +31,7 @@ class PlannedWindow:
         return self.closes_s is not None and self.closes_s <= self.opens_s
 
 
-def trial_windows(plan: Plan, expectation: Expectation) -> list[PlannedWindow]:
+def occurrence_windows(plan: Plan, expectation: Expectation) -> list[PlannedWindow]:
     """Return an expectation's evaluation windows, one per fault occurrence that is already scheduled."""
 
     def window(occurrence: str, begins_s: float, ends_s: float | None) -> PlannedWindow:
@@ -49,8 +49,8 @@ def trial_windows(plan: Plan, expectation: Expectation) -> list[PlannedWindow]:
             for t in plan.index.by_name(expectation.of)
         ]
     if expectation.of == "faults":
-        ends = [t.end_s for t in plan.trials if t.end_s is not None]
-        if not ends or plan.open_steps or any(t.pending or t.awaited for t in plan.trials):
+        ends = [t.end_s for t in plan.occurrences if t.end_s is not None]
+        if not ends or plan.open_steps or any(t.pending or t.awaited for t in plan.occurrences):
             return []
         return [window("", 0.0, max(ends))]
     return [

@@ -68,14 +68,14 @@ class Available(Predicate, name="available", short="within"):
         if not period.healthy:
             return Evidence(nodes={})
         period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
-        found = [self._served(load, period, view) for load in view.memory.loads.values()]
-        found += [self._rose(self.fact, period, view)] if self.fact else []
+        results = [self._served(load, period, view) for load in view.memory.loads.values()]
+        results += [self._rose(self.fact, period, view)] if self.fact else []
         if not period.is_certain:
-            found = [
+            results = [
                 _gap(f"{e.counterexample}; {_UNCONFIRMED}", _CONFIRM) if e.counterexample else e
-                for e in found
+                for e in results
             ]
-        return found or _gap("there is no workload and no 'fact'", "add a workload, or set 'fact'")
+        return results or _gap("there is no workload and no 'fact'", "add a workload, or set 'fact'")
 
     def _served(self, load: WorkloadHistory, period: QuorumPeriod, view: View) -> Evidence:
         streams = [load.streams[node] for node in period.connected if node in load.streams]
@@ -163,7 +163,7 @@ class Available(Predicate, name="available", short="within"):
             return _gap(text, _TOO_SHORT)
         return Evidence(pending=Gap(f"{what} since {view.at(since)}", _TOO_SHORT))
 
-    def _met(self, what: str, caveats: tuple[str, ...], view: View) -> Evidence:
+    def _met(self, summary: str, caveats: tuple[str, ...], view: View) -> Evidence:
         longest = view.memory.quorum_by_fault(view.since, view.now.t) if view.phase == "always" else {}
         short = [name for name, seconds in longest.items() if seconds <= self.within.seconds(view.units)]
         faults = Coverage("faults long enough to show an outage", len(longest) - len(short), len(longest), 0)
@@ -172,7 +172,7 @@ class Available(Predicate, name="available", short="within"):
                 f"not examined during {names(short)}: no healthy quorum lasted for more than {self.within}",
             )
         return Evidence(
-            summary=f"{what} at least every {self.within} while a quorum was healthy",
+            summary=f"{summary} at least every {self.within} while a quorum was healthy",
             coverage=(Coverage("healthy quorum per sample", 1), *([faults] if longest else [])),
             caveats=(
                 *caveats,

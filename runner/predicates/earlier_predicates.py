@@ -55,12 +55,12 @@ def decide(predicate: Predicate, view: View) -> Finding:
     recorded = replace(view, now=replace(view.now, nodes=nodes))
     earlier = _EarlierView(recorded, _RecordedSnapshot(recorded.now, []))
     try:
-        found = predicate.judge(cast(View, earlier))
-        if not isinstance(found.answer, Answer):
-            raise TypeError(f"{found.answer!r} is not an Answer")
+        finding = predicate.judge(cast(View, earlier))
+        if not isinstance(finding.answer, Answer):
+            raise TypeError(f"{finding.answer!r} is not an Answer")
         if graphs := earlier.now.missing_graphs:
-            found = Finding(Answer.UNKNOWN, f"the graph '{graphs[0]}' was not observed")
-        evidence = _evidence(predicate, found, view, _gaps(predicate, view, reads), reads)
+            finding = Finding(Answer.UNKNOWN, f"the graph '{graphs[0]}' was not observed")
+        evidence = _evidence(predicate, finding, view, _gaps(predicate, view, reads), reads)
     except (Exception, SystemExit) as error:
         evidence = Evidence(error=f"'{predicate.name}' raised {type(error).__name__}: {error}")
     return soundness.decide(evidence, view, predicate.needs())
@@ -83,36 +83,40 @@ def _gaps(predicate: Predicate, view: View, reads: Mapping[str, set[str]]) -> di
 
 def _evidence(
     predicate: Predicate,
-    found: Finding,
+    finding: Finding,
     view: View,
     gaps: Mapping[str, NodeEvidence],
     reads: Mapping[str, set[str]],
 ) -> Evidence:
-    evidence = Evidence(summary=found.reason, distance=found.distance, unit=found.unit, overall=found.overall)
+    evidence = Evidence(
+        summary=finding.reason, distance=finding.distance, unit=finding.unit, overall=finding.overall
+    )
     targets = view.judged(predicate) if isinstance(predicate, Targets) else view.running()
-    lacking = {node: gaps[node] for node in targets if node in gaps}
+    unobserved = {node: gaps[node] for node in targets if node in gaps}
     stands = predicate.is_cumulative()  # an event in the history needs no current observation
-    if found.answer is not Answer.VIOLATED and (found.early or found.neutral):
-        if found.early and view.now.t - view.span_start <= EARLY_HOLDS * view.lately_s:
-            return replace(evidence, pending=Gap(found.reason, "lengthen the window"))
+    if finding.answer is not Answer.VIOLATED and (finding.early or finding.neutral):
+        if finding.early and view.now.t - view.span_start <= EARLY_HOLDS * view.lately_s:
+            return replace(evidence, pending=Gap(finding.reason, "lengthen the window"))
         if not targets:
             return replace(evidence, nodes={})
-        found = found._replace(answer=Answer.UNKNOWN, nodes={})
+        finding = finding._replace(answer=Answer.UNKNOWN, nodes={})
     share = vars(predicate).get("share", "all")
-    if found.nodes and isinstance(share, str) and _result(found.nodes, share) is found.answer:
-        nodes = _outcomes(found.nodes)
-        for node in (nodes.keys() & gaps.keys()) | lacking.keys():
+    if finding.nodes and isinstance(share, str) and _result(finding.nodes, share) is finding.answer:
+        nodes = _outcomes(finding.nodes)
+        for node in (nodes.keys() & gaps.keys()) | unobserved.keys():
             if not (stands and node in nodes and nodes[node][0] is Observed.MISMATCH):
                 nodes[node] = gaps[node]
         return replace(evidence, nodes=nodes, share=share)
-    if found.answer is Answer.UNKNOWN:
-        return replace(evidence, gaps=(Gap(found.reason, REMEDY),))
-    if found.answer is Answer.HELD:
-        return replace(evidence, nodes={n: lacking.get(n) or (Observed.MATCH, found.reason) for n in targets})
-    doubts = {n: gap for n, gap in lacking.items() if view.negated or (reads.get(n) and not stands)}
-    if doubts:
-        return replace(evidence, nodes=doubts)
-    return replace(evidence, counterexample=found.reason or f"'{predicate.name}' is violated")
+    if finding.answer is Answer.UNKNOWN:
+        return replace(evidence, gaps=(Gap(finding.reason, REMEDY),))
+    if finding.answer is Answer.HELD:
+        return replace(
+            evidence, nodes={n: unobserved.get(n) or (Observed.MATCH, finding.reason) for n in targets}
+        )
+    caveats = {n: gap for n, gap in unobserved.items() if view.negated or (reads.get(n) and not stands)}
+    if caveats:
+        return replace(evidence, nodes=caveats)
+    return replace(evidence, counterexample=finding.reason or f"'{predicate.name}' is violated")
 
 
 def over_nodes(nodes: Mapping[str, Judged], share: str, *, held: str, **distance: Any) -> Finding:
@@ -120,7 +124,7 @@ def over_nodes(nodes: Mapping[str, Judged], share: str, *, held: str, **distance
     if not nodes:
         return soundness.NO_TARGETS
     answer = _result(nodes, share)
-    reasons = {node: text for node, (own, text) in nodes.items() if own is answer}
+    reasons = {node: text for node, (node_answer, text) in nodes.items() if node_answer is answer}
     return Finding(answer, held if answer is Answer.HELD else grouped(reasons), nodes=nodes, **distance)
 
 

@@ -66,19 +66,19 @@ class Reply:
 class Replies:
     """All results of one probe, in time order."""
 
-    said: list[Reply] = field(default_factory=list)
+    entries: list[Reply] = field(default_factory=list)
     until: float = 0.0
     """The time until which a reply would have been recorded, if known in advance."""
 
     def count(self, since: float, until: float) -> int:
         """Count the replies that were requested from ``since`` on and had arrived by ``until``."""
-        first = bisect_left(self.said, since, key=lambda reply: reply.asked)
-        return bisect_right(self.said, until, key=lambda reply: reply.t) - first
+        first = bisect_left(self.entries, since, key=lambda reply: reply.asked)
+        return bisect_right(self.entries, until, key=lambda reply: reply.t) - first
 
     def around(self, t: float) -> tuple[Reply | None, Reply | None]:
         """Return the latest reply at ``t`` and the next reply; each is None if there is none."""
-        i = bisect_right(self.said, t, key=lambda reply: reply.t)
-        return self.said[i - 1] if i else None, self.said[i] if i < len(self.said) else None
+        i = bisect_right(self.entries, t, key=lambda reply: reply.t)
+        return self.entries[i - 1] if i else None, self.entries[i] if i < len(self.entries) else None
 
 
 class HistoryNotRetained(LookupError):

@@ -166,8 +166,8 @@ def _unshared(load: WorkloadHistory, done: list[Operation]) -> Iterator[Gap]:
     for one in done:
         if one.kind == READ and (source := origin(one.value or "")):
             sources[one.node].append(load.nodes.get(source[0]))
-    for node, own in sources.items():
-        if writers - {node} and len(own) >= ENOUGH_READS and set(own) == {node}:
+    for node, node_sources in sources.items():
+        if writers - {node} and len(node_sources) >= ENOUGH_READS and set(node_sources) == {node}:
             remedy = "check that the nodes share one store; if responses are slow, lower the 'rate'"
             yield Gap(f"{node} never returned a value that was written at another node", remedy)
 

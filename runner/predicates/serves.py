@@ -50,14 +50,14 @@ MORE_CPU = "use a host with more free CPU, lower the 'rate', or set 'latency' to
 def _latency(value: Any) -> Any:
     if isinstance(value, float | Duration):
         return value
-    if isinstance(value, str) and (found := re.fullmatch(rf"({NUMBER})%", value)):
-        if float(found[1]) < 100:
+    if isinstance(value, str) and (match := re.fullmatch(rf"({NUMBER})%", value)):
+        if float(match[1]) < 100:
             raise problem(
                 "latency",
                 "'latency' {v} is below the pre-fault latency; use at least 100%, or a duration such as 2s",
                 v=f"'{value}'",
             )
-        return float(found[1]) / 100
+        return float(match[1]) / 100
     if isinstance(value, str) and value[:1].isdigit():
         return parse_duration(value)
     raise problem(
@@ -123,16 +123,16 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         before = self._baseline(load, to, view)
         if isinstance(before, Gap):
             return Evidence(gaps=(before,))
-        found = self._compared(load, recent, before.seen, load.late_s(to, start, now), view)
-        if found.summary and before.busy and not self._passes_best_baseline(recent, before, view):
+        evidence = self._compared(load, recent, before.seen, load.late_s(to, start, now), view)
+        if evidence.summary and before.busy and not self._passes_best_baseline(recent, before, view):
             text = "but the host was short of CPU before the faults, so the baseline is unreliable"
-            return _gap(f"{found.summary}; {text}", MORE_CPU)
+            return _gap(f"{evidence.summary}; {text}", MORE_CPU)
         busy = load.busy_share(start, now)
-        if found.counterexample and busy > BUSY and self._timeouts_explain(recent, before.seen):
+        if evidence.counterexample and busy > BUSY and self._timeouts_explain(recent, before.seen):
             text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(busy)})"
-            return _gap(f"{found.counterexample}; {text}", MORE_CPU)
+            return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
         requests = Coverage("requests per sample", recent.due - recent.missed)
-        return replace(found, coverage=(requests,))
+        return replace(evidence, coverage=(requests,))
 
     def _baseline(self, load: WorkloadHistory, to: list[str], view: View) -> Baseline | Gap:
         """Return the requests to the same nodes in the steady state, without the warm-up."""
@@ -147,12 +147,12 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             if load.ready is not None and begun <= view.zero:
                 begun = max(load.ready, begun - view.lately_s)
             load.calm[key] = _measure_baseline(load, to, max(load.at, begun, end - MAX_BASELINE_S), end)
-        found = load.calm[key].seen
-        if found.due >= MIN_REQUESTS and found.acknowledged:
+        measured = load.calm[key].seen
+        if measured.due >= MIN_REQUESTS and measured.acknowledged:
             return load.calm[key]
-        if found.due >= MIN_REQUESTS:
+        if measured.due >= MIN_REQUESTS:
             return Gap(f"nothing was acknowledged by {names(to)} before the first fault", CHECK_SEND)
-        text = f"only {found.due} requests were due before the first fault, {MIN_REQUESTS} are needed"
+        text = f"only {measured.due} requests were due before the first fault, {MIN_REQUESTS} are needed"
         return Gap(text, "start the first fault later, or increase the workload's 'rate'")
 
     def _compared(
@@ -160,7 +160,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     ) -> Evidence:
         """Compare the success rate and the median latency; ``before`` is empty before the faults."""
         usual = _success_rate(before)
-        wanted = self.share * usual * recent.due - 1e-9
+        required = self.share * usual * recent.due - 1e-9
         median, limit = recent.quantile_ms(0.5), self._limit_ms(before.quantile_ms(0.5), view)
         slow = median is not None and median > limit
         text = f"{in_percent(recent.acknowledged / recent.due)} of {recent.due} requests were acknowledged"
@@ -168,19 +168,19 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             text += f", p50 latency {_ms(median)}"
         if before.due:
             text += f" (before the faults: {in_percent(usual)}, {_ms(before.quantile_ms(0.5) or 0.0)})"
-        if recent.acknowledged >= wanted and not slow:
+        if recent.acknowledged >= required and not slow:
             return Evidence(summary=text, distance=0.0, unit="%")
-        if recent.acknowledged + recent.missed >= wanted and recent.missed:
+        if recent.acknowledged + recent.missed >= required and recent.missed:
             remedy = sending_remedy(load) if load.client_failure else CHECK_AGENT
             return _gap(f"{text}; {recent.missed} were not sent or have no recorded response", remedy)
-        few = recent.acknowledged < wanted
+        few = recent.acknowledged < required
         late = late_s > LATE_S and self._timeouts_explain(recent, before)
         if late or (not few and median is not None and median - 1000 * late_s <= limit):
             return _gap(f"{text}; but the load generator was up to {late_s:.2f} s late", MORE_CPU)
         if few:
             text += f"; {in_percent(self.share * usual)} wanted"
-            lacks = 100 * (wanted - recent.acknowledged) / recent.due
-            return Evidence(counterexample=text, distance=lacks, unit="%")
+            shortfall = 100 * (required - recent.acknowledged) / recent.due
+            return Evidence(counterexample=text, distance=shortfall, unit="%")
         text += f"; {_ms(limit)} allowed"
         return Evidence(counterexample=text, distance=(median or 0.0) - limit, unit="ms")
 

@@ -62,7 +62,7 @@ class WorkloadPredicate(Predicate):
         ]
 
     def _checked(self, load: WorkloadHistory, view: View) -> Evidence:
-        if self.lookup == "find" and load.sought is None:
+        if self.lookup == "find" and load.read_back is None:
             text = "the final read-back did not run" if load.whole else "writes are read back at the end"
             return Evidence(gaps=(Gap(text, "let the run reach the end of its timeline"),))
         evidence = replace(self.examine_load(load, view), overall=self.whole_run)
@@ -98,19 +98,19 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the writes that a node lacks."""
-        gone, total = missing(load), load.acknowledged
-        lost, counterexample, which = count(gone.lost), "", gone.wrong or gone.lost
+        losses, total = missing(load), load.acknowledged
+        lost, counterexample, writes = count(losses.lost), "", losses.wrong or losses.lost
         if lost:
-            what = "has another value at" if gone.wrong else "is missing at"
+            problem = "has another value at" if losses.wrong else "is missing at"
             counterexample = (
-                f"{describe_first_write(load, which, view, what)}; lost: {lost} of {total} acknowledged"
+                f"{describe_first_write(load, writes, view, problem)}; lost: {lost} of {total} acknowledged"
             )
-            if gone.unread:
+            if losses.unread:
                 counterexample += ", or more: the read-back is incomplete"
         return Evidence(
             summary=f"all {total} acknowledged writes are at {names(load.running_readers)}",
             counterexample=counterexample,
-            causes=_first_write(load, which) if lost else (),
+            causes=_first_write(load, writes) if lost else (),
             coverage=_read_back(load, view),
             caveats=rules.value_caveats(load, "find"),
             distance=float(lost),
@@ -128,10 +128,10 @@ class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the writes that were found more than once."""
-        again = duplicates(load)
-        many = count(again)
+        duplicated = duplicates(load)
+        many = count(duplicated)
         text = (
-            f"{describe_first_write(load, again, view, 'is stored twice at')}; duplicated: {many}"
+            f"{describe_first_write(load, duplicated, view, 'is stored twice at')}; duplicated: {many}"
             if many
             else ""
         )
@@ -139,7 +139,7 @@ class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
         return Evidence(
             summary="no acknowledged write is duplicated",
             counterexample=text,
-            causes=_first_write(load, again) if many else (),
+            causes=_first_write(load, duplicated) if many else (),
             coverage=_read_back(load, view),
             gaps=() if load.counts else (Gap("this 'find' cannot detect duplicates", remedy),),
             distance=float(many),
@@ -166,23 +166,23 @@ class Included(ReadBackPredicate, name="included", short="load"):
         """Count the writes that were scheduled in the evaluated interval."""
         if not load.walks:
             return Evidence(gaps=(Gap("this 'find' gives no inclusion times", "read blocks by $height"),))
-        found = inclusion(load, self.latency.seconds(view.units))
+        included = inclusion(load, self.latency.seconds(view.units))
         now, since = int(view.now.t - load.at), max(0, ceil(view.since - load.at))
         start = since
         if view.phase not in ("during", "always"):
             start = max(since, now - ceil(recent_s(load, len(load.streams))))
-        total, surely, maybe, unrecorded = found.between(start, now)
+        total, surely, maybe, unrecorded = included.between(start, now)
         if not total:
             gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
             return Evidence(gaps=(gap,), pending=gap if _has_just_opened(load, view) else None)
         text = f"{in_percent(surely / total)} of {total} writes were included within {self.latency}"
         timed = Coverage("writes timed", total - (maybe - surely), total + unrecorded, minimum=0)
         evidence = Evidence(summary=text, coverage=(timed,), distance=0.0, unit="%")
-        wanted = self.share * (total + unrecorded) - 1e-9
-        if surely >= wanted:
+        required = self.share * (total + unrecorded) - 1e-9
+        if surely >= required:
             return evidence
         text += f", {in_percent(self.share)} wanted"
-        if maybe + unrecorded < wanted:
+        if maybe + unrecorded < required:
             return replace(evidence, counterexample=text, distance=100 * (self.share - surely / total))
         remedy = "blocks are polled once a second: allow that much in 'latency', or increase 'find.within'"
         gap = Gap(f"{text}; the inclusion time of {maybe - surely} more is uncertain", remedy)

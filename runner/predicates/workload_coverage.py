@@ -96,7 +96,7 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
         return extended(evidence, coverage=[nodes])
     gaps = [gap] if unread or not required else []
     for stream in load.streams.values():
-        if unrecorded := stream.told.count(UNRECORDED, 0, stream.sent):
+        if unrecorded := stream.outcomes.count(UNRECORDED, 0, stream.sent):
             text = f"the responses of {stream.node} to {unrecorded} requests were not recorded"
             gaps.append(Gap(text, CHECK_AGENT))
     if load.walks and not load.audits:

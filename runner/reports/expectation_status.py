@@ -68,12 +68,16 @@ class ExpectationStatus:
 
     def _until(self) -> float | None:
         """Return when the last known window closes, which is the end of the displayed timeline."""
-        ends = [t.end for t in self._watch.history.trials.values() if t.end is not None]
+        ends = [t.end for t in self._watch.history.occurrences.values() if t.end is not None]
         return max(ends) + self._longest_s if ends else None
 
     def _name(self, pending: Pending) -> str:
         name = self._parts[pending.name].name
-        return name if pending.trial == "faults" or pending.trial in name else f"{name} ({pending.trial})"
+        return (
+            name
+            if pending.occurrence == "faults" or pending.occurrence in name
+            else f"{name} ({pending.occurrence})"
+        )
 
     def _row(self, pending: Pending, now: float) -> dict[str, Any]:
         name = self._name(pending)
@@ -113,7 +117,7 @@ class ExpectationStatus:
             return True
         history = self._watch.history
         delay_s = within_and_hold(self._parts[pending.name], self._units)[0] + EDGE_S
-        spans = [(one.start, one.end or inf) for one in history.trials[pending.trial].intervals]
+        spans = [(one.start, one.end or inf) for one in history.occurrences[pending.occurrence].intervals]
         if spans and (start := max(a for a, _ in spans)) < (end := min(b for _, b in spans)):
             spans = [(start, end)]  # a gradual fault counts once it has reached all its targets
         changes = (history.line.near(start) for start, end in spans if start <= now <= end - EDGE_S)

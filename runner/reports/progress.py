@@ -166,7 +166,7 @@ class ProgressReporter:
         for step in starts:
             lines += self._expect(step, began=True, at=at)
         for step in ends:
-            self._proofs = [p for p in self._proofs if p.trial != step["trial"]]
+            self._proofs = [p for p in self._proofs if p.occurrence != step["trial"]]
             lines += self._expect(step, began=False, at=at)
         return lines + [self._line(f"problem: {p}", "bad", at) for p in _as_strings(event.get("problems"))]
 
@@ -227,14 +227,14 @@ class ProgressReporter:
                 "paused": f"{count(n, 'node')} paused",
                 "clock": f"clock skew measured on {count(n, 'node')}",
             }[proof.claim]
-            return self._line(f"{proof.trial} active (verified: {seen})", "", proof.since)
+            return self._line(f"{proof.occurrence} active (verified: {seen})", "", proof.since)
         seen = {
             "cut": f"{n} of {n} monitored pairs reachable",
             "down": f"{count(n, 'node')} restarted",
             "paused": f"{count(n, 'node')} resumed",
             "clock": f"clock restored on {count(n, 'node')}",
         }[proof.claim]
-        return self._line(f"{proof.trial} healed (verified: {seen})", "", proof.since)
+        return self._line(f"{proof.occurrence} healed (verified: {seen})", "", proof.since)
 
     def _on_beat(self, event: Event) -> list[ProgressLine]:
         pair, through = (str(event["pair"][0]), str(event["pair"][1])), bool(event["through"])
@@ -330,8 +330,10 @@ class ProgressReporter:
         }
         if self.scene.zero is None:
             have, of = sum(a is True for a in self.scene.answers.values()), len(self.scene.names)
-            first = next((n for n in self.scene.names if n in silent and self.scene.whys.get(n)), None)
-            silence = f" ({first}: {self.scene.whys[first]})" if first else ""
+            first = next(
+                (n for n in self.scene.names if n in silent and self.scene.failure_reasons.get(n)), None
+            )
+            silence = f" ({first}: {self.scene.failure_reasons[first]})" if first else ""
             missing = f"{have} of {count(of, 'node')} responding{silence}"
             if have == of and self._awaited:  # the engine announces each new reason
                 return []
@@ -348,7 +350,7 @@ class ProgressReporter:
         self._silent = silent
         lines = []
         if lost:
-            why = self.scene.whys.get(lost[0])
+            why = self.scene.failure_reasons.get(lost[0])
             verb = "is not responding" if len(lost) == 1 else "are not responding"
             lines.append(self._line(f"{format_names(lost)} {verb}{f' ({why})' if why else ''}", "warn"))
         if back:

@@ -80,7 +80,7 @@ class RunState:
     cuts: Cuts = Cuts()
     started: set[str] = field(default_factory=set)
     answers: dict[str, bool | None] = field(default_factory=dict)
-    whys: dict[str, str] = field(default_factory=dict)
+    failure_reasons: dict[str, str] = field(default_factory=dict)
     facts: dict[str, dict[str, Any]] = field(default_factory=dict)
     overlay: tuple[tuple[str, str], ...] | None = None
     standing: Sequence[Mapping[str, Any]] = ()
@@ -201,7 +201,7 @@ class RunState:
         for name, view in event.get("nodes", {}).items():
             if "answers" in view:
                 self.answers[name] = view["answers"]
-                self.whys[name] = str(view.get("why") or "")
+                self.failure_reasons[name] = str(view.get("why") or "")
             self.facts[name] = facts_after(self.facts.get(name, {}), view, key=bool(event.get("key")))
         graph = event.get("graph") or {}
         if graph.get("overlay") is not None:

@@ -29,10 +29,12 @@ def first_sentence(text: str) -> str:
 
 def field_descriptions(cls: type[BaseModel]) -> dict[str, str]:
     """Return the description of each field by its scenario key. It is empty for an undocumented field."""
-    found: dict[str, str] = {}
+    descriptions: dict[str, str] = {}
     for base in reversed(cls.__mro__[: cls.__mro__.index(BaseModel)]):
-        found |= attribute_docstrings(base.__module__).get(base.__name__, {})
-    return {f.alias or name: found.get(name, f.description or "") for name, f in cls.model_fields.items()}
+        descriptions |= attribute_docstrings(base.__module__).get(base.__name__, {})
+    return {
+        f.alias or name: descriptions.get(name, f.description or "") for name, f in cls.model_fields.items()
+    }
 
 
 @cache

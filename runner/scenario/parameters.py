@@ -99,16 +99,16 @@ class Substitution:
         return value
 
     def _text(self, text: str, loc: Loc, network: bool, command: bool) -> Any:
-        whole = _REFERENCE.fullmatch(text)
-        if whole and whole[3] in self.values and whole[0] == f"${whole[3]}":
-            self.used.add(whole[3])
-            self.came_from[loc] = whole[3]
-            if not self._fits(whole[3], loc):
+        full_match = _REFERENCE.fullmatch(text)
+        if full_match and full_match[3] in self.values and full_match[0] == f"${full_match[3]}":
+            self.used.add(full_match[3])
+            self.came_from[loc] = full_match[3]
+            if not self._fits(full_match[3], loc):
                 return ""
-            value = self.values[whole[3]]
+            value = self.values[full_match[3]]
             if is_payload(loc):
                 return value
-            return self._source_text(whole[3]).replace("$", "$$") if command else value
+            return self._source_text(full_match[3]).replace("$", "$$") if command else value
 
         def put(match: re.Match[str]) -> str:
             inner, dollar, brace, name = match.groups()

@@ -71,11 +71,11 @@ def read_participants(
         if not all(group.members for group in layers.values()):
             return groups
         numbers = _by_label(layers, fields.label) if fields.label else _by_position(layers, fields.of)
-        made = _assign(layers, numbers, staked, fields.consensus)
+        assigned = _assign(layers, numbers, staked, fields.consensus)
     except _Invalid as error:
         context.report.add(loc, str(error), key=True)
         return groups
-    return tuple(replace(g, made=made.get(g.name, g.made)) for g in groups)
+    return tuple(replace(g, made=assigned.get(g.name, g.made)) for g in groups)
 
 
 def _has_stake(group: Any) -> bool:

@@ -46,15 +46,17 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
     context.step = index
     fields = validate_model(StepFields, _parse_conditions(raw, loc, context), loc, context.report)
     cls = context.faults.get(kind)
-    draft = ParsedStep(index, loc, name, kind, raw, None, cls.momentary if cls else False)
+    parsed = ParsedStep(index, loc, name, kind, raw, None, cls.momentary if cls else False)
     fault = None
     if cls is not None:
         where = (*loc, kind)
         short = f"fault '{kind}'"
         if cls.short is None and not isinstance(raw[kind], dict):
-            own = [key for key in keys_of(cls) if key not in Targets.model_fields]
-            own = [*(["of"] if issubclass(cls, Targets) else []), *own]
-            context.report.add(where, f"'{kind}' takes a mapping of its fields: {{{', '.join(own)}, …}}")
+            fault_keys = [key for key in keys_of(cls) if key not in Targets.model_fields]
+            fault_keys = [*(["of"] if issubclass(cls, Targets) else []), *fault_keys]
+            context.report.add(
+                where, f"'{kind}' takes a mapping of its fields: {{{', '.join(fault_keys)}, …}}"
+            )
         else:
             given = raw[kind]
             if cls.verbatim_fields:
@@ -68,16 +70,16 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
             if request := fault.admin_request():
                 fault = read_request(request, fields.lasting if fields else None, where, context)
     if fields is None:
-        return draft
+        return parsed
     collect(fields, raw, loc, context)
     one = len(faults_in(raw, context)) == 1
     _check_step(fields, raw, loc, kind, cls if one else None, context)
     context.step = -1
     if fault is None:
-        return draft
-    whole = {**dict(fields), "name": name, "kind": kind, "fault": fault}
-    step = Step.model_construct(**whole, named=fields.name is not None, line=line)
-    return ParsedStep(index, loc, name, kind, raw, step, draft.momentary)
+        return parsed
+    step_fields = {**dict(fields), "name": name, "kind": kind, "fault": fault}
+    step = Step.model_construct(**step_fields, named=fields.name is not None, line=line)
+    return ParsedStep(index, loc, name, kind, raw, step, parsed.momentary)
 
 
 _ACTIVITY = ("action", "probe", "provider")
@@ -133,14 +135,14 @@ def _is_field(kind: str, key: str, context: Context) -> bool:
 def _parse_conditions(raw: Mapping[str, Any], loc: Loc, context: Context) -> dict[str, Any]:
     """Return the step's raw fields with its conditions parsed."""
 
-    def that(value: Any, *path: str) -> That | None:
+    def parse(value: Any, *path: str) -> That | None:
         return None if value is None else read_condition(value, (*loc, *path), context) or INVALID_CONDITION
 
     fields = {k: v for k, v in raw.items() if k in STEP_KEYS}
     for key in fields.keys() & {"when", "until"}:
-        fields[key] = that(fields[key], key)
+        fields[key] = parse(fields[key], key)
     if isinstance(roll := fields.get("roll"), dict) and "next" in roll:
-        fields["roll"] = {**roll, "next": that(roll["next"], "roll", "next")}
+        fields["roll"] = {**roll, "next": parse(roll["next"], "roll", "next")}
     return fields
 
 
@@ -152,14 +154,14 @@ def _check_step(
     def bad(key: str, message: str) -> None:
         context.report.add((*loc, key), message, key=True)
 
-    strange = any(k not in STEP_KEYS and k != kind for k in raw)
+    has_unknown_keys = any(k not in STEP_KEYS and k != kind for k in raw)
 
-    def there(key: str) -> bool:
-        return key in raw or (strange and misspelt(key, raw, [*STEP_KEYS, *context.faults]))
+    def is_set(key: str) -> bool:
+        return key in raw or (has_unknown_keys and misspelt(key, raw, [*STEP_KEYS, *context.faults]))
 
-    if not there("at") and not there("when"):
+    if not is_set("at") and not is_set("when"):
         context.report.add(loc, "a step needs 'at' (a start time) or 'when' (a predicate, with 'within')")
-    if "when" in raw and not there("within"):
+    if "when" in raw and not is_set("within"):
         bad("when", "'when' needs 'within': the maximum time to wait for the condition")
     if "within" in raw and "when" not in raw:
         bad("within", "'within' is the timeout for 'when': add 'when' or remove 'within'")
@@ -175,11 +177,11 @@ def _check_step(
         for key in ("for", "until", "flap", "onset", "heal"):
             if key in raw:
                 bad(key, f"'{kind}' is instantaneous: it takes no '{key}'")
-    elif cls is not None and cls.stays and not there("for"):
+    elif cls is not None and cls.stays and not is_set("for"):
         for key in ("until", "flap", "heal"):
             if key in raw:
                 bad(key, f"'{key}' requires 'for': without 'for', the '{kind}' is permanent")
-    elif cls is not None and not there("for"):
+    elif cls is not None and not is_set("for"):
         more = " as the time limit for 'until'" if "until" in raw else ""
         context.report.add(
             (*loc, kind),

@@ -34,35 +34,35 @@ def json_path(text: str) -> tuple[str | int, ...]:
 
 
 def _value(value: Any) -> Any:
-    found = re.fullmatch(_VALUE, value) if isinstance(value, str) else None
-    if found is None or re.match(r"[^$]*(?:!=|[<>]=?| =) ", found[2]):
+    match = re.fullmatch(_VALUE, value) if isinstance(value, str) else None
+    if match is None or re.match(r"[^$]*(?:!=|[<>]=?| =) ", match[2]):
         text = "invalid 'value' {v}: expected the text that 'send' writes, as in $word or data.value == $word"
         raise problem("value", text, v=format_value(value))
-    if other := re.search(r"\$(?!key|word|number)\S+", found[2].replace("$$", "")):
+    if other := re.search(r"\$(?!key|word|number)\S+", match[2].replace("$$", "")):
         raise problem("value", "'value' cannot use {v}: use $key, $word or $number", v=format_value(other[0]))
-    return ExpectedValue(json_path(found[1]) if found[1] else (), found[2].strip("'\""))
+    return ExpectedValue(json_path(match[1]) if match[1] else (), match[2].strip("'\""))
 
 
 def _parse_success_condition(value: Any) -> Any:
     """Parse a condition on a response, such as ``result.height > 0``."""
-    found = re.fullmatch(r"(\S+?) *(==|!=|>=|<=|>|<) *(\S.*)", value) if isinstance(value, str) else None
-    if found is None:
+    match = re.fullmatch(r"(\S+?) *(==|!=|>=|<=|>|<) *(\S.*)", value) if isinstance(value, str) else None
+    if match is None:
         raise problem(
             "demand",
             "{v} is not a valid success condition: write a comparison such as {form}",
             v=format_value(value),
             form="result.height > 0",
         )
-    place = json_path(found[1])
+    path = json_path(match[1])
     try:
-        wanted = json.loads(found[3])
+        expected = json.loads(match[3])
     except ValueError:
-        wanted = found[3].strip("'\"")
-    if isinstance(wanted, list | dict):
+        expected = match[3].strip("'\"")
+    if isinstance(expected, list | dict):
         raise problem(
             "demand", "{v}: compare the response with one value, not a list or mapping", v=format_value(value)
         )
-    return SuccessCondition(place, found[2], wanted)  # type: ignore[arg-type]
+    return SuccessCondition(path, match[2], expected)  # type: ignore[arg-type]
 
 
 def _rate(value: Any) -> Any:

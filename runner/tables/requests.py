@@ -23,7 +23,7 @@ def _rows(load: WorkloadHistory, zero: float) -> Iterator[tuple[Any, ...]]:
     lost, pending = union(missing.lost), union(missing.coming)
     for stream in load.streams.values():
         for number in range(stream.sent):
-            code = stream.told[number] if number < len(stream.told) else UNRECORDED
+            code = stream.outcomes[number] if number < len(stream.outcomes) else UNRECORDED
             request = (
                 round(stream.due(number) - zero, 6),
                 load.name,

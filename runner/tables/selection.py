@@ -43,7 +43,7 @@ def _anchor(index: JournalIndex, time_spec: Moment) -> float:
         return index.start
     if time_spec.anchor not in ("start", "end"):
         raise SelectionError(f"invalid time '{time_spec}' for a stored run: {TIME_FORMS}")
-    occurrences = index.trials.values()
+    occurrences = index.occurrences.values()
     require_known("step", [time_spec.name], dict.fromkeys(n for o in occurrences for n in (o.step, o.name)))
     named = [o for o in occurrences if time_spec.name in (o.step, o.name)]
     if time_spec.anchor == "start":

@@ -82,11 +82,11 @@ class Tally:
 
     def quantile_ms(self, share: float) -> float | None:
         """Return the ``share`` quantile (0..1) of acknowledged latencies; None without any."""
-        wanted, seen = share * self.acknowledged, 0
+        rank, seen = share * self.acknowledged, 0
         for code in sorted(self.codes):
             if code >= ACKNOWLEDGED:
                 seen += self.codes[code]
-                if seen >= wanted:
+                if seen >= rank:
                     return latency_ms(code)
         return None
 
@@ -96,7 +96,7 @@ def tally(parts: Iterable[tuple[Stream, float, float]]) -> Tally:
     codes, due = Counter[int](), 0
     for stream, start, end in parts:
         a, b = stream.from_(start), stream.from_(end)
-        codes.update(stream.told[a:b])
+        codes.update(stream.outcomes[a:b])
         due += max(b - a, 0)
     del codes[UNRECORDED], codes[CLIENT_FAILED]
     return Tally(codes, due - codes.total())
@@ -126,7 +126,7 @@ class Stream:
     every: float
     sent: int = 0
     """The number of requests started; they are numbered from 0."""
-    told: bytearray = field(default_factory=bytearray)
+    outcomes: bytearray = field(default_factory=bytearray)
     acknowledged: Bitset = field(default_factory=Bitset)
     late: list[tuple[float, float, float]] = field(default_factory=list)
     """The periods in which the load generator was late, as (start, end, maximum delay)."""
@@ -150,12 +150,12 @@ class Stream:
 
     def acknowledged_at(self, number: int) -> float:
         """Return the time at which a request was acknowledged."""
-        return self.due(number) + latency_ms(self.told[number]) / 1000
+        return self.due(number) + latency_ms(self.outcomes[number]) / 1000
 
     def acknowledged_between(self, start: float, end: float) -> int:
         """Count the writes that were both due and acknowledged in an interval."""
-        numbers = range(self.from_(start), min(self.from_(end), len(self.told)))
-        return sum(self.told[n] >= ACKNOWLEDGED and self.acknowledged_at(n) <= end for n in numbers)
+        numbers = range(self.from_(start), min(self.from_(end), len(self.outcomes)))
+        return sum(self.outcomes[n] >= ACKNOWLEDGED and self.acknowledged_at(n) <= end for n in numbers)
 
     def late_s(self, start: float, end: float) -> float:
         """Return the load generator's maximum delay in an interval."""
@@ -176,8 +176,8 @@ class Stream:
 
     def settled(self) -> float:
         """Return the time before which every scheduled request has a recorded outcome."""
-        found = self.told.find(UNRECORDED, self._settled, self.sent)
-        self._settled = self.sent if found < 0 else found
+        first_unrecorded = self.outcomes.find(UNRECORDED, self._settled, self.sent)
+        self._settled = self.sent if first_unrecorded < 0 else first_unrecorded
         return self.due(self._settled)
 
     def serve(self, since: float, first: int, ms: Sequence[float]) -> None:
@@ -186,7 +186,7 @@ class Stream:
         if each <= 1 and max(ms) < 1000 * SLOT_S:  # The slots are contiguous.
             slots: Iterable[int] = range(int(due), int(due + each * (len(ms) - 1)) + 1)
         else:
-            slots = {int(due + n * each + took / 1000 / SLOT_S) for n, took in enumerate(ms)}
+            slots = {int(due + n * each + latency / 1000 / SLOT_S) for n, latency in enumerate(ms)}
         self.served.extend(bytes(max(max(slots) + 1 - len(self.served), 0)))
         for slot in slots:
             self.served[slot] = 1
@@ -268,7 +268,7 @@ class WorkloadHistory:
     """The time that the final read-back allowed for missing writes to appear."""
     waits: Counter[int] = field(default_factory=Counter)
     """A histogram of the number of blocks read until a write was found."""
-    sought: Mapping[str, bool | str] | None = None
+    read_back: Mapping[str, bool | str] | None = None
     """Reader → True if its read-back completed, else False or the reason. None if it never ran."""
     until: float = 0.0
     """The end of the final read-back."""

@@ -32,7 +32,7 @@ def _add(load: WorkloadHistory, stream: Stream, within_s: float, columns: list[l
     found_ms, earliest_ms = (
         ms + array("I", bytes(4 * max(stream.sent - len(ms), 0))) for ms in (found_ms, earliest_ms)
     )
-    searched = any(result is True for result in (load.sought or {}).values())
+    searched = any(result is True for result in (load.read_back or {}).values())
     # Another node may have delayed the end of the read-back beyond its deadline.
     until = min(load.until, load.stopped + load.within + SEEN_S) if load.audits else load.until
     for second in range(len(columns[0]) - 1):
@@ -40,8 +40,8 @@ def _add(load: WorkloadHistory, stream: Stream, within_s: float, columns: list[l
         b = min(stream.from_(load.at + second + 1), stream.sent)
         if a >= b:
             continue
-        unrecorded = stream.told.count(UNRECORDED, a, b)
-        acked, included_ms = stream.told[a:b].translate(_ACKNOWLEDGED), found_ms[a:b]
+        unrecorded = stream.outcomes.count(UNRECORDED, a, b)
+        acked, included_ms = stream.outcomes[a:b].translate(_ACKNOWLEDGED), found_ms[a:b]
         limit_ms, interval_ms = (stream.due(a) - load.at + within_s) * 1000, stream.every * 1000
         not_found = sum(compress(map((0).__eq__, included_ms), acked))
         certain = sum(compress(map(le, included_ms, count(limit_ms, interval_ms)), acked)) - not_found

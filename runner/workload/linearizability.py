@@ -61,8 +61,11 @@ def anomalies(operations: Iterable[Operation]) -> list[Anomaly]:
     by_key: dict[str, list[Operation]] = defaultdict(list)
     for operation in operations:
         by_key[operation.key].append(operation)
-    found = (min(_Register(own).candidates(), key=itemgetter(0), default=None) for own in by_key.values())
-    return sorted((candidate[1]() for candidate in found if candidate), key=lambda anomaly: anomaly.t)
+    earliest = (
+        min(_Register(operations_of_key).candidates(), key=itemgetter(0), default=None)
+        for operations_of_key in by_key.values()
+    )
+    return sorted((candidate[1]() for candidate in earliest if candidate), key=lambda anomaly: anomaly.t)
 
 
 def needless_rejection(operations: Sequence[Operation]) -> Operation | None:
@@ -237,8 +240,8 @@ class _Register:
 
     def _between(self, positions: dict[Value, int], *ends: Operation) -> list[Operation | None]:
         """Return some operations of a chain with the writes that connect them."""
-        places = [positions[one.value] for one in ends]
-        return [*ends, *map(self._writers.get, list(positions)[min(places) : max(places) + 1])]
+        indexes = [positions[one.value] for one in ends]
+        return [*ends, *map(self._writers.get, list(positions)[min(indexes) : max(indexes) + 1])]
 
     def _reversal(self, root: Value, value: Value, end: float) -> Anomaly:
         members, positions = self._members(root)

@@ -25,7 +25,7 @@ def _missing(load: WorkloadHistory) -> MissingWrites:
     lost, coming, wrong_values = (dict[str, dict[int, Bitset]]() for _ in range(3))
     unread, none = dict[str, str](), Bitset()
     for reader in load.running_readers:
-        why = (load.sought or {}).get(reader, "its host did not report")
+        why = (load.read_back or {}).get(reader, "its host did not report")
         if why is not True:
             unread[reader] = str(why or "not all writes could be read")
         reading = load.read.get(reader, NodeReadBack())

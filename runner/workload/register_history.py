@@ -86,13 +86,13 @@ class RegisterHistory:
 
         A single host's clock orders its operations exactly, so later offset measurements are ignored.
         """
-        found = []
+        result = []
         for batch in self._batches:
             early = late = self._batches[0].offset_s
             if self.clock_error_s:
                 early, late = batch.offset_s - batch.error_s, batch.offset_s + batch.error_s
-            found += [Operation(one.start + early, one.end + late, *one[2:]) for one in batch.operations]
-        return sorted(found, key=lambda one: one.start)
+            result += [Operation(one.start + early, one.end + late, *one[2:]) for one in batch.operations]
+        return sorted(result, key=lambda one: one.start)
 
     @cached_property
     def reads_written(self) -> bool:

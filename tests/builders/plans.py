@@ -123,4 +123,4 @@ def plan(
 
 def times(one: Plan) -> dict[str, tuple[float, float | None]]:
     """Start and end of each trial."""
-    return {t.name: (t.start_s, t.end_s) for t in one.trials}
+    return {t.name: (t.start_s, t.end_s) for t in one.occurrences}

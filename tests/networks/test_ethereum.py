@@ -47,7 +47,7 @@ def test_planned_first_fault_targets_the_expected_nodes(name):
     assert loaded.problems == []
     scenario = loaded.scenario
     plan, step = planner.make(scenario, describe_nodes(scenario.network), 1), scenario.timeline[0].name
-    chosen = planner.activate(plan, step, planner.opens_at(plan, step, -STEADY_AT_S)).trials[0].chosen
+    chosen = planner.activate(plan, step, planner.opens_at(plan, step, -STEADY_AT_S)).occurrences[0].chosen
     sides = [side for side in chosen.sides.values() if side] or [chosen.targets]
     assert [list(Counter(node[-1] for node in side).values()) for side in sides] == FIRST_FAULTS[name]
 

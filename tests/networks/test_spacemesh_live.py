@@ -34,7 +34,7 @@ POLLER_RECOVERY_S, LAYER_19_HASH = 47.6, "21f37326"
 def test_planned_fault_has_the_expected_sides_start_and_duration(name):
     scenario = load(LIVE / f"{name}.yaml").scenario
     plan, step = planner.make(scenario, describe_nodes(scenario.network), 1), scenario.timeline[0].name
-    (trial,) = planner.activate(plan, step, planner.opens_at(plan, step, -STEADY_AT_S)).trials
+    (trial,) = planner.activate(plan, step, planner.opens_at(plan, step, -STEADY_AT_S)).occurrences
     sides = {*trial.chosen.sides.values()} - {HELPERS} or {trial.chosen.targets}
     first, layers = (trial.start_s + STEADY_AT_S) / LAYER_S, (trial.end_s - trial.start_s) / LAYER_S
     assert (sorted(map(len, sides)), first, layers) == EXPECTED[name]

@@ -85,8 +85,8 @@ class ScheduleQueue:
         while True:
             rounds: list[Schedule] = []
             self._left_out = self._random_subset() if self._space.defaults else set()
-            most = min(size, FIRST_TRIAL + self._used, self._budget.left(self._used, self._pace.scale()))
-            while len(rounds) < most and (schedule := self._next()):
+            limit = min(size, FIRST_TRIAL + self._used, self._budget.left(self._used, self._pace.scale()))
+            while len(rounds) < limit and (schedule := self._next()):
                 self._used += 1
                 if {self._space.name(s) for r in rounds for s in r} & set(map(self._space.name, schedule)):
                     self.put_back([schedule])
@@ -168,7 +168,7 @@ class ScheduleQueue:
         if len(changes) > 1 and self._space.defaults:
             return "it changes the membership twice"  # which may remove a node that is no longer a member
         key = repr(
-            ([(s.template, s.picks, s.at_s, s.role) for s in schedule], [t.chosen for t in plan.trials])
+            ([(s.template, s.picks, s.at_s, s.role) for s in schedule], [t.chosen for t in plan.occurrences])
         )
         if key in self._seen:
             return "it is a duplicate"

@@ -200,25 +200,28 @@ class Search(TrialRunner):
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
         """Record a failure as a duplicate, or shrink and confirm it."""
         self._failures[failure.ran] = failure
-        found = self._finding(failure.ran, 0, 0, self._clock.now())
+        counterexample = self._finding(failure.ran, 0, 0, self._clock.now())
         earlier = self.findings
-        self._record(earlier, found)  # an interrupted search must not lose its finding
-        if any((known.broke or not known.tried) and self._is_duplicate(known, found) for known in earlier):
+        self._record(earlier, counterexample)  # an interrupted search must not lose its finding
+        if any(
+            (known.broke or not known.tried) and self._is_duplicate(known, counterexample)
+            for known in earlier
+        ):
             self.note("the failure has the symptom of an earlier finding; continuing the search")
             return
-        if found.hazards and self.space.defaults:
+        if counterexample.hazards and self.space.defaults:
             within_model = self._without_hazards(failure)
             if within_model is None:
-                self._set_aside(found, queue)
+                self._set_aside(counterexample, queue)
                 return
             failure = within_model
         self.note(f"found a failure in trial {failure.result.trial.number}; shrinking the fault schedule")
-        least, broke = self._shrink_and_confirm(failure)
-        found = self._finding(least, broke, CONFIRMATION_RUNS, found.after_s)
-        self._record(earlier, found)
+        smallest, broke = self._shrink_and_confirm(failure)
+        counterexample = self._finding(smallest, broke, CONFIRMATION_RUNS, counterexample.after_s)
+        self._record(earlier, counterexample)
         if not broke:
             self.note("the failure did not reproduce; continuing the search")
-        elif self.space.defaults and any(map(cuts_power, found.timeline)):
+        elif self.space.defaults and any(map(cuts_power, counterexample.timeline)):
             # Nodes that sync lazily fail after most power losses, which would use up the budget.
             queue.rare |= power_loss_defaults(self.space)
 
@@ -239,10 +242,12 @@ class Search(TrialRunner):
         found = self._first_failure([in_rounds(rounds_of(steps))] if steps else [])
         return self._failures[found] if found else None
 
-    def _set_aside(self, found: Counterexample, queue: ScheduleQueue) -> None:
+    def _set_aside(self, counterexample: Counterexample, queue: ScheduleQueue) -> None:
         """Leave a finding that needs a default fault beyond the fault model unshrunk."""
-        queue.rare |= hazardous_defaults(self.space, found.hazards)
-        self.note(f"saved a finding beyond the usual fault model ({', '.join(found.hazards)}); continuing")
+        queue.rare |= hazardous_defaults(self.space, counterexample.hazards)
+        self.note(
+            f"saved a finding beyond the usual fault model ({', '.join(counterexample.hazards)}); continuing"
+        )
 
     def _shrink_and_confirm(self, failure: Trial) -> tuple[Schedule, int]:
         """Return the shrunk schedule, or an earlier form if that fails more often, and its failed reruns."""
@@ -255,19 +260,19 @@ class Search(TrialRunner):
         # A fresh network may elect another leader, so the role is tried before the name.
         variants = (self.space.aimed_at_leader(suspect), suspect)
         narrowed = self._first_failure([variant for variant in variants if variant != broken])
-        least = shrink_schedule(narrowed or broken, self._first_failure, self.parallel)
-        broke = self._confirm(least)
+        smallest = shrink_schedule(narrowed or broken, self._first_failure, self.parallel)
+        broke = self._confirm(smallest)
         # Simpler values can turn a certain failure into a rare one.
-        stronger = next(s for s in (broken, *self._outcomes.values()) if s and len(s) == len(least))
-        if broke == 1 and self.space.timeline(stronger) != self.space.timeline(least):
+        stronger = next(s for s in (broken, *self._outcomes.values()) if s and len(s) == len(smallest))
+        if broke == 1 and self.space.timeline(stronger) != self.space.timeline(smallest):
             self.note("the shrunk schedule rarely fails; retrying it with its original values")
-            if (again := self._confirm(stronger)) > broke:
-                return stronger, again
-        if not broke and self.space.timeline(least) != self.space.timeline(broken):
+            if (failures := self._confirm(stronger)) > broke:
+                return stronger, failures
+        if not broke and self.space.timeline(smallest) != self.space.timeline(broken):
             self.note("the shrunk schedule did not reproduce the failure; retrying the original schedule")
             if broke := self._confirm(broken):
                 return broken, broke
-        return least, broke
+        return smallest, broke
 
     def _confirm(self, schedule: Schedule) -> int:
         return sum(trial.failed for trial in self._run_schedules(iter([schedule] * CONFIRMATION_RUNS)))
@@ -297,24 +302,26 @@ class Search(TrialRunner):
         timeline = self.space.timeline(schedule)
         labels = hazards(timeline) + twin_hazards(self._plan(schedule)[0])
         trial = self._failures[schedule]
-        found = Counterexample(Path(), timeline, trial.reason, broke, tried, labels, after_s)
+        counterexample = Counterexample(Path(), timeline, trial.reason, broke, tried, labels, after_s)
         run = self.folder / TRIALS / trial.result.run if trial.result.run else None
         errors = [f"{node}: {lines[0]}" for node, lines in error_lines(run).items()] if run else []
-        return replace(found, symptom=self._symptom(trial), run=run, error_line="".join(errors[:1]))
+        return replace(counterexample, symptom=self._symptom(trial), run=run, error_line="".join(errors[:1]))
 
-    def _is_duplicate(self, known: Counterexample, found: Counterexample) -> bool:
+    def _is_duplicate(self, known: Counterexample, counterexample: Counterexample) -> bool:
         """Compare symptoms. A failure without the known one's power loss or hazards is a new finding."""
-        if any(map(cuts_power, known.timeline)) and not any(map(cuts_power, found.timeline)):
+        if any(map(cuts_power, known.timeline)) and not any(map(cuts_power, counterexample.timeline)):
             return False
-        return known.symptom == found.symptom and set(known.hazards) <= set(found.hazards)
+        return known.symptom == counterexample.symptom and set(known.hazards) <= set(counterexample.hazards)
 
-    def _record(self, earlier: Sequence[Counterexample], found: Counterexample) -> None:
-        """Set the findings to ``earlier`` and ``found``, and write a scenario for each."""
-        same = next((known for known in earlier if self._is_duplicate(known, found)), None)
+    def _record(self, earlier: Sequence[Counterexample], counterexample: Counterexample) -> None:
+        """Set the findings to ``earlier`` and ``counterexample``, and write a scenario for each."""
+        same = next((known for known in earlier if self._is_duplicate(known, counterexample)), None)
         if same:
-            found = replace(found if found.broke > same.broke else same, duplicates=same.duplicates + 1)
+            counterexample = replace(
+                counterexample if counterexample.broke > same.broke else same, duplicates=same.duplicates + 1
+            )
         ranked = sorted(
-            [*(known for known in earlier if known is not same), found],
+            [*(known for known in earlier if known is not same), counterexample],
             key=lambda one: (not one.broke, bool(one.hazards), one.after_s),
         )
         for stale in self.findings[len(ranked) :]:
@@ -325,8 +332,8 @@ class Search(TrialRunner):
             for number, one in enumerate(ranked, 1)
         ]
         for one in self.findings:
-            about = f"{one.reason} ({one.status})"
-            text = finding_text(self.scenario, one.timeline, self.seed, about, self.folder)
+            summary = f"{one.reason} ({one.status})"
+            text = finding_text(self.scenario, one.timeline, self.seed, summary, self.folder)
             RunDirectory(self.folder).write(one.file, text)
             RunDirectory(self.folder).write(one.report, upstream_report(one, text, one.run))
         self._save()

@@ -30,14 +30,14 @@ def shrink_schedule(schedule: Schedule, breaks: FailureFinder, jobs: int = 1) ->
         removals = [partial(_without, tag=step.tag) for step in schedule if is_affordable]
         return _apply(removals, schedule, breaks, jobs)
     for size in range(1, len(schedule)):
-        found = breaks(list(combinations(schedule, size)))
-        if found is not None:
-            schedule = found
+        failing = breaks(list(combinations(schedule, size)))
+        if failing is not None:
+            schedule = failing
             break
     simple = from_start([replace(step, picks=(0,) * len(step.picks)) for step in schedule])
-    found = breaks([simple]) if simple != schedule else None
-    if found is not None:
-        return found
+    failing = breaks([simple]) if simple != schedule else None
+    if failing is not None:
+        return failing
     choices = [(number, choice) for number, step in enumerate(schedule) for choice in range(len(step.picks))]
     schedule = _apply([partial(_simpler, number=n, choice=c) for n, c in choices], schedule, breaks, jobs)
     at_once = from_start(schedule)
@@ -50,10 +50,10 @@ def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
         half = len(rounds) // 2
         by_name = tuple(replace(step, role="") for step in rounds[-1])  # the node may matter, not its role
         parts = (rounds[-1:], [by_name], rounds[-2:], rounds[half:], rounds[:half])
-        found = breaks([in_rounds(part) for part in parts if len(part) < len(rounds)])
-        if found is None:
+        failing = breaks([in_rounds(part) for part in parts if len(part) < len(rounds)])
+        if failing is None:
             break
-        schedule = found
+        schedule = failing
     return schedule
 
 

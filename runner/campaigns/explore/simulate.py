@@ -96,12 +96,12 @@ def _apply_node_status(
     """Start, pause, resume or kill nodes to match the model; return those that were wiped."""
     wiped = []
     for node, name in names.items():
-        was, is_ = before.get(node, {}).get("is", "running"), now.get(node, {}).get("is", "running")
-        if was == is_:
+        previous, is_ = before.get(node, {}).get("is", "running"), now.get(node, {}).get("is", "running")
+        if previous == is_:
             continue
-        if was == "paused":
+        if previous == "paused":
             simulation.resume(name)
-        if was == "down":
+        if previous == "down":
             simulation.start(name)
         if is_ == "paused":
             simulation.pause(name)
@@ -126,8 +126,8 @@ def _upgrade(
             continue
         machine = simulation.machines[names[node]]
         version = now.get(node, group.version or machine.config.version)
-        own = group.versions.get(version)
-        bugs = group.bugs if own is None or own.bugs is None else own.bugs
+        version_config = group.versions.get(version)
+        bugs = group.bugs if version_config is None or version_config.bugs is None else version_config.bugs
         simulation.kill(names[node])
         machine.config = replace(machine.config, version=version, bugs=tuple(bugs))
         status = state.get("status", {}).get(node, {}).get("is", "running")

@@ -81,8 +81,8 @@ class Trial:
     @property
     def reason(self) -> str:
         """The violation. The verdict's first reason may only say that later steps were not started."""
-        found = self.violation
-        return f"{found.name}: {found.reason}" if found else self.result.reasons[0]
+        violation = self.violation
+        return f"{violation.name}: {violation.reason}" if violation else self.result.reasons[0]
 
     @property
     def uncounted_failure(self) -> str:
@@ -224,8 +224,8 @@ class TrialRunner:
         """Identify a trial's failure, so that equal failures are recognised; "" if it has none."""
         if not trial.failed:
             return "uncounted" if trial.uncounted_failure else ""
-        if (found := trial.violation) and found.causes:
-            return symptom_of(found)
+        if (violation := trial.violation) and violation.causes:
+            return symptom_of(violation)
         return symptom(trial.reason, {node.name for node in nodes_of(self.scenario.network)})
 
     def _discard_node_data(self, trial: Trial) -> None:

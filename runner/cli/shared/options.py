@@ -14,10 +14,12 @@ def _complete(incomplete: str) -> list[str]:
     """Return shell completions: the scenario files and directories with this prefix."""
     folder = Path(incomplete).parent if not incomplete.endswith("/") else Path(incomplete)
     try:
-        found = sorted(folder.iterdir())
+        entries = sorted(folder.iterdir())
     except OSError:
         return []
-    names = [f"{p}/" if p.is_dir() else str(p) for p in found if p.is_dir() or p.suffix in (".yaml", ".yml")]
+    names = [
+        f"{p}/" if p.is_dir() else str(p) for p in entries if p.is_dir() or p.suffix in (".yaml", ".yml")
+    ]
     return [n for n in names if n.startswith(incomplete)]
 
 

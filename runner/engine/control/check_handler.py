@@ -33,7 +33,7 @@ def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply)
 
 def _phase(plan: Plan, now_s: float) -> dict[str, str]:
     """Refer to the newest active fault, or else to the one that ended last."""
-    begun = [occurrence for occurrence in plan.trials if occurrence.start_s <= now_s]
+    begun = [occurrence for occurrence in plan.occurrences if occurrence.start_s <= now_s]
     if active := [occurrence for occurrence in begun if occurrence.end_s is None or occurrence.end_s > now_s]:
         return {"during": max(active, key=lambda occurrence: occurrence.start_s).name}
     return (

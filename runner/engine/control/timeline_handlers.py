@@ -82,7 +82,7 @@ class TimelineRequests:
         live, now, soon = self._live, self._now(), self._earliest_start()
         plan, since = live.scheduler.plan, float(message.get("since_s") or 0.0)
         known = {s.name for s in plan.scenario.timeline}
-        known |= {t.step for t in live.watch.history.trials.values()}
+        known |= {t.step for t in live.watch.history.occurrences.values()}
         steps = [_parse_step(s) for s in message.get("steps") or [message.get("step") or {}]]
         session_steps = live.run_control.present.get(str(message["whose"])) if "whose" in message else set()
         if session_steps is None:
@@ -104,7 +104,7 @@ class TimelineRequests:
         )
         names = {s["name"] for s in steps}
         require_injectable(grown, names, live.driver.network)
-        new = [t for t in grown.trials if t.step in names]
+        new = [t for t in grown.occurrences if t.step in names]
         late = next((t for t in new if t.start_s < now), None)
         if late is not None:
             raise RequestRefused(
@@ -122,7 +122,7 @@ class TimelineRequests:
 
         def answered() -> bool:
             history, plan = live.watch.history, live.scheduler.plan
-            occurrence = next((t for t in history.trials.values() if name in (t.step, t.name)), None)
+            occurrence = next((t for t in history.occurrences.values() if name in (t.step, t.name)), None)
             change = history.line.near(occurrence.start, TIME_TOLERANCE_S) if occurrence else None
             if occurrence is not None and change is not None:
                 reply(journal_entries.fault_started_reply(occurrence, change, live.clock))
@@ -198,13 +198,13 @@ class TimelineRequests:
         """Switch to a plan that ends some faults at ``at``, and reply once they have ended."""
         live = self._live
         before = live.scheduler.plan
-        names = [t.name for t in after.trials if t not in before.trials and t.start_s <= at]
+        names = [t.name for t in after.occurrences if t not in before.occurrences and t.start_s <= at]
         live.switch_plan(after)
         live.scheduler.send_ahead()
 
         def answered() -> bool:
             history = live.watch.history
-            ends = [end for n in names if (end := history.trials[n].end) is not None]
+            ends = [end for n in names if (end := history.occurrences[n].end) is not None]
             if all(history.line.near(end, TIME_TOLERANCE_S) for end in ends):
                 reply({"healed": names})
                 return True
@@ -308,12 +308,12 @@ class TimelineRequests:
         until = min(live.scheduler.begun_until, live.clock.timeline())
         after = edits.prune_finished(before, until)
         steps = {s.name for s in before.scenario.timeline} - {s.name for s in after.scenario.timeline}
-        known = {t.name: t.step for t in live.watch.history.trials.values()}
-        stay = {t.step for t in after.trials}
+        known = {t.name: t.step for t in live.watch.history.occurrences.values()}
+        stay = {t.step for t in after.occurrences}
         occurrences = [name for name, step in known.items() if step not in stay]
         live.scheduler.set_plan(after)
         live.triggers.forget(steps)
-        live.witness.forget(occurrences)
+        live.reachability.forget(occurrences)
         emit(live.write, AnewEvent, forgotten=occurrences)
 
     def _finish(self, message: Mapping[str, Any], reply: Reply) -> None:
@@ -389,7 +389,7 @@ def _unused_name(known: Collection[str]) -> str:
 
 def _injection_reply(plan: Plan, step: str) -> dict[str, Any]:
     """Describe a newly injected step."""
-    occurrence = next((t for t in plan.trials if t.step == step), None)
+    occurrence = next((t for t in plan.occurrences if t.step == step), None)
     if occurrence is None:
         return {"trial": step, "targets": [], "ends_s": None, "waits": why_open(plan, step)}
     return {"trial": occurrence.name, "targets": list(occurrence.chosen.targets), "ends_s": occurrence.end_s}

@@ -17,7 +17,7 @@ from runner.judge.claims.node_traffic import TrafficMeasurement
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError
 from runner.plan.changes import change_times
-from runner.plan.model import Plan, PlannedChange, PlannedTrial
+from runner.plan.model import Plan, PlannedChange, PlannedOccurrence
 from runner.records.events.observations import MissedEvent
 from runner.records.events.writing import Write, emit
 
@@ -83,9 +83,9 @@ class Measurements:
     def schedule_baselines(self, plan: Plan) -> None:
         """Schedule baseline measurements for newly planned faults."""
         compared = frozenset().union(*self._compared.values())
-        fresh = [t for t in plan.trials if t.fault.claims() & compared and t.name not in self._foreseen]
+        fresh = [t for t in plan.occurrences if t.fault.claims() & compared and t.name not in self._foreseen]
         self._foreseen |= {t.name for t in fresh}
-        for occurrence in plan.trials:
+        for occurrence in plan.occurrences:
             for kind in self._kinds:
                 kind.foresee(occurrence)
         if fresh:
@@ -95,7 +95,7 @@ class Measurements:
         """Return the ports that need their own heartbeats under any of these models."""
         return [probe for kind in self._kinds for probe in kind.probes(plan, models)]
 
-    def _before(self, plan: Plan, occurrences: list[PlannedTrial]) -> None:
+    def _before(self, plan: Plan, occurrences: list[PlannedOccurrence]) -> None:
         now = self.timeline()
         available_s = (
             min((t for t in change_times(plan) if t > now), default=float("inf")) - now - BEFORE_END_S

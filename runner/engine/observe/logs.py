@@ -59,10 +59,10 @@ class LogFollower:
         self._start_sizes: dict[str, int] = {}
         self._crash_lookups = 0
 
-    def follow(self, *, anew: bool = False) -> None:
+    def follow(self, *, restart: bool = False) -> None:
         """Follow every log at its current path. Raises LinkError.
 
-        ``anew``: send the request even if no path changed, because hosts may have.
+        ``restart``: send the request even if no path changed, because hosts may have.
         """
         logs = {name: self._driver.log_of(name) for name in self._names}
         if archive := self._archive:
@@ -71,7 +71,7 @@ class LogFollower:
         if not (self._patterns or self._keeps_excerpts):
             return
         files = {name: str(log) for name, log in logs.items() if log is not None}
-        if files == self._followed and not anew:
+        if files == self._followed and not restart:
             return
         fields: dict[str, Any] = {"files": files, "patterns": self._patterns}
         if self._keeps_excerpts:

@@ -141,7 +141,7 @@ class ReachabilityMonitor:
 
     def _warn_if_unverifiable(self, plan: Plan) -> None:
         """Announce each new fault occurrence that cannot be verified on these hosts."""
-        new = [t for t in plan.trials if t.name not in self._checked] if self._link.several else []
+        new = [t for t in plan.occurrences if t.name not in self._checked] if self._link.several else []
         self._checked.update(occurrence.name for occurrence in new)
         problems = (
             unverifiable(plan, occurrence, self._link.probe_routes, self._link.host_of) for occurrence in new

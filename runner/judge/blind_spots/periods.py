@@ -53,7 +53,7 @@ class Onset:
 def periods_of(index: JournalIndex) -> list[Period]:
     """Return a run's periods in the order of their starts. A run without faults has one."""
     begun, last = index.begun or 0.0, min(index.closed, max(index.samples, default=0.0))
-    occurrences = [] if index.header.get("undisturbed") else list(index.trials.values())
+    occurrences = [] if index.header.get("undisturbed") else list(index.occurrences.values())
     periods = []
     for one in occurrences:
         end = last if one.end is None else min(one.end, last)
@@ -107,12 +107,12 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
     """Group the nodes that no step, expectation or workload distinguishes. One node stands for its class."""
     hits: dict[str, tuple[str, ...]] = {}
     faulted: dict[str, set[str]] = {}
-    for one in index.trials.values():
+    for one in index.occurrences.values():
         faulted.setdefault("" if one.kind in LEAVE_RUNNING else one.step, set()).update(one.targets)
         hits |= targets_of(one)
     roster = Roster(index.nodes, hits)
     selections = [*faulted.values(), *_selections(scenario, roster), set(lasting_nodes(index))]
-    for one in index.trials.values():  # A repeated step selects other nodes in each of its occurrences.
+    for one in index.occurrences.values():  # A repeated step selects other nodes in each of its occurrences.
         if any(hits[name] != nodes for name, nodes in targets_of(one).items()):
             selections += _selections(scenario, Roster(index.nodes, hits | targets_of(one)))
     layers = Layers(index.nodes, declarations(scenario.network))

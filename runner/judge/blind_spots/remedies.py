@@ -62,7 +62,7 @@ def for_missed(
     check = _condition(defect, facts, has_only_workload=bool(planted and index.loads))
     if step := latest.period.open_step:
         return f"add '{{during: {step}, that: {check}}}'"
-    ends = [one.end for one in index.trials.values() if one.end is not None and not one.permanent]
+    ends = [one.end for one in index.occurrences.values() if one.end is not None and not one.permanent]
     if not ends or index.header.get("undisturbed"):
         return f"add 'always: {check}'"
     if planted and (last := _last_recovery(replays.expectations, index)):
@@ -105,7 +105,9 @@ def _last_recovery(expectations: Collection[Expectation], index: JournalIndex) -
     """Return the ``after`` expectation with the latest deadline."""
 
     def deadline(expectation: Expectation) -> float:
-        ends = (one.end for one in index.trials.values() if expectation.of in ("faults", one.step, one.name))
+        ends = (
+            one.end for one in index.occurrences.values() if expectation.of in ("faults", one.step, one.name)
+        )
         within_s = expectation.within.seconds(index.header.get("units") or {}) if expectation.within else 0
         return max((end for end in ends if end is not None), default=-inf) + within_s
 

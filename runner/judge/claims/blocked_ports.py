@@ -213,7 +213,7 @@ class PortMeasurement(StreamMeasurement):
 
     def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> list[Probe]:
         """Choose the node pairs and ports to probe, by seed, for each pair of node groups."""
-        if not any("port_cut" in occurrence.fault.claims() for occurrence in plan.trials):
+        if not any("port_cut" in occurrence.fault.claims() for occurrence in plan.occurrences):
             return []
         for each in (PAIRS_PER_LINK, 1):
             probes = self._choose_probes(plan, models, each)

@@ -12,7 +12,7 @@ from runner.judge.claims.result import TOLERANCE_S, ClaimResult
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.membership import event_of
-from runner.plan.model import PlannedTrial
+from runner.plan.model import PlannedOccurrence
 from runner.predicates.share import names
 from runner.records.events import base
 from runner.records.events.evidence import ResetCheckEvent
@@ -95,7 +95,7 @@ class ResetMeasurement(Measurement):
         """Discard the state of these fault occurrences."""
         self._foreseen = {(name, at) for name, at in self._foreseen if name not in occurrences}
 
-    def foresee(self, occurrence: PlannedTrial) -> None:
+    def foresee(self, occurrence: PlannedOccurrence) -> None:
         """Schedule one measurement for each reset of the fault occurrence."""
         for span in occurrence.spans if "reset" in occurrence.fault.claims() else ():
             event = event_of(occurrence, span)

@@ -35,7 +35,7 @@ def _restarts(occurrence: Occurrence, node: str) -> bool:
 
 def _next_restart(index: JournalIndex, occurrence: Occurrence, node: str) -> float:
     """Return the start of the next fault that restarts the node, to which any later wipe belongs."""
-    later = (o for o in index.trials.values() if occurrence.end is not None and o.start > occurrence.end)
+    later = (o for o in index.occurrences.values() if occurrence.end is not None and o.start > occurrence.end)
     return min((o.start for o in later if _restarts(o, node)), default=inf)
 
 

@@ -25,7 +25,7 @@ from runner.judge.claims.measurement import (
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, all_healed, as_commanded
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
-from runner.plan.model import Plan, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence
 from runner.predicates.share import names
 from runner.records.events.evidence import DnsCheckEvent
 from runner.records.events.writing import emit
@@ -162,7 +162,7 @@ class DnsMeasurement(Measurement):
         for occurrence in occurrences:
             self._on.pop(occurrence, None)
 
-    def before(self, plan: Plan, occurrences: Sequence[PlannedTrial], room_s: float) -> None:
+    def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
         """Query the hostnames that will be blocked, as a baseline."""
         if room_s > MIN_QUERY_TIMEOUT_S:
             for occurrence in occurrences:
@@ -172,7 +172,7 @@ class DnsMeasurement(Measurement):
 
     def begun(self, phase: Phase) -> None:
         """Schedule queries for the hostnames that are blocked or were just unblocked."""
-        for occurrence in phase.plan.trials:
+        for occurrence in phase.plan.occurrences:
             if "dns" not in occurrence.fault.claims():
                 continue
             if is_on := phase.has(occurrence):
@@ -191,7 +191,7 @@ class DnsMeasurement(Measurement):
                 if is_on and last > now + SETTLE_S + QUERY_TIMEOUT_S:
                     self._run.at(last, partial(self._resolve, node, hosts, QUERY_TIMEOUT_S))
 
-    def _failing(self, occurrence: PlannedTrial, t: float) -> dict[str, frozenset[str]]:
+    def _failing(self, occurrence: PlannedOccurrence, t: float) -> dict[str, frozenset[str]]:
         unresolved = own_effect(occurrence, self._run.names, t).on_nodes(DnsFailure)
         return {node: one.hosts for node, one in unresolved.items()}
 

@@ -39,7 +39,7 @@ from runner.judge.claims.result import TOLERANCE_S, ClaimResult, as_commanded
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.changes import active_units, model_at
-from runner.plan.model import Plan, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence
 from runner.predicates.share import names
 from runner.records.events.base import since
 from runner.records.events.evidence import LinksCheckEvent
@@ -283,7 +283,7 @@ class LinkMeasurement(Measurement):
             self._known.pop(occurrence, None)
             self._measured_as.pop(occurrence, None)
 
-    def before(self, plan: Plan, occurrences: Sequence[PlannedTrial], room_s: float) -> None:
+    def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
         """Measure the links that these fault occurrences will change, as a baseline."""
         pairs: dict[Pair, LinkCondition] = {}
         for occurrence in occurrences:
@@ -296,7 +296,7 @@ class LinkMeasurement(Measurement):
 
     def begun(self, phase: Phase) -> None:
         """Schedule measurements of the links that changed since they were last measured."""
-        for occurrence in phase.plan.trials:
+        for occurrence in phase.plan.occurrences:
             if "shaped" not in occurrence.fault.claims():
                 continue
             if phase.has(occurrence):
@@ -310,11 +310,11 @@ class LinkMeasurement(Measurement):
                 measure = partial(self._measure_after, occurrence.name, after, phase.available_s)
                 self._run.at(phase.now_s + SETTLE_S, measure)
 
-    def _pairs(self, occurrence: PlannedTrial, total: NetworkModel, t: float) -> list[Pair]:
+    def _pairs(self, occurrence: PlannedOccurrence, total: NetworkModel, t: float) -> list[Pair]:
         effect = own_effect(occurrence, self._run.names, t)
         return chosen_pairs(effect, total, self._run.seed, self._same_host)
 
-    def _during(self, occurrence: PlannedTrial, phase: Phase) -> None:
+    def _during(self, occurrence: PlannedOccurrence, phase: Phase) -> None:
         model, at_s, available_s, until = (
             phase.change.model,
             phase.change.at_s,
@@ -323,7 +323,9 @@ class LinkMeasurement(Measurement):
         )
         pairs = self._pairs(occurrence, model, at_s)
         expected = {p: model.link(*p) for p in pairs}
-        others = model_at(phase.plan, at_s, among=[t for t in phase.plan.trials if t.name != occurrence.name])
+        others = model_at(
+            phase.plan, at_s, among=[t for t in phase.plan.occurrences if t.name != occurrence.name]
+        )
         without = {p: others.link(*p) for p in pairs}
         self._known.setdefault(occurrence.name, {}).update(expected)
         last = (

@@ -15,7 +15,7 @@ from typing import Any
 from faults.fault import Hit
 from faults.model import LinkCondition, NetworkModel
 from runner.plan.changes import active_units
-from runner.plan.model import PlannedTrial
+from runner.plan.model import PlannedOccurrence
 
 Pair = tuple[str, str]
 
@@ -40,7 +40,7 @@ QUEUE_S, QUEUE_LOSS_RUN = 0.5, 20
 """Allowances for a saturated bandwidth limit: queueing delay and consecutive drops."""
 
 
-def own_effect(occurrence: PlannedTrial, names: Iterable[str], t: float) -> NetworkModel:
+def own_effect(occurrence: PlannedOccurrence, names: Iterable[str], t: float) -> NetworkModel:
     """Return the effect at ``t`` of one fault occurrence on a network without other conditions."""
     model = NetworkModel(tuple(names))
     for since, units in active_units(occurrence.spans, t).items() if not occurrence.fault.momentary else ():

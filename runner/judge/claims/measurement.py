@@ -14,7 +14,7 @@ from faults.conditions.ports import Port
 from faults.model import NetworkModel
 from runner.networks.agents.fleet import Fleet
 from runner.plan.changes import active_units, model_at
-from runner.plan.model import Plan, PlannedChange, PlannedTrial
+from runner.plan.model import Plan, PlannedChange, PlannedOccurrence
 from runner.records.events.writing import Write
 
 SETTLE_S = 0.4
@@ -94,21 +94,21 @@ class Phase:
         """The time available for measurements in the phase."""
         return float("inf") if self.until_s is None else self.until_s - self.now_s - SETTLE_S - BEFORE_END_S
 
-    def has(self, occurrence: PlannedTrial) -> bool:
+    def has(self, occurrence: PlannedOccurrence) -> bool:
         """Check whether a fault occurrence is active."""
         return not (self.healed or occurrence.fault.momentary) and bool(
             active_units(occurrence.spans, self.change.at_s)
         )
 
     @property
-    def present(self) -> Sequence[PlannedTrial]:
+    def present(self) -> Sequence[PlannedOccurrence]:
         """The fault occurrences that may be active at the start of this phase.
 
         For any other occurrence, ``state_of`` returns a fault-free state.
         """
         return self.plan.index.within(self.change.at_s, self.change.at_s)
 
-    def state_of(self, occurrence: PlannedTrial) -> dict[str, Any]:
+    def state_of(self, occurrence: PlannedOccurrence) -> dict[str, Any]:
         """Return the network state that this fault occurrence would produce by itself."""
         if occurrence.name not in self._alone:
             model = model_at(self.plan, self.change.at_s, among=[occurrence])
@@ -125,14 +125,14 @@ class Measurement:
     def __init__(self, schedule: Schedule) -> None:
         self._run = schedule
 
-    def foresee(self, occurrence: PlannedTrial) -> None:
+    def foresee(self, occurrence: PlannedOccurrence) -> None:
         """Prepare for a fault occurrence that was planned or rescheduled."""
 
     def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> Iterable[Probe]:
         """Return the ports that need their own heartbeats under any of these models."""
         return ()
 
-    def before(self, plan: Plan, occurrences: Sequence[PlannedTrial], room_s: float) -> None:
+    def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
         """Measure pre-fault baselines in the ``room_s`` seconds that remain before the next fault change."""
 
     def begun(self, phase: Phase) -> None:
@@ -142,6 +142,6 @@ class Measurement:
         """Discard the state of removed fault occurrences, whose names may be reused."""
 
 
-def future_activations(occurrence: PlannedTrial, now: float) -> list[float]:
+def future_activations(occurrence: PlannedOccurrence, now: float) -> list[float]:
     """Return up to ``MAX_SPANS`` future activation times of a fault occurrence."""
     return [s.start_s for s in occurrence.spans if s.start_s > now][:MAX_SPANS]

@@ -9,7 +9,7 @@ from typing import Any
 
 from faults.conditions.ports import PortCut
 from runner.judge.claims.measurement import Measurement, Phase, Schedule
-from runner.plan.model import PlannedTrial
+from runner.plan.model import PlannedOccurrence
 from runner.records.events.evidence import TrafficEvent
 from runner.records.events.writing import emit
 
@@ -61,7 +61,7 @@ class TrafficMeasurement(Measurement):
             return
         search.is_pending = True
         callback = partial(self._received, search, search.is_over)
-        fields = {"key": search.trial, "of": search.links, "each": bool(search.required)}
+        fields = {"key": search.occurrence, "of": search.links, "each": bool(search.required)}
         self._run.ask("traffic", callback, otherwise=partial(callback, {}), eye=True, **fields)
 
     def _received(self, search: _Search, was_last: bool, reply: Mapping[str, Any]) -> None:
@@ -69,10 +69,10 @@ class TrafficMeasurement(Measurement):
         new, errors = set(reply.get("senders", ())) - search.senders, reply.get("errors")
         search.senders |= new
         if new:
-            emit(self._run.write, TrafficEvent, trial=search.trial, senders=sorted(new))
+            emit(self._run.write, TrafficEvent, trial=search.occurrence, senders=sorted(new))
         elif errors and not search.has_error:
             search.has_error = True
-            emit(self._run.write, TrafficEvent, trial=search.trial, senders=[], problem=errors[0])
+            emit(self._run.write, TrafficEvent, trial=search.occurrence, senders=[], problem=errors[0])
         if was_last or search.is_done or (search.senders and search.required <= search.senders):
             self._finish(search)
         elif search.is_over:
@@ -82,10 +82,10 @@ class TrafficMeasurement(Measurement):
 
     def _finish(self, search: _Search) -> None:
         search.is_done = True
-        self._run.ask("traffic", lambda _: None, eye=True, key=search.trial, of=None)
+        self._run.ask("traffic", lambda _: None, eye=True, key=search.occurrence, of=None)
 
 
-def _links(phase: Phase, occurrence: PlannedTrial) -> tuple[Mapping[str, Any] | None, frozenset[str]]:
+def _links(phase: Phase, occurrence: PlannedOccurrence) -> tuple[Mapping[str, Any] | None, frozenset[str]]:
     """Return the links that must carry traffic in this phase, if any, and the nodes that must all send."""
     if required := occurrence.fault.required_traffic(occurrence.chosen):
         return {"blocks": list(required), "cut": [[0, 1]]}, frozenset(required[0])

@@ -32,7 +32,7 @@ from runner.judge.claims.measurement import (
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, all_healed, as_commanded
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
-from runner.plan.model import Plan, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence
 from runner.records.events.evidence import UsageCheckEvent
 from runner.records.events.writing import emit
 from runner.records.verdict import Evidence
@@ -345,7 +345,7 @@ class UsageMeasurement(Measurement):
         for occurrence in occurrences:
             self._on.pop(occurrence, None)
 
-    def before(self, plan: Plan, occurrences: Sequence[PlannedTrial], room_s: float) -> None:
+    def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
         """Sample the baseline usage of the nodes that will be limited."""
         limits: dict[str, ResourceLimits] = {}
         for occurrence in occurrences:
@@ -356,7 +356,7 @@ class UsageMeasurement(Measurement):
 
     def begun(self, phase: Phase) -> None:
         """Schedule samples at the start and end of the phase, or two samples after a fault ends."""
-        for occurrence in phase.plan.trials:
+        for occurrence in phase.plan.occurrences:
             if "starved" not in occurrence.fault.claims():
                 continue
             if phase.has(occurrence):

@@ -49,7 +49,7 @@ class StreamMeasurement(Measurement):
 
     def forget(self, occurrences: Collection[str]) -> None:
         """Stop sampling the connections of these fault occurrences."""
-        self._cuts = {key: cut for key, cut in self._cuts.items() if cut.trial not in occurrences}
+        self._cuts = {key: cut for key, cut in self._cuts.items() if cut.occurrence not in occurrences}
 
     def begun(self, phase: Phase) -> None:
         """Schedule several samples if the phase is long enough.
@@ -132,13 +132,13 @@ class StreamMeasurement(Measurement):
         return fleet.request("streams", eye=True, of=cut.state), was_complete and not fleet.unreachable
 
     def _journal(self, cut: _Cut, traffic: PartitionTraffic, nat: NatTraffic) -> None:
-        emit(self._run.write, StreamsEvent, trial=cut.trial, **traffic.journal_fields(nat.bypasses()))
+        emit(self._run.write, StreamsEvent, trial=cut.occurrence, **traffic.journal_fields(nat.bypasses()))
         if cut.needs_nat_check and nat.has_enough_samples:
             cut.needs_nat_check = False
-            emit(self._run.write, NatCheckEvent, trial=cut.trial, done=True)
+            emit(self._run.write, NatCheckEvent, trial=cut.occurrence, done=True)
 
     def _is_forgotten(self, cut: _Cut) -> bool:
-        return self._cuts.get((cut.trial, repr(cut.state))) is not cut
+        return self._cuts.get((cut.occurrence, repr(cut.state))) is not cut
 
 
 def _sampling_ends(phase: Phase, *, needs_nat_check: bool) -> list[float]:

@@ -32,14 +32,14 @@ class AppliedState:
 
     def wiped(self) -> set[str]:
         """Return the nodes whose disks this change wipes."""
-        found = {n for n, s in self.state.get("status", {}).items() if s.get("wipe")}
-        return found.union(*(order.get("nodes", ()) for order in self.events if order.get("wipe")))
+        nodes = {n for n, s in self.state.get("status", {}).items() if s.get("wipe")}
+        return nodes.union(*(order.get("nodes", ()) for order in self.events if order.get("wipe")))
 
     def restarted(self, before: Mapping[str, Any]) -> set[str]:
         """Return the nodes that this change restarts, including version changes from ``before``."""
         now, old = self.state.get("versions") or {}, before.get("versions") or {}
-        found = {n for n in (*now, *old) if now.get(n) != old.get(n)} if now != old else set()
-        return found.union(*(order.get("nodes", ()) for order in self.events if order.get("do") == "restart"))
+        nodes = {n for n in (*now, *old) if now.get(n) != old.get(n)} if now != old else set()
+        return nodes.union(*(order.get("nodes", ()) for order in self.events if order.get("do") == "restart"))
 
 
 class ModelTimeline:
@@ -70,21 +70,21 @@ class ModelTimeline:
 
     def joins(self) -> dict[str, float]:
         """Return the time at which each waiting node was first started; infinite if it never was."""
-        found = dict.fromkeys(self.waiting, inf)
-        for change in reversed(self.changes if found else ()):
+        join_times = dict.fromkeys(self.waiting, inf)
+        for change in reversed(self.changes if join_times else ()):
             started = (n for order in change.events if order.get("do") == "start" for n in order["nodes"])
-            found |= dict.fromkeys(self.waiting.intersection(started), change.at)
-        return found
+            join_times |= dict.fromkeys(self.waiting.intersection(started), change.at)
+        return join_times
 
     def suspended(self, start: float, end: float) -> set[str]:
         """Return the nodes that a crash point keeps paused at some time in ``[start, end]``."""
-        found = set()
+        nodes = set()
         for node, times in self._crash_points.items():
             for t in times[max(0, bisect_right(times, start) - 1) : bisect_right(times, end)]:
                 rule = _pause_rule(self.state(t), node)
                 if rule and all(_pause_rule(state, node) == rule for state in self.states(t, start)):
-                    found.add(node)
-        return found
+                    nodes.add(node)
+        return nodes
 
     def index(self, t: float) -> int:
         """Return the index of the change active at ``t``, or -1 before the first change."""
@@ -106,15 +106,15 @@ class ModelTimeline:
 
     def restarted(self, start: float, end: float) -> set[str]:
         """Return the nodes restarted by changes in ``(start, end]``."""
-        found = set[str]()
+        nodes = set[str]()
         for i in range(self.index(start) + 1, self.index(end) + 1):
-            found |= self.changes[i].restarted(self.changes[i - 1].state if i else {})
-        return found
+            nodes |= self.changes[i].restarted(self.changes[i - 1].state if i else {})
+        return nodes
 
     def near(self, asked: float, slack: float = 0.05) -> AppliedState | None:
         """Return the network change scheduled closest to the time ``asked``, within ``slack`` seconds."""
-        found = [c for c in self.changes if abs(c.asked - asked) <= slack]
-        return min(found, key=lambda c: abs(c.asked - asked)) if found else None
+        changes = [c for c in self.changes if abs(c.asked - asked) <= slack]
+        return min(changes, key=lambda c: abs(c.asked - asked)) if changes else None
 
     def is_cut(self, t: float, a: str, b: str) -> bool:
         """Check whether the model drops packets from ``a`` to ``b`` at ``t``."""
@@ -129,9 +129,9 @@ class ModelTimeline:
 
     def status(self, t: float, node: str) -> str:
         """Return a node's commanded status at ``t``: running, paused or down."""
-        found = self.state(t).get("status", {}).get(node)
-        if found:
-            return str(found["is"])
+        status = self.state(t).get("status", {}).get(node)
+        if status:
+            return str(status["is"])
         return "paused" if node in self._crash_points and node in self.suspended(t, t) else "running"
 
 

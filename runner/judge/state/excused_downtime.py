@@ -23,18 +23,18 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
     participants = participants_of(header)
     quorum, joins = float(header.get("quorum") or 2 / 3), line.joins()
     times = line.membership.times
-    found: dict[str, list[Span]] = {node: [(-inf, t + STARTUP_GRACE_S)] for node, t in joins.items()}
+    intervals: dict[str, list[Span]] = {node: [(-inf, t + STARTUP_GRACE_S)] for node, t in joins.items()}
     for index, change in enumerate(line.changes):
         end = line.changes[index + 1].done if index + 1 < len(line.changes) else inf
         for node in change.restarted(line.changes[index - 1].state if index else {}):
-            found.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
+            intervals.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
         for start, stop in pairwise([change.at, *(t for t in times if change.at < t < end), end]):
             possible = line.membership.at(start)
             if _stopped(change) or change.state.get("cuts") or possible.lowest:
                 started = [node for node in participants.nodes if joins.get(node, -inf) <= change.at]
                 for node in _without_quorum(change, participants, started, possible, quorum):
-                    found.setdefault(node, []).append((start, stop + STARTUP_GRACE_S))
-    return {node: sorted(spans) for node, spans in found.items()}
+                    intervals.setdefault(node, []).append((start, stop + STARTUP_GRACE_S))
+    return {node: sorted(spans) for node, spans in intervals.items()}
 
 
 def slow_starts(

@@ -40,14 +40,22 @@ class HealthyQuorums:
         """
         membership, busy = self._line.membership, frozenset[str]()
         start = membership.since(t)
-        for trial in self._timeline.trials.values():
-            if "activity" in trial.claims and trial.start <= t and trial.name not in membership.trials:
-                finished = self._timeline.activities.get(trial.name)
-                end = inf if finished is None or trial.end is None else max(float(finished["t"]), trial.end)
-                if end > t and trial.kind != "request":
-                    return QuorumPeriod(trial.start, since=trial.start)
-                busy = busy.union(trial.targets if end > t else ())
-                start = max(start, trial.start if end > t else end)
+        for occurrence in self._timeline.occurrences.values():
+            if (
+                "activity" in occurrence.claims
+                and occurrence.start <= t
+                and occurrence.name not in membership.occurrences
+            ):
+                finished = self._timeline.activities.get(occurrence.name)
+                end = (
+                    inf
+                    if finished is None or occurrence.end is None
+                    else max(float(finished["t"]), occurrence.end)
+                )
+                if end > t and occurrence.kind != "request":
+                    return QuorumPeriod(occurrence.start, since=occurrence.start)
+                busy = busy.union(occurrence.targets if end > t else ())
+                start = max(start, occurrence.start if end > t else end)
         index = self._line.index(t)
         key = index, len(self._line.changes), membership.since(t), len(membership.times), busy
         if key not in self._known:
@@ -62,7 +70,7 @@ class HealthyQuorums:
         A fault that is still going on is omitted, unless it lasts until the end of the run.
         """
         found = {}
-        for trial in self._timeline.trials.values():
+        for trial in self._timeline.occurrences.values():
             if trial.end is None and start <= trial.start < end:
                 found[trial.name] = self._longest_s(trial.start, end)
             elif trial.end is not None and start <= trial.start < trial.end <= end:
@@ -110,7 +118,9 @@ class HealthyQuorums:
 
     def _baseline(self, changes: Sequence[AppliedState]) -> State:
         """Return the state before the timeline, which has the network's own ``links``."""
-        first_fault = min((trial.start for trial in self._timeline.trials.values()), default=inf)
+        first_fault = min(
+            (occurrence.start for occurrence in self._timeline.occurrences.values()), default=inf
+        )
         return next((change.state for change in reversed(changes) if change.asked < first_fault - 1e-3), {})
 
 
@@ -123,7 +133,9 @@ def _lost_data(change: AppliedState) -> set[str]:
     """Return the nodes whose disk a change wipes or damages. A correct node need not recover from that."""
     statuses = change.state.get("status", {}).items()
     damaged = {
-        node for node, own in statuses if any(one["do"] not in _HARMLESS for one in own.get("disk", ()))
+        node
+        for node, operations in statuses
+        if any(one["do"] not in _HARMLESS for one in operations.get("disk", ()))
     }
     return change.wiped() | damaged
 
@@ -170,17 +182,17 @@ class _Links:
             key = tuple(section.block.get(node) for pair in self._sections.values() for section in pair)
             classes.setdefault(key, []).append(node)
         groups = [
-            own if self._is_unchanged(own[0], own[-1], self._sections) else own[:1]
-            for own in classes.values()
+            members if self._is_unchanged(members[0], members[-1], self._sections) else members[:1]
+            for members in classes.values()
         ]
         groups.sort(key=len, reverse=True)
-        found: list[frozenset[str]] = []
+        cliques: list[frozenset[str]] = []
         for seed in groups:
-            if any(seed[0] in clique for clique in found):
+            if any(seed[0] in clique for clique in cliques):
                 continue
             chosen = [seed]
             for group in (group for group in groups if group is not seed):
                 if all(self._is_unchanged(group[0], other[0], self._sections) for other in chosen):
                     chosen.append(group)
-            found.append(frozenset(node for group in chosen for node in group))
-        return sorted(found, key=len, reverse=True)
+            cliques.append(frozenset(node for group in chosen for node in group))
+        return sorted(cliques, key=len, reverse=True)

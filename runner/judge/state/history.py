@@ -72,20 +72,20 @@ class History(Timeline):
         super().__init__()
         self._groups = groups
         self._is_ahead = ahead is not None
-        self._account = ahead if ahead is not None else JournalIndex()
-        self.line = self._account.line
+        self._index = ahead if ahead is not None else JournalIndex()
+        self.line = self._index.line
         self.roster = Roster(())
         self._step_targets: StepTargets | None = None
         self._reported = LayerGraphs(self.roster, Layers())
         self.memory = FactHistory(about)
-        self.memory.replies, self.memory.loads = self._account.replies, self._account.loads
-        self.memory.logs, self.memory.processes = self._account.logs, self._account.processes
+        self.memory.replies, self.memory.loads = self._index.replies, self._index.loads
+        self.memory.logs, self.memory.processes = self._index.logs, self._index.processes
         self.units: Mapping[str, float] = {}
         self.snapshot: Snapshot | None = None
         self.first_sample: float | None = None
         self._unfollowed = UnlocatedNodes()
         ready_times = None if ahead is None else ahead.ready_times
-        self._nodes = NodeTracker(self.line, self.memory, self._account.start, ready_times)
+        self._nodes = NodeTracker(self.line, self.memory, self._index.start, ready_times)
         self._paced: set[str] = set()
         """The facts whose interval the steady state showed."""
         self._hidden: set[str] = set()
@@ -102,7 +102,7 @@ class History(Timeline):
         if kind == "sample":
             return self._sample(typed(record))
         if kind in AHEAD and not self._is_ahead:
-            self._account.feed(record)
+            self._index.feed(record)
         if kind == "missed":
             return self._missed(typed(record))
         if kind in _TIMELINE_EVENTS:
@@ -147,26 +147,32 @@ class History(Timeline):
         super()._step(event)
         self._disturbed()
         self.roster = Roster(
-            self.roster.nodes, {**self.roster.hits, **targets_of(self.trials[event["trial"]])}
+            self.roster.nodes, {**self.roster.hits, **targets_of(self.occurrences[event["trial"]])}
         )
 
     def _disturbed(self) -> None:
         """Update the periods that baselines precede, after the set of faults changed."""
-        self.memory.faults = sorted((t.start, inf if t.end is None else t.end) for t in self.trials.values())
+        self.memory.faults = sorted(
+            (t.start, inf if t.end is None else t.end) for t in self.occurrences.values()
+        )
         if not self._is_ahead:
-            record_baseline_period(self.memory.loads, self.trials.values(), self.begun)
+            record_baseline_period(self.memory.loads, self.occurrences.values(), self.begun)
 
     def _anew(self, event: AnewEvent) -> None:
         super()._anew(event)
         self._add_steady_state(float(event["t"]))
         self._disturbed()
-        hits = {name: hit for trial in self.trials.values() for name, hit in targets_of(trial).items()}
+        hits = {
+            name: hit
+            for occurrence in self.occurrences.values()
+            for name, hit in targets_of(occurrence).items()
+        }
         self.roster = Roster(self.roster.nodes, hits)
 
     def roster_at(self, t: float, begun: float, occurrence: str = "") -> Roster:
         """Return the nodes, with the targets that step names select at ``t`` in a window."""
         if self._step_targets is None or self._step_targets.roster is not self.roster:
-            self._step_targets = StepTargets(self.roster, self.trials)
+            self._step_targets = StepTargets(self.roster, self.occurrences)
         return self._step_targets.roster_at(t, begun, occurrence)
 
     def _model(self, event: ModelEvent) -> None:
@@ -209,9 +215,9 @@ class History(Timeline):
 
     def _sample(self, event: SampleEvent) -> tuple[Snapshot, ...]:
         t = float(event["t"])
-        made = []
+        snapshots = []
         if len(self._times) > 1 and (gap := t - self._times[-1]) > max(GAP * self.memory.sample_s, MIN_GAP_S):
-            made.append(self._unobserved_snapshot(t - gap / 2))
+            snapshots.append(self._unobserved_snapshot(t - gap / 2))
         self._times.append(t)
         self.memory.sample_s = self._sampling_interval_s()
         self.memory.visibility.resume(t)
@@ -235,21 +241,21 @@ class History(Timeline):
             self.snapshot = replace(self.snapshot, reported=reported)
         for baselines, members in self._baselines:
             baselines.add_sample(self.snapshot, members)
-        made.append(self.snapshot)
-        return tuple(made)
+        snapshots.append(self.snapshot)
+        return tuple(snapshots)
 
     def _hide_unreachable(self, seen: Snapshot) -> Snapshot:
         """Mark nodes on unreachable hosts as unobserved. If there are any, drop the graphs too."""
         zero = self.zero or 0.0
-        lost = self._account.outages.excuses(seen.t)
+        lost = self._index.outages.excuses(seen.t)
         if lost is not None:
             seen = replace(seen, lost=lost.text(zero))
-        elif failed := next((c for c in self._account.commands if c.since <= seen.t <= c.until), None):
+        elif failed := next((c for c in self._index.commands if c.since <= seen.t <= c.until), None):
             seen = replace(seen, lost=failed.text, lost_remedy=failed_commands.REMEDY)
         hidden = {
             n.name: o.text(zero)
-            for n in (self.roster.nodes if any(self._account.outages) else ())
-            if (o := self._account.outages.hides(n.host, seen.t))
+            for n in (self.roster.nodes if any(self._index.outages) else ())
+            if (o := self._index.outages.hides(n.host, seen.t))
         }
         for name, why in self._unfollowed.reasons().items():
             view = seen.nodes.get(name)
@@ -272,7 +278,7 @@ class History(Timeline):
         """Return the nodes to which active faults temporarily did not apply in the time range."""
         return frozenset(
             str(e["node"])
-            for e in self._account.places
+            for e in self._index.places
             if (leaked_s := float(e.get("leaked_s") or 0.0)) and e["t"] >= start and e["t"] - leaked_s <= end
         )
 
@@ -303,25 +309,29 @@ class History(Timeline):
 
     def _paces(self, facts: Iterable[str] | None = None) -> dict[str, IntervalEstimator]:
         """Return the estimators of the network and of each layer, keyed like ``hindsight``."""
-        wanted = None if facts is None else set(facts)
+        selected = None if facts is None else set(facts)
         return {
             memory.prefix + fact: pace
             for memory in self.memory.with_layers()
             for fact, pace in memory.paces.items()
-            if wanted is None or fact in wanted
+            if selected is None or fact in selected
         }
 
     def interval_s(self) -> float | None:
         """Return the block interval observed so far, or None if there were too few blocks."""
         chains = (map(of.paces.get, CHAIN_FACTS) for of in self.memory.by_layer.values() or (self.memory,))
         known = (next(filter(None, paces), None) for paces in chains)
-        return max((found.unit_s for pace in known if pace and (found := pace.interval())), default=None)
+        return max(
+            (interval.unit_s for pace in known if pace and (interval := pace.interval())), default=None
+        )
 
     def learned_late(self, facts: Iterable[str]) -> dict[str, Interval]:
         """Return the intervals of these facts that became known only after the steady state."""
         paces = ((key, pace) for key, pace in self._paces(facts).items() if key not in self._paced)
         return {
-            key: found for key, pace in paces if (found := self.memory.hindsight.get(key) or pace.interval())
+            key: interval
+            for key, pace in paces
+            if (interval := self.memory.hindsight.get(key) or pace.interval())
         }
 
     def irregular_in_hindsight(self, facts: Iterable[str]) -> dict[str, float]:

@@ -106,7 +106,7 @@ class JournalIndex(Timeline):
     _new: dict[str, float] = field(default_factory=dict)
     looks: dict[str, ProcessSamples] = field(default_factory=dict)
     """The monitor process's samples of each node's processes, in time order."""
-    _looked: dict[str, list[float]] = field(default_factory=dict)
+    _process_sample_times: dict[str, list[float]] = field(default_factory=dict)
     """Per host, the times at which its processes were sampled."""
     _between: dict[str, list[ProcessSample]] = field(default_factory=dict)
     ready_times: dict[str, list[float]] = field(default_factory=dict)
@@ -144,7 +144,7 @@ class JournalIndex(Timeline):
         self.commands = list(failed_commands(problems, self.life, self.line, self.processes))
         for replies in self.replies.values():
             replies.until = self.closed
-        workload_writes.finalize(self.loads, self.trials.values(), self.begun, self.closed)
+        workload_writes.finalize(self.loads, self.occurrences.values(), self.begun, self.closed)
         workload_writes.excuse(self.loads, self.line, self.header, self.life, self.ready_times)
 
     def waits_for_no_node(self) -> bool:
@@ -176,7 +176,7 @@ class JournalIndex(Timeline):
         self.line.membership = Membership(participants_of(event))
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
         for node in self.nodes:
-            self._looked.setdefault(node.host, [])
+            self._process_sample_times.setdefault(node.host, [])
 
     def _ready(self, event: node_events.ReadyEvent) -> None:
         if event.get("up"):
@@ -190,11 +190,13 @@ class JournalIndex(Timeline):
         if self.end is not None:
             return  # The judged run had already ended.
         super()._anew(event)
-        gone = event["forgotten"]
-        self.streams = [e for e in self.streams if e.get("trial") not in gone]
-        self.pending_nat_checks = {name: n for name, n in self.pending_nat_checks.items() if name not in gone}
-        self.links = [e for e in self.links if e.get("trial") not in gone]
-        self.resets = [e for e in self.resets if e.get("trial") not in gone]
+        forgotten = event["forgotten"]
+        self.streams = [e for e in self.streams if e.get("trial") not in forgotten]
+        self.pending_nat_checks = {
+            name: n for name, n in self.pending_nat_checks.items() if name not in forgotten
+        }
+        self.links = [e for e in self.links if e.get("trial") not in forgotten]
+        self.resets = [e for e in self.resets if e.get("trial") not in forgotten]
 
     def _step(self, event: run.StepEvent) -> None:
         # Ignore faults injected into a network that was kept running after the judged run ended.
@@ -237,11 +239,11 @@ class JournalIndex(Timeline):
 
     def _look(self, t: float, event: SampleEvent) -> None:
         """Record process states. A sample from one host covers only that host's nodes."""
-        states, born = event.get("processes") or {}, event.get("born") or {}
-        for host, times in self._looked.items():
+        states, start_times = event.get("processes") or {}, event.get("born") or {}
+        for host, times in self._process_sample_times.items():
             if event.get("host") in (None, host):
                 times.append(t)
-        changed = states.keys() | born.keys()
+        changed = states.keys() | start_times.keys()
         for node in self.nodes if changed else ():
             if node.name not in changed or event.get("host") not in (None, node.host):
                 continue
@@ -249,8 +251,8 @@ class JournalIndex(Timeline):
             if samples is None:
                 if node.name not in states:
                     continue
-                samples = self.looks[node.name] = ProcessSamples(self._looked[node.host])
-            samples.add(states.get(node.name), born.get(node.name, samples.born))
+                samples = self.looks[node.name] = ProcessSamples(self._process_sample_times[node.host])
+            samples.add(states.get(node.name), start_times.get(node.name, samples.born))
 
     def _report(self, t: float, node: str, facts: Mapping[str, Any]) -> None:
         """Record a node's version.
@@ -277,7 +279,7 @@ class JournalIndex(Timeline):
         self.pending_nat_checks[event["trial"]] = pending - 1 if event["done"] else pending + 1
 
     def _probe(self, event: run.ProbeEvent) -> None:
-        self.replies.setdefault(event["key"], Replies()).said.append(reply_of(event))
+        self.replies.setdefault(event["key"], Replies()).entries.append(reply_of(event))
 
     def _workload(self, event: workloads.WorkloadEvent) -> None:
         workload_writes.begin(self.loads, event)

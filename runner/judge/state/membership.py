@@ -43,7 +43,7 @@ class Membership:
         self._known: dict[tuple[int, int], Members] = {}
         self.times: list[float] = []
         """The times at which the possible membership changes, in ascending order."""
-        self.trials: set[str] = set()
+        self.occurrences: set[str] = set()
         """The fault occurrences that change the membership."""
 
     def record(self, event: MembershipEvent) -> None:
@@ -54,7 +54,7 @@ class Membership:
         if event["done"]:
             change.done = t
         insort(self.times, t)
-        self.trials.add(event["trial"])
+        self.occurrences.add(event["trial"])
 
     def since(self, t: float) -> float:
         """Return when the possible membership last changed, up to ``t``."""

@@ -60,8 +60,8 @@ class ParsedEntry(NamedTuple):
         changed, points = entry.get("facts"), entry.get("points")
         if key and "facts" in entry:
             # A fact absent from a keyframe is no longer reported.
-            gone = {name: None for name in before if name not in (changed or ())}
-            changed = {**gone, **(changed or NOTHING)}
+            removed = {name: None for name in before if name not in (changed or ())}
+            changed = {**removed, **(changed or NOTHING)}
         facts = {**before, **changed} if changed else before
         why = str(entry.get("why") or "") if "answers" in entry or "why" in entry else None
         shown, requested = facts.get("clock_error"), entry.get("observed") or NOTHING
@@ -130,13 +130,13 @@ class NodeTracker:
         self._answered: set[str] = set()
         self._settled: set[str] = set()
         """Nodes that were running from the beginning, or have completed their first start."""
-        self._whys: dict[str, str] = {}
+        self._failure_reasons: dict[str, str] = {}
         """Per node, the reason why some of its queries fail."""
         self._unready: dict[str, str] = {}
         """Nodes whose readiness check has not passed since their start, with the reason."""
         self._checked: frozenset[str] = frozenset()
         """Nodes that have a readiness check."""
-        self._told: dict[str, bool | None] = {}
+        self._responsive: dict[str, bool | None] = {}
         """The last reported responsiveness of each node. Samples contain only changes."""
         self._usual: dict[str, float] = {}
         """Each node's clock offset at its first response, in seconds."""
@@ -198,11 +198,11 @@ class NodeTracker:
         self, t: float, names: Iterable[str], before: Mapping[str, NodeView]
     ) -> dict[str, NodeView]:
         """Return the view of every node at a time without a sample."""
-        wanted = self._commanded_status(t)
+        commanded = self._commanded_status(t)
         return {
             n: NodeView(
                 n,
-                self._status(n, t, wanted.get(n, "running"), None),
+                self._status(n, t, commanded.get(n, "running"), None),
                 None,
                 before[n].facts if n in before else {},
                 "not observed",
@@ -259,10 +259,10 @@ class NodeTracker:
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
         return views
 
-    def _by_model(self, t: float, view: NodeView, wanted: str) -> NodeView:
+    def _by_model(self, t: float, view: NodeView, commanded: str) -> NodeView:
         """Update a node's view with its commanded status and readiness."""
         name = view.name
-        status = self._status(name, t, wanted, view)
+        status = self._status(name, t, commanded, view)
         if status != "running" or name in self._away:
             self._note_down(name, t, status)
         unready = self._unready.get(name)
@@ -275,7 +275,7 @@ class NodeTracker:
         self, t: float, old: NodeView, parsed: ParsedEntry, clocks: Clocks, changes: list[Change]
     ) -> NodeView:
         """Return a node's view with its entry applied, and append new values to ``changes``."""
-        name, last_answers = old.name, self._told.get(old.name)
+        name, last_answers = old.name, self._responsive.get(old.name)
         answers = last_answers if parsed.answers is ... else parsed.answers
         if last_answers is not True or not answers or self._starting:
             self._answers(t, name, answers)
@@ -288,9 +288,9 @@ class NodeTracker:
         if parsed.toggled or parsed.requested:
             self._date_facts(t, name, parsed)
         if parsed.why is not None:
-            self._whys[name] = parsed.why
+            self._failure_reasons[name] = parsed.why
             self._memory.fact_errors[name] = parsed.fact_errors
-        reason = self._whys.get(name, "")
+        reason = self._failure_reasons.get(name, "")
         if answers and (offset := parsed.clock_error) is not None:
             usual_offset = self._usual.get(name)
             # Without a clock fault, check only clocks that lag far behind their usual offset.
@@ -356,7 +356,7 @@ class NodeTracker:
 
     def _answers(self, t: float, node: str, answers: bool | None) -> None:
         """Record whether a node responds."""
-        self._told[node] = answers
+        self._responsive[node] = answers
         if answers:
             self._answered.add(node)
             self._grace_used_s.pop(node, None)
@@ -380,19 +380,19 @@ class NodeTracker:
 
     def _commanded_status(self, t: float) -> dict[str, str]:
         """Return the nodes that the model has paused or down around ``t``, with their status."""
-        found = dict.fromkeys(self._line.suspended(t - AFTERWARDS_S, self._horizon(t)), "paused")
+        commanded = dict.fromkeys(self._line.suspended(t - AFTERWARDS_S, self._horizon(t)), "paused")
         if self._line.membership.times:
-            found |= dict.fromkeys(self._line.membership.away(t - AFTERWARDS_S, self._horizon(t)), "down")
+            commanded |= dict.fromkeys(self._line.membership.away(t - AFTERWARDS_S, self._horizon(t)), "down")
         for change in self._line.between(t - AFTERWARDS_S, self._horizon(t)):
             for node, status in change.state.get("status", {}).items():
-                if status and found.get(node) != "down":
-                    found[node] = str(status["is"])
-        return found
+                if status and commanded.get(node) != "down":
+                    commanded[node] = str(status["is"])
+        return commanded
 
-    def _status(self, node: str, t: float, wanted: str, view: NodeView | None) -> str:
-        if wanted != "running":
-            self._note_stop(node, t, wanted)
-            return wanted
+    def _status(self, node: str, t: float, commanded: str, view: NodeView | None) -> str:
+        if commanded != "running":
+            self._note_stop(node, t, commanded)
+            return commanded
         if node in self._out:
             self._out.discard(node)
             self._starting[node] = t - self._grace_used_s.setdefault(node, 0.0)

@@ -21,7 +21,7 @@ class Timeline:
     begun: float | None = None
     """The time from which observations count: ``zero``, or the latest ``anew`` event."""
     learnt: Mapping[str, Any] = field(default_factory=dict)
-    trials: dict[str, Occurrence] = field(default_factory=dict)
+    occurrences: dict[str, Occurrence] = field(default_factory=dict)
     activities: dict[str, ActivityEvent] = field(default_factory=dict)
     """The outcome of each activity, by occurrence name."""
 
@@ -30,12 +30,14 @@ class Timeline:
         self.learnt = event.get("learnt") or {}
 
     def _step(self, event: StepEvent) -> None:
-        self.trials[event["trial"]] = occurrence_of(event)
+        self.occurrences[event["trial"]] = occurrence_of(event)
 
     def _anew(self, event: AnewEvent) -> None:
         forgotten = set(event["forgotten"])
         self.begun = float(event["t"])
-        self.trials = {name: occurrence for name, occurrence in self.trials.items() if name not in forgotten}
+        self.occurrences = {
+            name: occurrence for name, occurrence in self.occurrences.items() if name not in forgotten
+        }
         self.activities = {
             name: activity for name, activity in self.activities.items() if name not in forgotten
         }

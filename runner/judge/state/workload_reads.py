@@ -52,7 +52,7 @@ def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tup
     """Yield the time, first number and size of groups of reads, which are sent on acknowledgement."""
     step = max(1, int(_STALE_BUCKET_S / stream.every))
     for number in range(first, last + 1, step):
-        known = number < len(stream.told) and stream.told[number] >= ACKNOWLEDGED
+        known = number < len(stream.outcomes) and stream.outcomes[number] >= ACKNOWLEDGED
         yield min(stream.acknowledged_at(number), t) if known else t, number, min(step, last + 1 - number)
 
 
@@ -140,15 +140,17 @@ def _note_inclusion(
 def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: ModelTimeline) -> None:
     """Record the end of the final read-back, and the nodes at which it was complete."""
     load, t = loads[event["load"]], float(event["t"])
-    load.until, load.sought = t, dict(event["nodes"])
+    load.until, load.read_back = t, dict(event["nodes"])
     load.within = float(event.get("within") or 0.0)
     absent = {node for node, joined in line.joins().items() if joined > t} | line.membership.at(t).away
     load.away = frozenset(n for n in load.readers if n in absent or line.status(t, n) != "running")
     load.wiped = {node: at for node, at in wiped(line, load.at, t).items() if node in load.readers}
-    if any(reading.heights and load.sought.get(node) is not True for node, reading in load.read.items()):
+    if any(reading.heights and load.read_back.get(node) is not True for node, reading in load.read.items()):
         _allow_for_unaudited_nodes(load)
     controls = load.controls["find"]
-    controls.failure = controls.failure or next((w for w in load.sought.values() if isinstance(w, str)), "")
+    controls.failure = controls.failure or next(
+        (w for w in load.read_back.values() if isinstance(w, str)), ""
+    )
 
 
 def _ranges(

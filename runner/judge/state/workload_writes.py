@@ -82,7 +82,7 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
         stream.heard = t
         check_due(stream, int(report["sent"]) - 1, t)
         stream.sent = max(stream.sent, int(report["sent"]))
-        stream.told.extend(bytes(max(stream.sent - len(stream.told), 0)))
+        stream.outcomes.extend(bytes(max(stream.sent - len(stream.outcomes), 0)))
         _acknowledge(load, stream, report.get("acked") or "", report.get("ms") or ())
         if report.get("refused") or report.get("unknown"):
             _record_failures(load, stream, report)
@@ -129,7 +129,7 @@ def _acknowledge(load: WorkloadHistory, stream: Stream, ranges_text: str, ms: Se
 def _settle(stream: Stream, first: int, codes: bytes) -> None:
     if first + len(codes) > stream.sent:
         raise ValueError(f"request {first + len(codes) - 1} has a response but was never sent")
-    stream.told[first : first + len(codes)] = codes
+    stream.outcomes[first : first + len(codes)] = codes
 
 
 def check_due(stream: Stream, number: int, t: float) -> None:

@@ -184,8 +184,8 @@ class Backend(abc.ABC):
 def backend_class(kind: str) -> type[Backend]:
     """Import the back end that a key of ``deploy`` selects."""
     module, _, name = BACKENDS[kind].made_by.partition(":")
-    found: type[Backend] = getattr(importlib.import_module(module), name)
-    return found
+    cls: type[Backend] = getattr(importlib.import_module(module), name)
+    return cls
 
 
 def backend_of(network: Network, *, name: str, folder: str) -> Backend:

@@ -138,13 +138,13 @@ class ComposeBackend(Backend):
     def _node_crash(self, *, also_restarted: bool) -> str:
         for one in sorted(self._project.containers(), key=lambda container: container.name):
             name = discovery.node_name(one.name, self.name)
-            how = {
+            cause = {
                 "exited": f"exit code {one.code}",
                 "restarting": f"exit code {one.code}, crash loop",
             }.get(one.state, "restarted by its policy" if also_restarted and one.restarts else "")
-            if how and name in self._nodes:
+            if cause and name in self._nodes:
                 output = self._project.last_output(one.id) or "no output"
-                return f"{name} ended before it was ready ({how}): {output}"
+                return f"{name} ended before it was ready ({cause}): {output}"
         return ""
 
     def sync_ledger(self) -> None:
@@ -279,7 +279,7 @@ class ComposeBackend(Backend):
         later = [self.expand(image) for group in self.network.groups for image in group.images.values()]
         for image in dict.fromkeys([*platforms, *later]):
             inspect = self._engine.command("image", "inspect", "--format", "{{.Id}}", "--", image)
-            if (found := self.tool(inspect)).code:
+            if (result := self.tool(inspect)).code:
                 if image in local:
                     raise NetworkError(
                         f"the image {image} is missing: load it, or run 'docker compose build'"
@@ -288,8 +288,8 @@ class ComposeBackend(Backend):
                 platform = ["--platform", platforms[image]] if platforms.get(image) else []
                 pull = self._engine.command("pull", *platform, "--", image)
                 self.tool(pull, meanwhile=meanwhile).checked(f"the image pull of {image}")
-                found = self.tool(inspect)
-            self._project.digests[image] = found.checked("'docker image inspect'").strip()
+                result = self.tool(inspect)
+            self._project.digests[image] = result.checked("'docker image inspect'").strip()
 
 
 def _remove_resources(engine: DockerEngine, name: str, within_s: float) -> None:

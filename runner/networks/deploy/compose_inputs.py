@@ -43,7 +43,7 @@ def inputs_of(files: Sequence[str]) -> list[str]:
     Folders that contain the project are left out: they also hold unrelated output.
     """
     project = os.path.dirname(files[0])
-    found = {os.path.join(project, ".env")}
+    paths = {os.path.join(project, ".env")}
     pending, seen = [(file, project) for file in files], set(map(os.path.realpath, files))
     while pending:
         file, base = pending.pop()
@@ -55,11 +55,11 @@ def inputs_of(files: Sequence[str]) -> list[str]:
             path = os.path.normpath(os.path.join(base, text.partition(":")[0]))
             if os.path.commonpath([path, project]) == path or not os.path.exists(path):
                 continue
-            found.add(path)
+            paths.add(path)
             if {"include", "extends"} & {*keys} and os.path.realpath(path) not in seen:
                 seen.add(os.path.realpath(path))
                 pending.append((path, os.path.dirname(path)))
-    return sorted(found)
+    return sorted(paths)
 
 
 def resolved_inputs(model: Mapping[str, Any], project: str) -> list[str]:

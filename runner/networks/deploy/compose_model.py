@@ -32,12 +32,12 @@ def isolate(model: Model, name: str) -> Model:
         raise Missing(
             f"{problem}, so trials would not be isolated: change it in a second Compose file", key="deploy"
         )
-    out = {**copy.deepcopy(model), "name": name}
+    isolated = {**copy.deepcopy(model), "name": name}
     for kind in ("networks", "volumes"):
-        for key, resource in out.get(kind, {}).items():
+        for key, resource in isolated.get(kind, {}).items():
             if not resource.get("external"):
                 resource.update(name=f"{name}_{key}", labels={**resource.get("labels", {}), LABEL: name})
-    for key, service in out["services"].items():
+    for key, service in isolated["services"].items():
         service["labels"] = {**service.get("labels", {}), LABEL: name}
         service.pop("ports", None)
         service.pop("profiles", None)  # the model has only the active services
@@ -49,8 +49,8 @@ def isolate(model: Model, name: str) -> Model:
         elif replicas(service) == 1:
             _add_aliases(service, [f"{model['name']}-{key}-1"])
         else:  # all replicas would share an alias
-            _rename_hosts(out, f"{model['name']}-{key}-", f"{name}-{key}-")
-    return out
+            _rename_hosts(isolated, f"{model['name']}-{key}-", f"{name}-{key}-")
+    return isolated
 
 
 def _rename_hosts(model: Model, old: str, new: str) -> None:
@@ -138,28 +138,28 @@ def tasks(model: Model) -> dict[str, bool]:
         for key, dependency in service.get("depends_on", {}).items()
         if dependency.get("condition") == "service_completed_successfully"
     }
-    found = {}
+    result = {}
     for key, service in model["services"].items():
         policy, check = restart_policy(service), service.get("healthcheck", {})
         has_check = bool(check) and not check.get("disable") and check.get("test") != ["NONE"]
         is_server = has_check or service.get("ports") or service.get("expose") or sidecars(model, {key})
         is_explicit = "restart" in service or "restart_policy" in service.get("deploy", {})
         if key in awaited or (policy in ("no", "on-failure") and not is_server):
-            found[key] = key in awaited or (policy == "no" and is_explicit)
-    return found
+            result[key] = key in awaited or (policy == "no" and is_explicit)
+    return result
 
 
 def sidecars(model: Model, keys: Collection[str]) -> set[str]:
     """Return the other services that run in a namespace of these services, directly or indirectly."""
-    found = set(keys)
+    result = set(keys)
     while joined := {
         key
         for key, service in model["services"].items()
-        if key not in found
-        and any(service.get(ns) == f"service:{one}" for ns in _NAMESPACES for one in found)
+        if key not in result
+        and any(service.get(ns) == f"service:{one}" for ns in _NAMESPACES for one in result)
     }:
-        found |= joined
-    return found - set(keys)
+        result |= joined
+    return result - set(keys)
 
 
 def images(service: Model) -> list[str]:

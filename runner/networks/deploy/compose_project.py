@@ -81,8 +81,8 @@ class ComposeProject:
         """
         backend, began, reported = self._backend, time.monotonic(), set[str]()
         while True:
-            found, waited_s = self.containers(), time.monotonic() - began
-            others = [(service_of(one.labels), one) for one in found if one.name not in self._nodes]
+            containers, waited_s = self.containers(), time.monotonic() - began
+            others = [(service_of(one.labels), one) for one in containers if one.name not in self._nodes]
             awaited = {
                 key
                 for key, one in others
@@ -95,7 +95,7 @@ class ComposeProject:
                 backend.report(f"waiting for {', '.join(sorted(awaited))} to finish or become healthy")
                 reported |= awaited
             time.sleep(SETTLE_POLL_S)
-        self.exits.finish(found, is_cut_short=bool(awaited))
+        self.exits.finish(containers, is_cut_short=bool(awaited))
         for key, one in others:
             if key in tasks and one.state in _UNFINISHED:
                 self.exits.record_unfinished(one, is_task=tasks[key], is_cut_short=key in awaited)
@@ -197,10 +197,14 @@ class ComposeProject:
         Compose writes inline configs and secrets, and runs the ``pre_start`` and ``post_start`` hooks.
         """
         with self._locks[name]:
-            found = {one.name: one for one in self._engine.inspect([name, *self._sidecars(name)])}
-            if name in found and found[name].state not in ("created", "exited"):
+            containers = {one.name: one for one in self._engine.inspect([name, *self._sidecars(name)])}
+            if name in containers and containers[name].state not in ("created", "exited"):
                 self._stop(name)  # Compose skips a container whose exit the engine has yet to handle
-            new = [one for one in self._sidecars(name) if one in found and found[one].state == "created"]
+            new = [
+                one
+                for one in self._sidecars(name)
+                if one in containers and containers[one].state == "created"
+            ]
             words = ("--no-deps", "--no-recreate", "--detach", *map(self._service, (name, *new)))
             self.up(*words, model=self._replaced.get(name), meanwhile=meanwhile)
 
@@ -238,13 +242,13 @@ class ComposeProject:
         """
         self.append_log(container)
         declared = {volume["name"] for volume in self._model.get("volumes", {}).values()}
-        found = {m.target: m.volume for m in container.mounts if m.volume and m.volume not in declared}
-        for volume in found.values():
+        volumes = {m.target: m.volume for m in container.mounts if m.volume and m.volume not in declared}
+        for volume in volumes.values():
             self._engine.ask(
                 "volume", "create", "--label", f"{LABEL}={self._name}", self._name + OWNS + volume
             )
         self._retry("rm", "--force", container.id)
-        return found
+        return volumes
 
     def _retry(self, *words: str) -> None:
         """Run a ``docker`` command that fails if the container exits or restarts at the same time."""

@@ -33,8 +33,8 @@ class DeployedDriver:
     def __init__(self, network: Network, *, folder: str, attach: Callable[..., FoundDriver]) -> None:
         self.name = f"seatrial-{secrets.token_hex(5)}"
         self._backend = backend = backend_of(network, name=self.name, folder=folder)
-        place = {**backend.network.place, **backend.settings(), "deployment": self.name}
-        self.network = replace(backend.network, place=place)
+        settings = {**backend.network.place, **backend.settings(), "deployment": self.name}
+        self.network = replace(backend.network, place=settings)
         self._attached = backend.driver(self.network, attach)
         self.nodes: Sequence[NodeInfo] = self._attached.nodes
         self.link: Fleet

@@ -102,10 +102,10 @@ def _heal(path: Path, file: IO[str]) -> HealResult:
 
 
 def _remove(path: Path, content: Mapping[str, Any]) -> HealResult:
-    what = f"deployment {path.stem} of run {content['holder']['run']}"
+    description = f"deployment {path.stem} of run {content['holder']['run']}"
     try:
         backend_class(content["kind"]).remove(path.stem, content["undo"])
         path.unlink(missing_ok=True)
     except (NetworkError, OSError) as error:
-        return HealResult(left=(f"{what}: {error}",))
-    return HealResult(undone=(what,))
+        return HealResult(left=(f"{description}: {error}",))
+    return HealResult(undone=(description,))

@@ -51,11 +51,11 @@ class DeployedSetup(SetupRunner):
         self, name: str | None, words: Sequence[str], log: Path, within_s: float, meanwhile: Meanwhile
     ) -> Mapping[str, Any]:
         if name is None:
-            code, out, err = run_tool(
+            code, stdout, err = run_tool(
                 words, within_s=within_s, folder=self._base, env=self._env, meanwhile=meanwhile
             )
         else:
-            code, out, err = self._backend.execute(name, words, within_s, meanwhile)
+            code, stdout, err = self._backend.execute(name, words, within_s, meanwhile)
         with log.open("a", encoding="utf-8") as file:
-            file.write(err or (out if code else ""))
-        return {"code": code, "out": out}
+            file.write(err or (stdout if code else ""))
+        return {"code": code, "out": stdout}

@@ -57,20 +57,20 @@ def run_tool(
     Raises NetworkError if it cannot start or times out. Daemons that it leaves behind keep running.
     """
     with ExitStack() as stack:
-        given, out, err = (stack.enter_context(tempfile.TemporaryFile()) for _ in range(3))
+        given, stdout, err = (stack.enter_context(tempfile.TemporaryFile()) for _ in range(3))
         os.pwrite(given.fileno(), stdin.encode(), 0)
         watchdog = stack.enter_context(subprocess.Popen(_WATCHDOG, stdin=subprocess.PIPE, process_group=0))
         try:
             process = subprocess.Popen(
                 argv, cwd=folder, env={**os.environ, **(env or {})},
-                stdin=given, stdout=out, stderr=err, process_group=watchdog.pid,
+                stdin=given, stdout=stdout, stderr=err, process_group=watchdog.pid,
             )  # fmt: skip
         except OSError as error:
             raise NetworkError(f"cannot run '{argv[0]}': {error.strerror}") from None
         try:
             code = _wait(process, watchdog.pid, within_s, meanwhile)
         finally:
-            printed, errors = _text(out), _text(err)
+            printed, errors = _text(stdout), _text(err)
             if log is not None:
                 with suppress(OSError), log.open("a", encoding="utf-8") as file:
                     file.write(printed + errors)

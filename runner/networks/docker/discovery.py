@@ -53,29 +53,29 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
         written = replace(container, name=named(container)) if enclave else written
         return matches(container, group.find) or matches(written, group.find)
 
-    out: dict[str, dict[str, Container]] = {}
+    by_group: dict[str, dict[str, Container]] = {}
     for group in network.groups:
-        out[group.name] = {named(c): c for c in everyone if selects(group, c)}
-        if not out[group.name]:
+        by_group[group.name] = {named(c): c for c in everyone if selects(group, c)}
+        if not by_group[group.name]:
             scope = f"enclave '{enclave}'" if enclave else project and f"project '{project}'"
             candidates = [replace(c, name=named(c)) for c in everyone] if enclave else everyone
             raise Missing(_no_match_message(group, scope, candidates), group=group.name)
-        for problem in () if group.waits else _not_running(out[group.name]):
-            _raise_if_kept_down(out[group.name].values())
+        for problem in () if group.waits else _not_running(by_group[group.name]):
+            _raise_if_kept_down(by_group[group.name].values())
             raise Missing(problem, group=group.name)
-    for group_name, problem in (*_duplicate_matches(out), *_shared_namespace_errors(network, out)):
+    for group_name, problem in (*_duplicate_matches(by_group), *_shared_namespace_errors(network, by_group)):
         raise Missing(problem, group=group_name)
-    return out
+    return by_group
 
 
 def node_infos(network: Network, groups: Groups) -> dict[str, tuple[NodeInfo, ...]]:
     """Build node descriptions from the containers' labels. Raises Missing."""
-    out = {}
+    by_group = {}
     for group in network.groups:
-        found = groups[group.name].items()
-        nodes = [discovered_node(group, n, labels=c.labels, comes_back=not c.passing) for n, c in found]
-        out[group.name] = tuple(sorted(nodes, key=natural_sort_key))
-    return out
+        containers = groups[group.name].items()
+        nodes = [discovered_node(group, n, labels=c.labels, comes_back=not c.passing) for n, c in containers]
+        by_group[group.name] = tuple(sorted(nodes, key=natural_sort_key))
+    return by_group
 
 
 def node_name(container: str, project: str | None) -> str:

@@ -129,7 +129,7 @@ class DockerDriver(FoundDriver):
         )
         return {HOST: self._helper.transport(self._complaints)}
 
-    def _programs(self, found: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
+    def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
         for node in self.nodes:
             container = self._containers[node.name]
             yield fingerprints.of_image(node.group, container.image, container.image_id)

@@ -126,10 +126,10 @@ class DockerEngine:
     def ids(self) -> dict[str, str]:
         """Map every container's name to its ID with a single request. Raises NetworkError."""
         lines = self.ask("ps", "--all", "--no-trunc", "--format", "{{.ID}} {{.Names}}").splitlines()
-        found: dict[str, str] = {}
+        ids_by_name: dict[str, str] = {}
         for one, names in (line.split(" ", 1) for line in lines):
-            found |= {name: one for name in names.split(",") if "/" not in name}  # skip --link aliases
-        return found
+            ids_by_name |= {name: one for name in names.split(",") if "/" not in name}  # skip --link aliases
+        return ids_by_name
 
     def _description(self) -> str:
         return f"the Docker engine {self.host}" if self.host else "the Docker engine"

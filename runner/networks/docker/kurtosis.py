@@ -29,8 +29,8 @@ def services(engine: DockerEngine, enclave: str) -> list[Container]:
     all_containers = [
         c for c in engine.containers([ENCLAVE]) if c.labels.get(_KIND, "user-service") == "user-service"
     ]
-    found = [replace(c, labels=_labels(c)) for c in all_containers if c.labels[ENCLAVE] == enclave]
-    if not found:
+    containers = [replace(c, labels=_labels(c)) for c in all_containers if c.labels[ENCLAVE] == enclave]
+    if not containers:
         others = ", ".join(sorted({c.labels[ENCLAVE] for c in all_containers}))
         remedy = (
             f"available: {others}" if others else "check 'kurtosis enclave ls', and the network's 'engine'"
@@ -38,7 +38,7 @@ def services(engine: DockerEngine, enclave: str) -> list[Container]:
         raise Missing(
             f"the Docker engine has no service of the Kurtosis enclave '{enclave}'; {remedy}", key="enclave"
         )
-    return found
+    return containers
 
 
 def service_name(container: str) -> str:
@@ -59,5 +59,5 @@ def _labels(container: Container) -> dict[str, str]:
     # one the label names the wrong participant. The service name has the right number.
     if _CUSTOM + _CLIENT_TYPE in labels and (client := _CLIENT.match(container.name)):
         labels[_CUSTOM + _NODE_INDEX] = client[1]
-    own = {key.removeprefix(_CUSTOM): value for key, value in labels.items() if key.startswith(_CUSTOM)}
-    return labels | _port_labels(labels) | own
+    custom = {key.removeprefix(_CUSTOM): value for key, value in labels.items() if key.startswith(_CUSTOM)}
+    return labels | _port_labels(labels) | custom

@@ -176,8 +176,8 @@ class AgentPods:
     # -- pods
 
     def _create_job(self, job: Json) -> None:
-        made = self._cluster.create(JOBS, job, self.namespace)
-        self._jobs[job["spec"]["template"]["spec"]["nodeName"]] = made["metadata"]["name"]
+        created = self._cluster.create(JOBS, job, self.namespace)
+        self._jobs[job["spec"]["template"]["spec"]["nodeName"]] = created["metadata"]["name"]
         if self._removed:
             self.remove()
             raise NetworkError("the run ended while an agent was being deployed")
@@ -231,8 +231,8 @@ class AgentPods:
                 raise NetworkError("the run ended while an agent was being deployed")
             items, _ = self._cluster.list(PODS, self.namespace, f"{RUN}={self._label}")
             jobs = {name: host for host, name in self._jobs.items()}
-            made = {jobs.get(item["metadata"]["ownerReferences"][0]["name"]): item for item in items}
-            scheduled = {host: item for host, item in made.items() if host is not None}
+            pods_by_host = {jobs.get(item["metadata"]["ownerReferences"][0]["name"]): item for item in items}
+            scheduled = {host: item for host, item in pods_by_host.items() if host is not None}
             for host in waiting & scheduled.keys():
                 if _is_out_of_resources(scheduled[host]):
                     self._recreate_without_cpu_request(host)

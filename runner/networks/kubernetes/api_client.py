@@ -101,13 +101,13 @@ class Cluster:
     def list(self, kind: Kind, namespace: str = "", labels: str = "") -> tuple[list[Json], str]:
         """Return all matching objects, using pagination, and the resource version to watch from."""
         query = {"limit": str(PAGE), **({"labelSelector": labels} if labels else {})}
-        out: list[Json] = []
+        items: list[Json] = []
         while True:
             page = self._ask("list", kind, namespace, query=query)
-            out += page.get("items", ())
+            items += page.get("items", ())
             following = page["metadata"].get("continue")
             if not following:
-                return out, str(page["metadata"].get("resourceVersion", ""))
+                return items, str(page["metadata"].get("resourceVersion", ""))
             query["continue"] = following
 
     def create(

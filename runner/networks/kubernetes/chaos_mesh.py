@@ -128,16 +128,16 @@ class ChaosMesh:
 
     def _reconcile(self, state: Mapping[str, Any]) -> tuple[float, list[str]]:
         """Reconcile the resources with ``state``; return the completion time and any problems."""
-        wanted = {
+        desired = {
             json.dumps(spec, sort_keys=True): spec for spec in chaos_mesh_specs.specs(state, self._selected)
         }
         problems = []
         try:
-            new = {self._create(text, wanted[text]) for text in wanted.keys() - self._created.keys()}
+            new = {self._create(text, desired[text]) for text in desired.keys() - self._created.keys()}
             done = time.monotonic()
             problems = self._await(new)
             done = done if problems else time.monotonic()
-            old = {name for text, name in self._created.items() if text not in wanted}
+            old = {name for text, name in self._created.items() if text not in desired}
             if left := self._remove(old, GONE_WITHIN_S):
                 problems.append(f"Chaos Mesh has not finished deleting NetworkChaos {join_names(left)} yet")
             self._created = {text: name for text, name in self._created.items() if name not in old}
@@ -149,14 +149,14 @@ class ChaosMesh:
         return {"pods": {self._namespace: [self._pod_of(node) for node in nodes]}}
 
     def _create(self, text: str, spec: Json) -> str:
-        about = {"generateName": "seatrial-", "labels": {RUN: self._label}}
-        made = {
+        metadata = {"generateName": "seatrial-", "labels": {RUN: self._label}}
+        manifest = {
             "apiVersion": f"{NETWORK_CHAOS.group}/{NETWORK_CHAOS.version}",
             "kind": "NetworkChaos",
-            "metadata": about,
+            "metadata": metadata,
             "spec": {**spec, "duration": self._duration},
         }
-        name = str(self._cluster.create(NETWORK_CHAOS, made, self._namespace)["metadata"]["name"])
+        name = str(self._cluster.create(NETWORK_CHAOS, manifest, self._namespace)["metadata"]["name"])
         self._created[text] = name
         return name
 
@@ -264,11 +264,11 @@ def _without_links(state: Mapping[str, Any]) -> dict[str, Any]:
 
 def _merge_began(mesh: Event, agents: Event) -> Event:
     """Merge the confirmations from Chaos Mesh and the agents that a fault change was applied."""
-    own = {"at": mesh["at"], "done": mesh["done"], "raw": mesh["at"]}
+    times = {"at": mesh["at"], "done": mesh["done"], "raw": mesh["at"]}
     return {
         **agents,
         "at": min(mesh["at"], agents["at"]),
         "done": max(mesh["done"], agents["done"]),
         "problems": [*agents["problems"], *mesh["problems"]],
-        "hosts": {**agents["hosts"], chaos_mesh_specs.NAME: own},
+        "hosts": {**agents["hosts"], chaos_mesh_specs.NAME: times},
     }

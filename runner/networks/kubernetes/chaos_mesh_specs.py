@@ -44,14 +44,14 @@ def specs(state: Mapping[str, Any], selected: Callable[[Collection[str]], Json])
 
     ``selected`` converts node names to a pod selector.
     """
-    out = []
+    result = []
     for direction, sources, targets in _cuts(state.get("cuts") or {"blocks": [], "cut": []}):
-        out.append(_between(selected, sources, targets, direction) | {"action": "partition"})
+        result.append(_between(selected, sources, targets, direction) | {"action": "partition"})
     links = state.get("links") or {"blocks": [], "shaped": []}
     for i, j, condition in links["shaped"]:
         ends = _between(selected, links["blocks"][i], links["blocks"][j], "to")
-        out.append(ends | {"action": "netem"} | _netem(condition))
-    return out
+        result.append(ends | {"action": "netem"} | _netem(condition))
+    return result
 
 
 def _cuts(cuts: Mapping[str, Any]) -> Iterator[tuple[str, Sequence[str], Sequence[str]]]:
@@ -82,12 +82,15 @@ def _between(
 
 
 def _netem(condition: Mapping[str, float]) -> Json:
-    out: Json = {
+    netem: Json = {
         part: {part: f"{100 * condition[part]:.6g}"} for part in _PROBABILITIES if condition.get(part)
     }
     if condition.get("delay_s"):
-        out["delay"] = {"latency": _time(condition["delay_s"]), "jitter": _time(condition.get("jitter_s", 0))}
-    return out
+        netem["delay"] = {
+            "latency": _time(condition["delay_s"]),
+            "jitter": _time(condition.get("jitter_s", 0)),
+        }
+    return netem
 
 
 def _time(seconds: float) -> str:

@@ -123,17 +123,17 @@ class ContainerFailures:
         if uid in self._finished_jobs or self._teardown.has_begun:
             return
         name = item["spec"]["template"]["spec"]["containers"][0]["name"]
-        whole = Container(name, "job", uid, _SCHEDULE_SUFFIX.sub("", item["metadata"]["name"]))
+        job = Container(name, "job", uid, _SCHEDULE_SUFFIX.sub("", item["metadata"]["name"]))
         self._active_jobs.pop(uid, None)
         if failure:
             self._finished_jobs[uid] = False
-            for container in [c for c in self._failed[uid] if c.kind == "job"] or [whole]:
+            for container in [c for c in self._failed[uid] if c.kind == "job"] or [job]:
                 self._fail(container, None, failure.get("message") or failure.get("reason", ""))
         elif conditions.keys() & {"Complete", "SuccessCriteriaMet"}:
             self._finished_jobs[uid] = True
             self._complete(uid)
         elif not (is_deleted or item["spec"].get("suspend")):
-            self._active_jobs[uid] = whole
+            self._active_jobs[uid] = job
 
     def unfinished(self) -> Iterator[Container]:
         """Yield the Jobs without a result, and the other tasks that are in their first attempt."""
@@ -315,8 +315,8 @@ def _start_error(spec: Json, status: Json) -> str:
     state = status.get("state", {})
     if state.get("waiting", {}).get("reason") == pods.CRASH_LOOP_BACKOFF or "terminated" in state:
         return ""
-    found = obstacle({"status": {"containerStatuses": [{**spec, "state": state}]}})
-    return found.text if found else ""
+    problem = obstacle({"status": {"containerStatuses": [{**spec, "state": state}]}})
+    return problem.text if problem else ""
 
 
 def _fails_its_probe(spec: Json, status: Json) -> bool:

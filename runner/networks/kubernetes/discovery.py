@@ -53,8 +53,8 @@ def discover(cluster: Cluster, network: Network) -> DiscoveredPods:
         groups[group.name] = pods.nodes_of(pods.matching(all_pods, group.find))
         if not groups[group.name]:
             raise Missing(_no_match_message(group, namespace, all_pods), group=group.name)
-    out = {name: pod for nodes in groups.values() for name, pod in nodes.items()}
-    if any(pod.wrong for pod in out.values()):
+    by_name = {name: pod for nodes in groups.values() for name, pod in nodes.items()}
+    if any(pod.wrong for pod in by_name.values()):
         raise_if_locked(cluster, namespace)
     for problem in problems(network, groups):
         raise NetworkError(problem)
@@ -62,7 +62,7 @@ def discover(cluster: Cluster, network: Network) -> DiscoveredPods:
     if any(_labels_from_hosts(g, groups[g.name].values()) for g in network.groups):
         hosts = {i["metadata"]["name"]: i["metadata"].get("labels", {}) for i in cluster.list(NODES)[0]}
     infos = {g.name: _infos(g, groups[g.name], hosts) for g in network.groups}
-    return DiscoveredPods(infos, out, version)
+    return DiscoveredPods(infos, by_name, version)
 
 
 def _require_opt_in(cluster: Cluster, namespace: str) -> None:

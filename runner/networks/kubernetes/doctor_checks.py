@@ -38,8 +38,8 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
     try:
         cluster = Cluster(str(place.get("context", "")) if place else current_context())
         version, _ = cluster.about()
-        lacks = list(rbac.missing(cluster, namespace, agent_namespace(place), mechanism))
-        lacks += rbac.missing_to_deploy(cluster, agent_namespace(place), mechanism) if deploys else []
+        denied = list(rbac.missing(cluster, namespace, agent_namespace(place), mechanism))
+        denied += rbac.missing_to_deploy(cluster, agent_namespace(place), mechanism) if deploys else []
         for_helm = list(rbac.missing_for_helm(cluster, agent_namespace(place))) if deploys else []
     except NetworkError as error:
         yield Capability("cluster", False, True, str(error))
@@ -50,7 +50,7 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         f"{scope}{f' --mechanism {mechanism}' if mechanism else ''}"
     )
     yield Capability(
-        "rights", not lacks, True, "; ".join(lacks) or "all required RBAC permissions are granted", remedy
+        "rights", not denied, True, "; ".join(denied) or "all required RBAC permissions are granted", remedy
     )
     if deploys:
         detail = "; ".join(for_helm[:3]) or "the RBAC permissions for 'deploy.helm' are granted"

@@ -186,10 +186,10 @@ class KubernetesDriver(FoundDriver):
             raise NetworkError(f"the pods have changed since the run was planned: {join_names(others)}")
         for name, pod in self._pods.items():
             self._containers[name] = node_container.identify(group_of(self.network, name), pod)
-        alone = [name for name, pod in self._pods.items() if not pod.is_replaceable]
-        if alone and self.network.place.get("restart") == "pod":
+        unmanaged = [name for name, pod in self._pods.items() if not pod.is_replaceable]
+        if unmanaged and self.network.place.get("restart") == "pod":
             raise NetworkError(
-                f"{join_names(alone)}: no controller would replace the pod; remove 'restart: pod'"
+                f"{join_names(unmanaged)}: no controller would replace the pod; remove 'restart: pod'"
             )
         agents = _agents(self._cluster, self.network, run=self._run, stderr_file=self._complaints)
         self._hold = NamespaceLock(
@@ -221,7 +221,7 @@ class KubernetesDriver(FoundDriver):
         )
         fleet.use(self._mesh)
 
-    def _programs(self, found: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
+    def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
         for node in self.nodes:
             images = self._pods[node.name].images
             container = str(group_of(self.network, node.name).find.get("container", ""))
@@ -254,10 +254,10 @@ class KubernetesDriver(FoundDriver):
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Mark the node as restarted by the cluster, and pin a hostNetwork pod to its pod IPs."""
         pod = self._pods[node.name]
-        own = {"addresses": [*pod.addresses]} if pod.host_network else {}
+        extra = {"addresses": [*pod.addresses]} if pod.host_network else {}
         return {
             **super()._described(node),
-            **own,
+            **extra,
             "supervised": True,
             "container": self._containers[node.name],
         }
@@ -335,10 +335,10 @@ class KubernetesDriver(FoundDriver):
 
 def _agents(cluster: Cluster, network: Network, *, run: str, stderr_file: Path) -> AgentPods:
     """Prepare a run's agents without creating pods. Raises NetworkError if creation would fail."""
-    place, mechanism = network.place, network.place.get("mechanism")
-    namespace, option = str(place["namespace"]), f" --mechanism {mechanism}" if mechanism else ""
-    for lack in rbac.missing(cluster, namespace, agent_namespace(place), mechanism=mechanism):
+    settings, mechanism = network.place, network.place.get("mechanism")
+    namespace, option = str(settings["namespace"]), f" --mechanism {mechanism}" if mechanism else ""
+    for lack in rbac.missing(cluster, namespace, agent_namespace(settings), mechanism=mechanism):
         raise NetworkError(f"{lack}: 'seatrial kube plan-rights{option}' prints the required RBAC rules")
-    agents = AgentPods(cluster, place, run=run, state=state_of(namespace), complaints=stderr_file)
+    agents = AgentPods(cluster, settings, run=run, state=state_of(namespace), complaints=stderr_file)
     agents.dry_run()
     return agents

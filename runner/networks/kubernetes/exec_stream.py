@@ -135,9 +135,9 @@ class ExecStream:
             poll.register(self._output, select.POLLOUT)
         else:
             poll.register(self._output, 0)
-        wanted = (select.POLLIN if taking else 0) | (select.POLLOUT if self._to_server else 0)
-        if wanted:  # otherwise a hangup during backpressure would cause a busy loop
-            poll.register(self._sock, wanted)
+        mask = (select.POLLIN if taking else 0) | (select.POLLOUT if self._to_server else 0)
+        if mask:  # otherwise a hangup during backpressure would cause a busy loop
+            poll.register(self._sock, mask)
         has_buffered_data = taking and isinstance(self._sock, ssl.SSLSocket) and self._sock.pending() > 0
         ready = dict(poll.poll(0 if has_buffered_data else None))
         if self._woken in ready:

@@ -27,7 +27,7 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
     if network.deploy and "namespace" not in network.place:
         return  # undo records identify deployed namespaces
     cluster, namespace = Cluster(str(network.place.get("context", ""))), str(network.place["namespace"])
-    place = f"namespace {namespace}"
+    location = f"namespace {namespace}"
     lease = cluster.find(LEASES, NAME, namespace)
     spec = (lease or {}).get("spec") or {}
     if within and not is_owned_within(spec.get("holderIdentity"), str(within)):
@@ -35,7 +35,7 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
     if spec.get("holderIdentity") and holder_is_alive(cluster, namespace, spec):
         run, _, owner = str(spec["holderIdentity"]).removeprefix("run ").partition(" of ")
         yield (
-            place,
+            location,
             state_directories.HealResult(
                 holder={"run": run, "owner": owner, "since": spec.get("acquireTime")}
             ),
@@ -57,7 +57,7 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
         version = lease["metadata"]["resourceVersion"]
         cluster.delete(LEASES, NAME, namespace, preconditions={"resourceVersion": version})
         undone.append(f"the namespace lock of {spec.get('holderIdentity') or 'an unknown run'}")
-    yield place, state_directories.HealResult((*undone, *_replace_backed_off_pods(cluster, namespace)))
+    yield location, state_directories.HealResult((*undone, *_replace_backed_off_pods(cluster, namespace)))
 
 
 def _heal_host(agents: AgentPods, host: str) -> state_directories.HealResult:

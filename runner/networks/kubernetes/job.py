@@ -103,7 +103,7 @@ class RunnerJob:
             spec |= {**many, "backoffLimit": BACKOFF_LIMIT}
         job = {"metadata": {"generateName": "run-", "labels": LABELS}, "spec": spec}
         try:
-            made = cluster.create(JOBS, job, namespace, strict=True)
+            created = cluster.create(JOBS, job, namespace, strict=True)
         except ApiError as error:
             if error.status != 404:
                 raise
@@ -111,7 +111,7 @@ class RunnerJob:
             raise NetworkError(
                 f"{text}: 'seatrial kube plan-rights' prints the manifest that creates it"
             ) from None
-        return cls(cluster, namespace, made["metadata"]["name"], options=options)
+        return cls(cluster, namespace, created["metadata"]["name"], options=options)
 
     def delete(self) -> None:
         """Delete the Job and its pods. Raises NetworkError."""

@@ -66,9 +66,9 @@ class NamespaceLock:
                 "acquireTime": now,
                 "renewTime": now,
             }
-            made = {"metadata": {"name": NAME}, "spec": spec}
+            manifest = {"metadata": {"name": NAME}, "spec": spec}
             try:
-                return self._cluster.create(LEASES, made, self._namespace)
+                return self._cluster.create(LEASES, manifest, self._namespace)
             except ApiError as error:
                 if error.status != 409:
                     raise
@@ -100,12 +100,12 @@ class NamespaceLock:
             except NetworkError:
                 continue  # the next renewal may still succeed in time
 
-    def _renewed(self, held: Json) -> Json | None:
+    def _renewed(self, lease: Json) -> Json | None:
         """Renew and return the Lease. Raises NetworkError.
 
         Return None if the lock was lost. When the Lease expired, the agents' leases expired too.
         """
-        current: Json | None = held
+        current: Json | None = lease
         while current is not None:
             spec = {**current["spec"], "renewTime": self._now().strftime(_FORM)}
             try:

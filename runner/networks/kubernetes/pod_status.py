@@ -29,12 +29,12 @@ def obstacle(pod: Json) -> Obstacle | None:
             # Not final: an autoscaler or a finished trial may make room.
             return Obstacle(f"scheduling failed: {condition.get('message', condition.get('reason'))}")
     containers = [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
-    found = max(filter(None, map(_of_container, containers)), key=lambda one: one.final, default=None)
+    problem = max(filter(None, map(_of_container, containers)), key=lambda one: one.final, default=None)
     if status.get("phase") in TERMINAL_PHASES:
         reason = status.get("message") or status.get("reason")
-        ended = found if found and not reason else Obstacle(str(reason or "the pod has ended"))
+        ended = problem if problem and not reason else Obstacle(str(reason or "the pod has ended"))
         return ended._replace(final=True)
-    return found
+    return problem
 
 
 def _of_container(container: Json) -> Obstacle | None:

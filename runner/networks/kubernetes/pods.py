@@ -189,12 +189,12 @@ def matching(pods: Iterable[Pod], find: Mapping[str, Any]) -> list[Pod]:
 def nodes_of(pods: Iterable[Pod]) -> dict[str, Pod]:
     """Map node names to pods, omitting terminating pods whose replacements get new names."""
     present = [p for p in pods if p.keeps_name or not p.leaving]
-    out = {p.name: p for p in present if p.keeps_name}
+    by_name = {p.name: p for p in present if p.keeps_name}
     slots: dict[tuple[str, str], int] = {}
     for pod in sorted((p for p in present if not p.keeps_name), key=_by_age):
         number = slots[pod.workload] = slots.get(pod.workload, 0) + 1
-        out[f"{pod.workload[1]}-{number}"] = pod
-    return out
+        by_name[f"{pod.workload[1]}-{number}"] = pod
+    return by_name
 
 
 def _by_age(pod: Pod) -> tuple[str, str]:

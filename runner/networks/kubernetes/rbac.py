@@ -181,8 +181,8 @@ def _missing_permissions(
 ) -> Iterator[str]:
     where = f"in namespace '{namespace}'" if namespace else "cluster-wide"
     for right in permissions:
-        if lacks := [verb for verb in right.verbs if not _allowed(cluster, verb, right, namespace)]:
-            yield f"no permission to {' or '.join(lacks)} {right.kind.plural} {where}"
+        if denied := [verb for verb in right.verbs if not _allowed(cluster, verb, right, namespace)]:
+            yield f"no permission to {' or '.join(denied)} {right.kind.plural} {where}"
 
 
 def _in_network(mechanism: str | None) -> tuple[Permission, ...]:
@@ -237,23 +237,25 @@ def manifests(
     namespaces: Sequence[str], agents: str = NAMESPACE, mechanism: str | None = None, *, deploy: bool = False
 ) -> list[dict[str, Any]]:
     """Return the objects that the cluster administrator must create, in dependency order."""
-    places: dict[str, tuple[Permission, ...]] = {agents: FOR_AGENTS}
+    by_namespace: dict[str, tuple[Permission, ...]] = {agents: FOR_AGENTS}
     for namespace in dict.fromkeys(namespaces):  # may include the agents' namespace
-        places[namespace] = (*places.get(namespace, ()), *_in_network(mechanism))
-    out: list[dict[str, Any]] = [
+        by_namespace[namespace] = (*by_namespace.get(namespace, ()), *_in_network(mechanism))
+    objects: list[dict[str, Any]] = [
         _object("v1", "Namespace", agents, labels={"pod-security.kubernetes.io/enforce": "privileged"}),
         _object("v1", "ServiceAccount", ACCOUNT, agents),
     ]
-    for namespace, permissions in places.items():
-        out += _role_and_binding("Role", permissions, agents, namespace)
+    for namespace, permissions in by_namespace.items():
+        objects += _role_and_binding("Role", permissions, agents, namespace)
     if deploy:  # separate roles, so that applying the basic ones later does not revoke them
         name = f"{agents}-deploy"
-        out += _role_and_binding("Role", (*TO_DEPLOY_FOR_AGENTS, *_FOR_DRY_RUNS), agents, agents, name=name)
+        objects += _role_and_binding(
+            "Role", (*TO_DEPLOY_FOR_AGENTS, *_FOR_DRY_RUNS), agents, agents, name=name
+        )
         in_trial = (*_IN_TRIAL, *FOR_HELM, *_in_network(mechanism))
-        out += _role_and_binding("ClusterRole", in_trial, agents, name=trial_access.role(agents))[:1]
-        out += trial_access.admission_policy(name, ACCOUNT, agents)
-        out += _role_and_binding("ClusterRole", (*_EVERYWHERE, *_to_bind(agents)), agents, name=name)
-    return out + _role_and_binding("ClusterRole", IN_CLUSTER, agents)
+        objects += _role_and_binding("ClusterRole", in_trial, agents, name=trial_access.role(agents))[:1]
+        objects += trial_access.admission_policy(name, ACCOUNT, agents)
+        objects += _role_and_binding("ClusterRole", (*_EVERYWHERE, *_to_bind(agents)), agents, name=name)
+    return objects + _role_and_binding("ClusterRole", IN_CLUSTER, agents)
 
 
 def _role_and_binding(
@@ -275,9 +277,9 @@ def _role_and_binding(
 def _object(
     version: str, kind: str, name: str, namespace: str = "", labels: Mapping[str, str] | None = None
 ) -> dict[str, Any]:
-    about = {"name": name, **({"namespace": namespace} if namespace else {})}
+    metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
     return {
         "apiVersion": version,
         "kind": kind,
-        "metadata": {**about, **({"labels": labels} if labels else {})},
+        "metadata": {**metadata, **({"labels": labels} if labels else {})},
     }

@@ -61,7 +61,7 @@ class PodWatcher:
                     if self._done.is_set():
                         return
                     if change["type"] != "BOOKMARK":
-                        self._take(read(change["object"]), gone=change["type"] == "DELETED")
+                        self._take(read(change["object"]), is_deleted=change["type"] == "DELETED")
             except NetworkError:
                 self._done.wait(PAUSE_S)
                 self._relist()
@@ -74,33 +74,33 @@ class PodWatcher:
         current = {pod.uid: pod for pod in map(read, items)}
         self._spare.clear()
         for pod in [p for p in self._nodes.values() if p.uid not in current]:
-            self._take(pod, gone=True)
+            self._take(pod, is_deleted=True)
         for pod in current.values():
-            self._take(pod, gone=False)
+            self._take(pod, is_deleted=False)
 
-    def _take(self, pod: Pod, *, gone: bool) -> None:
+    def _take(self, pod: Pod, *, is_deleted: bool) -> None:
         name = self._node_of.get(pod.uid)
         if name is None:
-            self._new(pod, gone=gone)
+            self._new(pod, is_deleted=is_deleted)
             return
         before, self._nodes[name] = self._nodes[name], pod
-        if (gone or pod.leaving) and name not in self._lost:
+        if (is_deleted or pod.leaving) and name not in self._lost:
             self._lost.append(name)
             for spare in list(self._spare.values()):
-                self._new(spare, gone=False)
+                self._new(spare, is_deleted=False)
         if self._node_of.get(pod.uid) != name:
             return  # already replaced by another pod
-        if gone:
+        if is_deleted:
             self._changed(name, None)
             return
         self._updated(name, pod)
         if pod.containers != before.containers:
             self._changed(name, pod)
 
-    def _new(self, pod: Pod, *, gone: bool) -> None:
+    def _new(self, pod: Pod, *, is_deleted: bool) -> None:
         """Assign an unassigned pod to a node once it is scheduled, or keep it as a spare."""
         self._spare.pop(pod.uid, None)
-        if gone or pod.leaving or not pod.host:
+        if is_deleted or pod.leaving or not pod.host:
             return
         name = node_for(pod, self._nodes, self._lost)
         if name is None:

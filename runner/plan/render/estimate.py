@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import takewhile
 
 from runner.plan import planner, times
-from runner.plan.model import Plan, PlanError, PlannedTrial
+from runner.plan.model import Plan, PlanError, PlannedOccurrence
 from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
 
 
@@ -23,13 +23,13 @@ class Estimate:
     """Step → why the run would reject it at its estimated time."""
 
     @property
-    def trials(self) -> tuple[PlannedTrial, ...]:
+    def occurrences(self) -> tuple[PlannedOccurrence, ...]:
         """The fault occurrences whose times are estimates."""
-        return tuple(occurrence for occurrence in self.plan.trials if occurrence.step in self.steps)
+        return tuple(occurrence for occurrence in self.plan.occurrences if occurrence.step in self.steps)
 
     def times(self) -> set[float]:
         """Return the estimated times at which faults begin or end."""
-        spans = (span for occurrence in self.trials for span in occurrence.spans)
+        spans = (span for occurrence in self.occurrences for span in occurrence.spans)
         return {at for span in spans for at in (span.start_s, span.end_s) if at is not None}
 
 
@@ -54,8 +54,8 @@ def estimate(plan: Plan) -> Estimate:
             estimated = worst_case_plan(started)
             assumptions += _assumptions(estimated, name)
             assumptions += [WORST_CASE_NOTE] if estimated.open_steps != started.open_steps else []
-    steps = {occurrence.step for occurrence in estimated.trials} - {
-        occurrence.step for occurrence in plan.trials
+    steps = {occurrence.step for occurrence in estimated.occurrences} - {
+        occurrence.step for occurrence in plan.occurrences
     }
     return Estimate(estimated, frozenset(steps), tuple(dict.fromkeys(assumptions)), rejected)
 
@@ -66,7 +66,7 @@ def _start_s(plan: Plan, name: str) -> float | None:
     if at is None or not plan.steps[name].after_recovery:
         return None if at is None else max(at, 0.0)
     above = set(takewhile(lambda step: step != name, plan.steps))
-    occurrences = [occurrence for occurrence in plan.trials if occurrence.step in above]
+    occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in above]
     if above.intersection(plan.open_steps) or any(occurrence.pending for occurrence in occurrences):
         return None
     ended = max((t.start_s if t.end_s is None else t.end_s for t in occurrences), default=0.0)

@@ -13,12 +13,12 @@ from faults.select import describe
 from runner.plan import descriptions, planner, ports, shaping
 from runner.plan.changes import changes, phases
 from runner.plan.membership import participants_at
-from runner.plan.model import Plan, PlannedPhase, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence, PlannedPhase
 from runner.plan.render import topology
 from runner.plan.render.estimate import Estimate, estimate
 from runner.plan.render.svg_timeline import svg
 from runner.plan.validate.unchecked_faults import all_warnings
-from runner.plan.windows import PlannedWindow, trial_windows
+from runner.plan.windows import PlannedWindow, occurrence_windows
 
 __all__ = ["as_json", "svg", "text"]
 
@@ -64,7 +64,9 @@ def _links(plan: Plan, width: int) -> Iterator[str]:
 def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
     for step in plan.scenario.timeline:
         is_estimate = step.name in estimated.steps
-        trials = [t for t in (estimated.trials if is_estimate else plan.trials) if t.step == step.name]
+        occurrences = [
+            t for t in (estimated.occurrences if is_estimate else plan.occurrences) if t.step == step.name
+        ]
         yield from _wrapped(f"{step.name}: {descriptions.describe_fault(step.fault)}", "  ", width)
         manner = descriptions.describe_modifiers(step)
         if step.name in plan.open_steps:
@@ -75,17 +77,17 @@ def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
                 yield from _wrapped(line, "      ", width)
             if why := estimated.rejected.get(step.name):
                 yield from _wrapped(f"at its estimated time, the run would stop: {why}", "      ", width)
-        if manner and len(trials) > 1:
+        if manner and len(occurrences) > 1:
             yield from _wrapped("; ".join(manner), "      ", width)
         redrawn = step.repeat is not None and step.repeat.redraw
-        for number, trial in enumerate(trials):
-            own = f"{trial.name} " if step.repeat is not None else ""
-            times = descriptions.describe_duration(trial) + (
-                "; " + "; ".join(manner) if manner and len(trials) == 1 else ""
+        for number, occurrence in enumerate(occurrences):
+            prefix = f"{occurrence.name} " if step.repeat is not None else ""
+            times = descriptions.describe_duration(occurrence) + (
+                "; " + "; ".join(manner) if manner and len(occurrences) == 1 else ""
             )
-            yield from _wrapped(own + "estimated: " * is_estimate + times, "      ", width)
+            yield from _wrapped(prefix + "estimated: " * is_estimate + times, "      ", width)
             if number == 0 or redrawn:
-                for line in descriptions.describe_targets(trial, plan):
+                for line in descriptions.describe_targets(occurrence, plan):
                     yield from _wrapped(line, "      ", width)
 
 
@@ -127,7 +129,7 @@ def _timeline(estimated: Estimate, width: int) -> Iterator[str]:
     if estimated.assumptions:
         yield from _wrapped(f"({'; '.join(estimated.assumptions)})", "  ", width)
     plan, rows = estimated.plan, estimated.plan.scenario.timeline
-    if not plan.trials:
+    if not plan.occurrences:
         return
     windows = _windows(plan)
     label = min(24, max(len(n) for n in [*(s.name for s in rows), *(w.expectation for w in windows)]))
@@ -135,9 +137,9 @@ def _timeline(estimated: Estimate, width: int) -> Iterator[str]:
     yield " " * (label + 4) + _axis(scale)
     for step in rows:
         bar = [" "] * (scale.columns + 1)
-        for trial in plan.trials:
-            if trial.step == step.name:
-                _draw(bar, trial, scale)
+        for occurrence in plan.occurrences:
+            if occurrence.step == step.name:
+                _draw(bar, occurrence, scale)
         if step.name in plan.open_steps:
             bar = list(
                 f"scheduled at run time: waits for {planner.why_open(plan, step.name)}".ljust(scale.columns)
@@ -160,14 +162,14 @@ def _windows(plan: Plan) -> list[PlannedWindow]:
         w
         for e in plan.scenario.expect
         if e.phase in ("during", "after")
-        for w in trial_windows(plan, e)
+        for w in occurrence_windows(plan, e)
         if not w.empty
     ]
 
 
 def _horizon(plan: Plan, windows: Sequence[PlannedWindow]) -> float:
     """Return the end of the time axis: the last end of a fault or window, plus a margin."""
-    known = [e for t in plan.trials for e in (t.start_s, t.end_s) if e is not None]
+    known = [e for t in plan.occurrences for e in (t.start_s, t.end_s) if e is not None]
     known += [w.closes_s for w in windows if w.closes_s is not None]
     return max(1.0, max(known) * 1.02)
 
@@ -185,28 +187,32 @@ def _axis(scale: _Scale) -> str:
     return "".join(line).rstrip()
 
 
-def _draw(bar: list[str], trial: PlannedTrial, scale: _Scale) -> None:
-    end = scale.end_s if trial.end_s is None else trial.end_s
-    if not trial.fault.momentary or trial.fault.beside:
-        for i in range(scale.column(trial.start_s), scale.column(end)):
+def _draw(bar: list[str], occurrence: PlannedOccurrence, scale: _Scale) -> None:
+    end = scale.end_s if occurrence.end_s is None else occurrence.end_s
+    if not occurrence.fault.momentary or occurrence.fault.beside:
+        for i in range(scale.column(occurrence.start_s), scale.column(end)):
             bar[i] = "·"
-    whole = len(trial.fault.units(trial.chosen)) if any(s.units is not None for s in trial.spans) else 0
+    unit_count = (
+        len(occurrence.fault.units(occurrence.chosen))
+        if any(s.units is not None for s in occurrence.spans)
+        else 0
+    )
     for i in range(scale.columns):
         low, high = i / scale.columns * scale.end_s, (i + 1) / scale.columns * scale.end_s
         middle = (low + high) / 2
         here = [
             s
-            for s in trial.spans
+            for s in occurrence.spans
             if s.start_s < high and (s.end_s is None or s.end_s > low or s.start_s >= low)
         ]
-        if trial.fault.momentary:
+        if occurrence.fault.momentary:
             if any(low <= s.start_s < high for s in here):
                 bar[i] = "▲"
             continue
         on = [s for s in here if s.start_s <= middle and (s.end_s is None or s.end_s > middle)]
-        count = sum(len(s.units) if s.units is not None else whole or 1 for s in on)
+        count = sum(len(s.units) if s.units is not None else unit_count or 1 for s in on)
         if count:
-            bar[i] = "█" if count >= max(whole, 1) else "▒"
+            bar[i] = "█" if count >= max(unit_count, 1) else "▒"
         elif here and any(low <= s.start_s < high for s in here):
             bar[i] = "▌"
 
@@ -297,7 +303,7 @@ def _condition_counts(phase: PlannedPhase, plan: Plan) -> list[str]:
         counts |= Counter(called)
     counts["degraded links"] = shaping.count_degraded_links(phase, plan)
     counts |= ports.blocked_link_counts(phase.model)
-    return [f"{count} {how}" for how, count in counts.items() if how and count]
+    return [f"{count} {description}" for description, count in counts.items() if description and count]
 
 
 def as_json(plan: Plan) -> dict[str, Any]:
@@ -309,7 +315,7 @@ def as_json(plan: Plan) -> dict[str, Any]:
     estimated = estimate(plan)
     predicted = {
         "assumptions": list(estimated.assumptions),
-        "trials": [_trial(t) for t in estimated.trials],
+        "trials": [_occurrence(t) for t in estimated.occurrences],
         "phases": _phase_data(estimated.plan) if estimated.steps else [],
         "rejected": dict(estimated.rejected),
     }
@@ -318,7 +324,7 @@ def as_json(plan: Plan) -> dict[str, Any]:
         "seed": plan.seed,
         "nodes": [n.name for n in plan.nodes],
         **({"topology": topology.as_json(plan)} if plan.scenario.network.topology else {}),
-        "trials": [_trial(t) for t in plan.trials],
+        "trials": [_occurrence(t) for t in plan.occurrences],
         "workload": [{"load": load.name, "about": load.about} for load in plan.scenario.workload],
         "open": [{"step": s, "waits_for": planner.why_open(plan, s)} for s in plan.open_steps],
         "changes": [
@@ -333,9 +339,14 @@ def as_json(plan: Plan) -> dict[str, Any]:
         ],
         "phases": _phase_data(plan),
         "windows": [
-            {"expectation": w.expectation, "trial": w.trial, "opens_s": w.opens_s, "closes_s": w.closes_s}
+            {
+                "expectation": w.expectation,
+                "trial": w.occurrence,
+                "opens_s": w.opens_s,
+                "closes_s": w.closes_s,
+            }
             for e in plan.scenario.expect
-            for w in trial_windows(plan, e)
+            for w in occurrence_windows(plan, e)
         ],
         "warnings": all_warnings(plan),
         **({"estimated": predicted} if estimated.steps or estimated.rejected else {}),
@@ -360,21 +371,21 @@ def _ordered(members: frozenset[str], plan: Plan) -> list[str]:
     return [n.name for n in plan.nodes if n.name in members]
 
 
-def _trial(trial: PlannedTrial) -> dict[str, Any]:
+def _occurrence(occurrence: PlannedOccurrence) -> dict[str, Any]:
     return {
-        "step": trial.step,
-        "name": trial.name,
-        "kind": trial.kind,
-        "what": descriptions.describe_fault(trial.fault),
-        "targets": list(trial.chosen.targets),
-        "sides": {k: list(v) for k, v in trial.chosen.sides.items()},
-        "draws": {k: dict(v) for k, v in trial.chosen.draws.items()},
-        "start_s": trial.start_s,
-        "end_s": trial.end_s,
-        "heals_s": trial.heals_s,
+        "step": occurrence.step,
+        "name": occurrence.name,
+        "kind": occurrence.kind,
+        "what": descriptions.describe_fault(occurrence.fault),
+        "targets": list(occurrence.chosen.targets),
+        "sides": {k: list(v) for k, v in occurrence.chosen.sides.items()},
+        "draws": {k: dict(v) for k, v in occurrence.chosen.draws.items()},
+        "start_s": occurrence.start_s,
+        "end_s": occurrence.end_s,
+        "heals_s": occurrence.heals_s,
         "spans": [
             [s.start_s, s.end_s, None if s.units is None else [_unit(u) for u in sorted(s.units, key=str)]]
-            for s in trial.spans
+            for s in occurrence.spans
         ],
     }
 

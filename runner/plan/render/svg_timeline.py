@@ -7,9 +7,9 @@ from html import escape
 
 from runner.plan import descriptions
 from runner.plan.changes import phases
-from runner.plan.model import Plan, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence
 from runner.plan.render.estimate import estimate
-from runner.plan.windows import trial_windows
+from runner.plan.windows import occurrence_windows
 
 Columns = Callable[[float], float]
 """A function from a time in seconds to an x coordinate."""
@@ -40,15 +40,15 @@ def svg(plan: Plan) -> str:
     estimated = estimate(plan)
     plan, note = estimated.plan, "; ~ marks estimated times" if estimated.steps else ""
     expectations = [
-        (e.name, [w for w in trial_windows(plan, e) if not w.empty])
+        (e.name, [w for w in occurrence_windows(plan, e) if not w.empty])
         for e in plan.scenario.expect
         if e.phase in ("during", "after")
     ]
     expectations = [(name, windows) for name, windows in expectations if windows]
-    ends = [e for t in plan.trials for e in (t.start_s, t.end_s) if e is not None]
+    ends = [e for t in plan.occurrences for e in (t.start_s, t.end_s) if e is not None]
     ends += [w.closes_s for _, windows in expectations for w in windows if w.closes_s is not None]
     horizon = max([1.0, *ends]) * 1.03
-    steps = [s.name for s in plan.scenario.timeline if any(t.step == s.name for t in plan.trials)]
+    steps = [s.name for s in plan.scenario.timeline if any(t.step == s.name for t in plan.occurrences)]
     lanes = len(steps) + len(expectations) + 1
     height = 64 + lanes * LANE + 12
 
@@ -68,7 +68,7 @@ def svg(plan: Plan) -> str:
     y = 56
     for name in steps:
         parts.append(_label("~" * (name in estimated.steps) + name, y))
-        for occurrence in plan.trials:
+        for occurrence in plan.occurrences:
             if occurrence.step == name:
                 parts += _bars(occurrence, y, horizon, x)
         y += LANE
@@ -103,7 +103,7 @@ def _label(name: str, y: int, *, soft: bool = False) -> str:
     return f'<text{SOFT if soft else ""} x="12" y="{y + 12}">{escape(shown)}</text>'
 
 
-def _bars(occurrence: PlannedTrial, y: int, horizon: float, x: Columns) -> Iterator[str]:
+def _bars(occurrence: PlannedOccurrence, y: int, horizon: float, x: Columns) -> Iterator[str]:
     colour = next((c for claim, c in COLOURS.items() if claim in occurrence.fault.claims()), OTHER)
     unit_count = (
         len(occurrence.fault.units(occurrence.chosen))

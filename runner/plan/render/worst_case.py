@@ -14,7 +14,9 @@ def worst_case_plan(plan: Plan) -> Plan:
     Stops at the first activity for which this would make the plan invalid.
     """
     while waits := [
-        (t.start_s + t.fault.longest_wait_s(), t.name) for t in plan.trials if t.awaited and t.fault.beside
+        (t.start_s + t.fault.longest_wait_s(), t.name)
+        for t in plan.occurrences
+        if t.awaited and t.fault.beside
     ]:
         over_s, name = min(waits)
         try:

@@ -14,7 +14,7 @@ from runner.networks.drivers import unable
 from runner.plan import times
 from runner.plan.changes import active_units, change_times, model_at, surviving_stake
 from runner.plan.membership import healthy_model, participants_at, stake_changes
-from runner.plan.model import Plan, PlannedTrial, PlanProblem, TrialIndex
+from runner.plan.model import OccurrenceIndex, Plan, PlannedOccurrence, PlanProblem
 from runner.plan.ports import port_errors
 from runner.plan.validate.host_requirements import LOCAL_ONLY
 from runner.plan.validate.restartability import unrestartable_nodes
@@ -39,8 +39,8 @@ def plan_errors(plan: Plan) -> list[PlanProblem]:
     return [problem for kind in kinds for problem in kind(plan)]
 
 
-def _problem(plan: Plan, trial: PlannedTrial, text: str) -> PlanProblem:
-    return PlanProblem(text, trial.name, plan.steps[trial.step].line)
+def _problem(plan: Plan, occurrence: PlannedOccurrence, text: str) -> PlanProblem:
+    return PlanProblem(text, occurrence.name, plan.steps[occurrence.step].line)
 
 
 def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
@@ -72,20 +72,20 @@ def _starts_after_time_limit(plan: Plan) -> Iterator[PlanProblem]:
     if limit is None:
         return
     end = times.seconds(limit, plan.scenario.network.units)
-    for trial in plan.trials:
-        if trial.start_s >= end:
+    for occurrence in plan.occurrences:
+        if occurrence.start_s >= end:
             yield _problem(
                 plan,
-                trial,
-                f"the step starts at {trial.start_s:g}s, after the run's time limit (limits: time:"
+                occurrence,
+                f"the step starts at {occurrence.start_s:g}s, after the run's time limit (limits: time:"
                 f" {limit}); start it earlier or raise the limit",
             )
 
 
 def _conflicts(plan: Plan) -> Iterator[PlanProblem]:
     """Report overlapping faults that cannot be active together."""
-    before = TrialIndex()
-    for one in plan.trials:
+    before = OccurrenceIndex()
+    for one in plan.occurrences:
         for two in before.within(one.start_s, one.last_s):
             if not _overlap(one, two):
                 continue
@@ -97,7 +97,7 @@ def _conflicts(plan: Plan) -> Iterator[PlanProblem]:
         before.add(one)
 
 
-def _conflict(one: PlannedTrial, two: PlannedTrial, shared: list[str]) -> str | None:
+def _conflict(one: PlannedOccurrence, two: PlannedOccurrence, shared: list[str]) -> str | None:
     if one.kind == two.kind:
         return one.fault.conflict(two.fault, shared)
     if shared and {"crash_pause", "fsync"} <= one.fault.claims() | two.fault.claims():
@@ -105,7 +105,7 @@ def _conflict(one: PlannedTrial, two: PlannedTrial, shared: list[str]) -> str | 
     return None
 
 
-def _overlap(one: PlannedTrial, two: PlannedTrial) -> bool:
+def _overlap(one: PlannedOccurrence, two: PlannedOccurrence) -> bool:
     begins = (one.end_s is None or two.start_s < one.end_s, two.end_s is None or one.start_s < two.end_s)
     return one.start_s == two.start_s or all(begins)
 
@@ -113,24 +113,24 @@ def _overlap(one: PlannedTrial, two: PlannedTrial) -> bool:
 def _unknown_versions(plan: Plan) -> Iterator[PlanProblem]:
     """Report upgrades to a version that the target's group does not define."""
     known = {m: {g.version, *g.versions} - {None} for g in plan.scenario.network.groups for m in g.members}
-    for occurrence in (o for o in plan.trials if "version" in o.fault.claims()):
+    for occurrence in (o for o in plan.occurrences if "version" in o.fault.claims()):
         versions = occurrence.fault.effect(
             healthy_model(plan, occurrence.start_s), Hit(occurrence.chosen, 0.0)
         ).on_nodes(Version)
-        lacking = [n for n, version in versions.items() if version.name not in known.get(n, ())]
-        if lacking:
-            defined = ", ".join(sorted(map(str, known.get(lacking[0], ())))) or "none"
+        unknown = [n for n, version in versions.items() if version.name not in known.get(n, ())]
+        if unknown:
+            defined = ", ".join(sorted(map(str, known.get(unknown[0], ())))) or "none"
             subject = (
-                f"{lacking[0]} and {len(lacking) - 1} more have" if len(lacking) > 1 else f"{lacking[0]} has"
+                f"{unknown[0]} and {len(unknown) - 1} more have" if len(unknown) > 1 else f"{unknown[0]} has"
             )
-            text = f"{subject} no version '{versions[lacking[0]].name}' (the group defines: {defined})"
+            text = f"{subject} no version '{versions[unknown[0]].name}' (the group defines: {defined})"
             yield _problem(plan, occurrence, text)
 
 
 def _ports(plan: Plan) -> Iterator[PlanProblem]:
     """Report ports that a fault cannot block."""
-    for trial in plan.trials:
-        yield from (_problem(plan, trial, text) for text in port_errors(plan, trial))
+    for occurrence in plan.occurrences:
+        yield from (_problem(plan, occurrence, text) for text in port_errors(plan, occurrence))
 
 
 def _unsupported_links(plan: Plan) -> Iterator[PlanProblem]:
@@ -161,10 +161,15 @@ def _unsupported_interception(plan: Plan) -> Iterator[PlanProblem]:
     devnet = {
         name for group in plan.scenario.network.groups if group.use == "devnet" for name in group.members
     }
-    for trial in plan.trials:
-        if trial.fault.claims() & {"crash_point", "fsync"} and devnet.intersection(trial.chosen.targets):
-            text = f"the devnet never calls fsync, so '{trial.kind}' cannot affect it: use 'restart' instead"
-            yield _problem(plan, trial, text)
+    for occurrence in plan.occurrences:
+        if occurrence.fault.claims() & {"crash_point", "fsync"} and devnet.intersection(
+            occurrence.chosen.targets
+        ):
+            text = (
+                f"the devnet never calls fsync, so '{occurrence.kind}' cannot affect it: use "
+                "'restart' instead"
+            )
+            yield _problem(plan, occurrence, text)
 
 
 def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
@@ -173,43 +178,47 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
     if limit is None:
         return
     members = {n.name for n in plan.nodes if not n.helper}
-    worst: tuple[int, float, list[PlannedTrial]] = (0, 0.0, [])
+    worst: tuple[int, float, list[PlannedOccurrence]] = (0, 0.0, [])
     for at in change_times(plan):
         hit: set[str] = set()
-        trials = []
-        for trial in plan.index.within(at, at):
-            nodes = _disrupted_nodes(trial, at) & members
+        occurrences = []
+        for occurrence in plan.index.within(at, at):
+            nodes = _disrupted_nodes(occurrence, at) & members
             hit |= nodes
-            trials += [trial] if nodes else []
+            occurrences += [occurrence] if nodes else []
         if plan.participants.count(hit) > worst[0]:
-            worst = (plan.participants.count(hit), at, trials)
-    (count, at, trials), size = worst, plan.participants.count(members)
+            worst = (plan.participants.count(hit), at, occurrences)
+    (count, at, occurrences), size = worst, plan.participants.count(members)
     if count > limit * size + 1e-9:
-        together = " together with " + ", ".join(t.name for t in trials[:-1]) if len(trials) > 1 else ""
+        together = (
+            " together with " + ", ".join(t.name for t in occurrences[:-1]) if len(occurrences) > 1 else ""
+        )
         share = 100 * count / size
         noun = plan.participants.noun
         text = f"at {at:g}s this step{together} affects {count} of {size} {noun} ({share:.3g}%)"
         yield _problem(
-            plan, trials[-1], f"{text}, which exceeds the blast radius limit (limits: hit: {100 * limit:g}%)"
+            plan,
+            occurrences[-1],
+            f"{text}, which exceeds the blast radius limit (limits: hit: {100 * limit:g}%)",
         )
 
 
-def _disrupted_nodes(trial: PlannedTrial, at: float) -> set[str]:
+def _disrupted_nodes(occurrence: PlannedOccurrence, at: float) -> set[str]:
     """Return the nodes that a fault occurrence disrupts at time ``at``.
 
     A persistent fault, such as an upgrade, disrupts nodes only when it is applied or reverted.
     """
-    harmed = trial.fault.harmed(trial.chosen)
-    if trial.fault.stays:
-        units = [s.units for s in trial.spans if at in (s.start_s, s.end_s)]
-    elif trial.fault.momentary:
-        units = [s.units for s in trial.spans if s.start_s == at]
+    disrupted = occurrence.fault.harmed(occurrence.chosen)
+    if occurrence.fault.stays:
+        units = [s.units for s in occurrence.spans if at in (s.start_s, s.end_s)]
+    elif occurrence.fault.momentary:
+        units = [s.units for s in occurrence.spans if s.start_s == at]
     else:
-        units = list(active_units(trial.spans, at).values())
+        units = list(active_units(occurrence.spans, at).values())
     nodes: set[str] = set()
     for some in units:
         links = some is not None and any(isinstance(u, tuple) for u in some)
-        nodes.update(n for n in harmed if some is None or links or n in some)
+        nodes.update(n for n in disrupted if some is None or links or n in some)
     return nodes
 
 

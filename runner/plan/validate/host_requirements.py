@@ -129,12 +129,12 @@ def intercepted_nodes(plan: Plan) -> frozenset[str]:
 def _possible_targets(plan: Plan, step: str) -> set[str]:
     if step in plan.open_steps:
         return {n.name for n in plan.nodes}
-    return {name for t in plan.trials if t.step == step for name in t.chosen.targets}
+    return {name for t in plan.occurrences if t.step == step for name in t.chosen.targets}
 
 
 def last_fault_end_s(plan: Plan) -> float | None:
     """Return the end time of the last fault, or None if unknown or if an effect is permanent."""
-    ends = [occurrence.end_s for occurrence in plan.trials]
+    ends = [occurrence.end_s for occurrence in plan.occurrences]
     known = [end for end in ends if end is not None]
     return max(known) if known == ends and known and not (plan.open_steps or plan.normal) else None
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from runner.plan.changes import model_at
-from runner.plan.model import Plan, PlanError, PlannedTrial
+from runner.plan.model import Plan, PlanError, PlannedOccurrence
 
 Activate = Callable[[Plan, str, float], Plan]
 """Schedules an open step at a timeline time, as ``planner.activate`` does."""
@@ -32,19 +32,19 @@ def relaying_helpers(plan: Plan, activate: Activate | None) -> Iterator[str]:
             )
 
 
-def _occurrences(plan: Plan, activate: Activate | None) -> Iterator[tuple[Plan, PlannedTrial]]:
+def _occurrences(plan: Plan, activate: Activate | None) -> Iterator[tuple[Plan, PlannedOccurrence]]:
     """Yield the planned occurrences, and a tentative one for each partition without a start time."""
-    yield from ((plan, occurrence) for occurrence in plan.trials)
+    yield from ((plan, occurrence) for occurrence in plan.occurrences)
     for name in plan.open_steps:
         if activate and "cut" in plan.steps[name].fault.claims():
             with suppress(PlanError):
                 tentative = activate(plan, name, 0.0)
                 yield from (
-                    (tentative, occurrence) for occurrence in tentative.trials if occurrence.step == name
+                    (tentative, occurrence) for occurrence in tentative.occurrences if occurrence.step == name
                 )
 
 
-def _relays(plan: Plan, occurrence: PlannedTrial) -> list[str]:
+def _relays(plan: Plan, occurrence: PlannedOccurrence) -> list[str]:
     """Return the helpers that join otherwise separate components once the fault is fully active."""
     helpers = {node.name for node in plan.nodes if node.helper}
     model = model_at(plan, max((span.start_s for span in occurrence.spans), default=occurrence.start_s))

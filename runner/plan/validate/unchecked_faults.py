@@ -9,7 +9,7 @@ import math
 from collections.abc import Iterator
 
 from runner.plan.model import Plan
-from runner.plan.windows import trial_windows
+from runner.plan.windows import occurrence_windows
 from runner.scenario.model import Expectation
 
 
@@ -23,7 +23,7 @@ def _missing_expectations(plan: Plan) -> Iterator[str]:
         yield "the scenario has no expectations, so the run checks nothing: add them under 'expect'"
         return
     last_check_s = max(_last_window_end(plan, expectation) for expectation in plan.scenario.expect)
-    unseen = [t.step for t in plan.trials if t.start_s >= last_check_s and not t.fault.beside]
+    unseen = [t.step for t in plan.occurrences if t.start_s >= last_check_s and not t.fault.beside]
     for step in dict.fromkeys(unseen):
         yield (
             f"{step}: no expectation applies during or after this fault, so its impact is not checked: add"
@@ -39,5 +39,5 @@ def _last_window_end(plan: Plan, expectation: Expectation) -> float:
         return math.inf  # the step may start at any later time
     if expectation.phase == "before":
         return max((t.start_s for t in plan.index.by_name(expectation.of)), default=-math.inf)
-    ends = [w.closes_s for w in trial_windows(plan, expectation)]
+    ends = [w.closes_s for w in occurrence_windows(plan, expectation)]
     return max((math.inf if end is None else end for end in ends), default=math.inf)

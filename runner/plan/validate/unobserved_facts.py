@@ -177,7 +177,7 @@ def _window_s(expectation: Expectation, plan: Plan) -> float:
         return expectation.within.seconds(units) + (
             expectation.hold.seconds(units) if expectation.hold else usual_hold_s
         )
-    own = (one for one in plan.trials if expectation.phase == "during" and one.step == expectation.of)
+    own = (one for one in plan.occurrences if expectation.phase == "during" and one.step == expectation.of)
     return max((inf if one.end_s is None else one.end_s - one.start_s for one in own), default=inf)
 
 

@@ -24,13 +24,13 @@ from faults.select import select
 from runner.plan import shaping, times
 from runner.plan.changes import active_units, change_times, holds_quorum, model_at, phases, surviving_stake
 from runner.plan.membership import healthy_model, waiting_nodes
-from runner.plan.model import Plan, PlannedPhase, PlannedTrial
+from runner.plan.model import Plan, PlannedOccurrence, PlannedPhase
 from runner.plan.step_targets import StepTargets
 from runner.plan.validate.negations import negation_warnings
 from runner.plan.validate.relay_warnings import Activate, relaying_helpers
 from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
 from runner.plan.validate.wipe_warnings import unknown_disks
-from runner.plan.windows import PlannedWindow, trial_windows
+from runner.plan.windows import PlannedWindow, occurrence_windows
 from runner.scenario.model import All, Expectation, Is, Named, That
 
 MIN_DURATION_BY_CLAIM = {"cut": 0.5, "port_cut": 0.5, "shaped": 1.0, "starved": 1.0, "dns": 1.0}
@@ -48,7 +48,7 @@ def plan_warnings(plan: Plan, activate: Activate | None = None) -> list[str]:
     if plan.scenario.undisturbed:
         return []
     predicted = phases(plan)
-    found = (
+    warnings = (
         _no_op_faults(plan),
         _too_short(plan),
         shaping.shaping_warnings(plan, predicted),
@@ -63,7 +63,7 @@ def plan_warnings(plan: Plan, activate: Activate | None = None) -> list[str]:
         relaying_helpers(plan, activate),
         _missing_backups(plan),
     )
-    return list(dict.fromkeys(warning for kind in found for warning in kind))
+    return list(dict.fromkeys(warning for kind in warnings for warning in kind))
 
 
 def _missing_backups(plan: Plan) -> Iterator[str]:
@@ -71,19 +71,19 @@ def _missing_backups(plan: Plan) -> Iterator[str]:
     if any("backup" in plan.steps[name].fault.claims() for name in plan.open_steps):
         return
     saved: set[str] = set()
-    for trial in sorted(plan.trials, key=_START):
-        claims, targets = trial.fault.claims(), trial.chosen.targets
+    for occurrence in sorted(plan.occurrences, key=_START):
+        claims, targets = occurrence.fault.claims(), occurrence.chosen.targets
         if "backup" in claims:
             saved.update(targets)
         elif "restore" in claims and (missing := [n for n in targets if n not in saved]):
-            yield f"{trial.name}: no backup of {missing[0]} is scheduled before it: add a 'backup' step"
+            yield f"{occurrence.name}: no backup of {missing[0]} is scheduled before it: add a 'backup' step"
 
 
 def _no_op_faults(plan: Plan) -> Iterator[str]:
     """Warn about faults that have no effect."""
     times = change_times(plan)
-    shaped = bool(plan.normal) or any({"shaped", "port_cut"} & o.fault.claims() for o in plan.trials)
-    for occurrence in plan.trials:
+    shaped = bool(plan.normal) or any({"shaped", "port_cut"} & o.fault.claims() for o in plan.occurrences)
+    for occurrence in plan.occurrences:
         if occurrence.fault.beside:
             continue
         if occurrence.fault.timed and any(s.start_s == s.end_s for s in occurrence.spans):
@@ -97,34 +97,36 @@ def _no_op_faults(plan: Plan) -> Iterator[str]:
             yield f"{occurrence.name}: the fault has no effect: {reason}"
 
 
-def _no_op_event(plan: Plan, trial: PlannedTrial) -> str:
-    for span in trial.spans:
+def _no_op_event(plan: Plan, occurrence: PlannedOccurrence) -> str:
+    for span in occurrence.spans:
         before = model_at(plan, span.start_s - 1e-6)
         down = {n for n in before.nodes if before.status_of(n).status is Status.DOWN}
         waiting = waiting_nodes(plan.scenario) - set(before.nodes)
-        targets = {t for t in trial.chosen.targets if span.units is None or t in span.units}
-        if "started" in trial.fault.claims():
+        targets = {t for t in occurrence.chosen.targets if span.units is None or t in span.units}
+        if "started" in occurrence.fault.claims():
             if targets & waiting:
                 return ""
         elif targets - down - waiting:
             return ""
-    starts = "started" in trial.fault.claims()
+    starts = "started" in occurrence.fault.claims()
     return (
         "all of its targets are already running" if starts else "none of its targets is running at that time"
     )
 
 
-def _no_op_upgrade(plan: Plan, trial: PlannedTrial) -> str:
+def _no_op_upgrade(plan: Plan, occurrence: PlannedOccurrence) -> str:
     """Return a reason if the fault upgrades nodes to the version they started with."""
-    if "version" not in trial.fault.claims():
+    if "version" not in occurrence.fault.claims():
         return ""
-    own = {m: g.version for g in plan.scenario.network.groups for m in g.members}
-    wanted = trial.fault.effect(healthy_model(plan, trial.start_s), Hit(trial.chosen, 0.0)).on_nodes(Version)
-    same = wanted and all(own.get(n) == version.name for n, version in wanted.items())
+    initial = {m: g.version for g in plan.scenario.network.groups for m in g.members}
+    model = occurrence.fault.effect(
+        healthy_model(plan, occurrence.start_s), Hit(occurrence.chosen, 0.0)
+    ).on_nodes(Version)
+    same = model and all(initial.get(n) == version.name for n, version in model.items())
     return "its targets already run that version" if same else ""
 
 
-def _no_op_skew(occurrence: PlannedTrial) -> str:
+def _no_op_skew(occurrence: PlannedOccurrence) -> str:
     """Return a reason if the clock skew is zero or its first jump comes after the fault ends."""
     if "clock" not in occurrence.fault.claims() or not occurrence.spans:
         return ""
@@ -139,7 +141,7 @@ def _no_op_skew(occurrence: PlannedTrial) -> str:
     return "the clock skew is zero for its whole duration"
 
 
-def _no_op_effect(plan: Plan, occurrence: PlannedTrial, times: Sequence[float], shaped: bool) -> str:
+def _no_op_effect(plan: Plan, occurrence: PlannedOccurrence, times: Sequence[float], shaped: bool) -> str:
     """Return why a sustained fault never changes the model, or an empty string if it does."""
     if reason := _no_op_skew(occurrence):
         return reason
@@ -177,40 +179,40 @@ def _equivalent(one: NetworkModel, other: NetworkModel, shaped: bool) -> bool:
 
 
 def _parts(model: NetworkModel, shaped: bool) -> Iterator[object]:
-    there = set(model.nodes)
+    all_nodes = set(model.nodes)
     for kind in node_condition_kinds().values():  # a version also applies to nodes that start later
-        yield {n: c for n, c in model.on_nodes(kind).items() if c and (n in there or kind is Version)}
-    blocks, suffered = model.felt_blocks() if shaped else model.cut_blocks()
-    yield (blocks, suffered) if suffered else None
+        yield {n: c for n, c in model.on_nodes(kind).items() if c and (n in all_nodes or kind is Version)}
+    blocks, conditions = model.felt_blocks() if shaped else model.cut_blocks()
+    yield (blocks, conditions) if conditions else None
 
 
 def _too_short(plan: Plan) -> Iterator[str]:
     """Warn about faults, and pauses between flaps, that are too short to verify."""
-    for trial in plan.trials:
-        if trial.fault.momentary:
+    for occurrence in plan.occurrences:
+        if occurrence.fault.momentary:
             continue
-        step = plan.steps[trial.step]
-        needed = [MIN_DURATION_BY_CLAIM.get(claim, MIN_DURATION_S) for claim in trial.fault.claims()]
-        least = MIN_DURATION_S if step.flap is not None else max(needed, default=MIN_DURATION_S)
-        ons = [s.end_s - s.start_s for s in trial.spans if s.end_s is not None and s.end_s > s.start_s]
-        if ons and min(ons) < least - 1e-9:
-            short = f"too short to verify that it took effect (minimum: {least:g}s)"
-            yield f"{trial.name}: the fault lasts {min(ons):g}s, {short}"
+        step = plan.steps[occurrence.step]
+        needed = [MIN_DURATION_BY_CLAIM.get(claim, MIN_DURATION_S) for claim in occurrence.fault.claims()]
+        min_s = MIN_DURATION_S if step.flap is not None else max(needed, default=MIN_DURATION_S)
+        ons = [s.end_s - s.start_s for s in occurrence.spans if s.end_s is not None and s.end_s > s.start_s]
+        if ons and min(ons) < min_s - 1e-9:
+            short = f"too short to verify that it took effect (minimum: {min_s:g}s)"
+            yield f"{occurrence.name}: the fault lasts {min(ons):g}s, {short}"
         if step.flap is not None:
-            offs = [b.start_s - a.end_s for a, b in pairwise(trial.spans) if a.end_s is not None]
+            offs = [b.start_s - a.end_s for a, b in pairwise(occurrence.spans) if a.end_s is not None]
             if offs and min(offs) < MIN_DURATION_S - 1e-9:
                 short = f"too short to verify that it was healed (minimum: {MIN_DURATION_S:g}s)"
-                yield f"{trial.name}: the flapping fault is off for {min(offs):g}s, {short}"
+                yield f"{occurrence.name}: the flapping fault is off for {min(offs):g}s, {short}"
 
 
 def _empty_windows(plan: Plan) -> Iterator[str]:
     for expectation in plan.scenario.expect:
         if expectation.phase == "during":
-            for window in trial_windows(plan, expectation):
+            for window in occurrence_windows(plan, expectation):
                 if window.empty:
                     yield (
                         f"{expectation.name}: 'within: {expectation.within}' outlasts the fault"
-                        f" '{window.trial}', which starts to heal at {window.closes_s:g}s, so the"
+                        f" '{window.occurrence}', which starts to heal at {window.closes_s:g}s, so the"
                         " expectation is never evaluated; shorten 'within' or lengthen the fault"
                     )
 
@@ -220,21 +222,24 @@ def _disturbed_recovery_windows(plan: Plan) -> Iterator[str]:
     for expectation in plan.scenario.expect:
         if expectation.phase != "after":
             continue
-        for window in trial_windows(plan, expectation):
+        for window in occurrence_windows(plan, expectation):
             if window.closes_s is None:
                 continue
-            for trial in plan.index.within(window.opens_s, window.closes_s):
-                if {trial.step, trial.name} & set(expectation.despite):
+            for occurrence in plan.index.within(window.opens_s, window.closes_s):
+                if {occurrence.step, occurrence.name} & set(expectation.despite):
                     continue
-                if (trial.fault.toolkit_activity() or {}).get("type") == "probe":
+                if (occurrence.fault.toolkit_activity() or {}).get("type") == "probe":
                     continue
-                if trial.name == window.trial or not window.opens_s <= trial.start_s < window.closes_s:
+                if (
+                    occurrence.name == window.occurrence
+                    or not window.opens_s <= occurrence.start_s < window.closes_s
+                ):
                     continue
                 yield (
                     f"{expectation.name}: the recovery window (within + hold) lasts from {window.opens_s:g}s"
-                    f" to {window.closes_s:g}s, and the fault '{trial.name}' starts inside it, at"
-                    f" {trial.start_s:g}s: start that fault later, shorten 'within' or 'hold', or add"
-                    f" 'despite: {trial.step}'"
+                    f" to {window.closes_s:g}s, and the fault '{occurrence.name}' starts inside it, at"
+                    f" {occurrence.start_s:g}s: start that fault later, shorten 'within' or 'hold', or add"
+                    f" 'despite: {occurrence.step}'"
                 )
 
 
@@ -268,9 +273,9 @@ def _undecided_quorums(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterato
 def _unsatisfiable(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
     """Warn about expectations that contradict the predicted phases."""
     for expectation in plan.scenario.expect:
-        for window in trial_windows(plan, expectation):
+        for window in occurrence_windows(plan, expectation):
             inside = _phases_in(window, predicted)
-            occurrence = next(iter(plan.index.by_name(window.trial)), None)
+            occurrence = next(iter(plan.index.by_name(window.occurrence)), None)
             for leaf in _leaves(expectation.that):
                 reasons = [r for p in inside if (r := _contradicts(plan, leaf, p, occurrence))]
                 # For `after`, the hold period may lie anywhere in the window. Otherwise every sample must
@@ -291,21 +296,23 @@ def _phases_in(window: PlannedWindow, predicted: Sequence[PlannedPhase]) -> Sequ
 def _subject(expectation: Expectation, window: PlannedWindow) -> str:
     """Name an expectation, adding its window unless the name already states it."""
     phase = expectation.phase
-    when = phase if phase == "always" else f"{phase} {window.trial or expectation.of}"
+    when = phase if phase == "always" else f"{phase} {window.occurrence or expectation.of}"
     stated = f"{expectation.name} ".startswith(f"{when} ")
     return f"{expectation.name}:" if stated else f"{expectation.name} ({when}):"
 
 
-def _leaves(that: That) -> Iterator[Is | Named]:
+def _leaves(expression: That) -> Iterator[Is | Named]:
     """Yield the leaf conditions that must hold, skipping those under ``not``."""
-    if isinstance(that, All):
-        for part in that.parts:
+    if isinstance(expression, All):
+        for part in expression.parts:
             yield from _leaves(part)
-    elif isinstance(that, Is | Named):
-        yield that
+    elif isinstance(expression, Is | Named):
+        yield expression
 
 
-def _contradicts(plan: Plan, leaf: Is | Named, phase: PlannedPhase, occurrence: PlannedTrial | None) -> str:
+def _contradicts(
+    plan: Plan, leaf: Is | Named, phase: PlannedPhase, occurrence: PlannedOccurrence | None
+) -> str:
     """Return why a predicate cannot hold in a phase, or an empty string if it may hold."""
     if isinstance(leaf, Is):
         return _component_mismatch(leaf, phase)
@@ -334,12 +341,12 @@ def _contradicts(plan: Plan, leaf: Is | Named, phase: PlannedPhase, occurrence: 
     return ""
 
 
-def _component_mismatch(that: Is, phase: PlannedPhase) -> str:
+def _component_mismatch(expression: Is, phase: PlannedPhase) -> str:
     """Return a reason if a bound on ``components`` contradicts the prediction."""
-    bound = that.bound
+    bound = expression.bound
     if bound.fact != "components" or not isinstance(bound.value, int) or bound.negated:
         return ""
-    if has_selector(that) or compare(bound, len(phase.components), {}).holds:
+    if has_selector(expression) or compare(bound, len(phase.components), {}).holds:
         return ""
     return (
         f"expects '{bound}', but the predicted number of components is "
@@ -354,13 +361,13 @@ def _describe_interval(phase: PlannedPhase) -> str:
 
 
 def _running_targets(
-    plan: Plan, predicate: object, phase: PlannedPhase, trial: PlannedTrial | None
+    plan: Plan, predicate: object, phase: PlannedPhase, occurrence: PlannedOccurrence | None
 ) -> tuple[str, ...]:
     """Return the predicate's targets (by default all nodes) that should be running in a phase."""
     running = set(phase.model.running())
     if not isinstance(predicate, Targets):
         return tuple(n for n in phase.model.nodes if n in running)
-    at = trial.start_s if trial else phase.start_s
+    at = occurrence.start_s if occurrence else phase.start_s
     pool = Pool(
         plan.nodes, Random(0), plan.scenario.network.quorum, hits=StepTargets(plan.steps, plan.index, "", at)
     )

@@ -17,7 +17,7 @@ def unknown_disks(plan: Plan) -> Iterator[str]:
     unknown = {name for group in network.groups if group.data is None for name in group.members}
     supports_data = keys.groups is None or "data" not in keys.groups.refused
     remedy = "set 'data' in the node group, or set 'wipe: false'" if supports_data else "set 'wipe: false'"
-    for occurrence in plan.trials:
+    for occurrence in plan.occurrences:
         targets = [n for n in occurrence.chosen.targets if n in unknown]
         if targets and getattr(occurrence.fault, "wipe", False):
             who = ", ".join(targets[:5]) + (" …" if len(targets) > 5 else "")

@@ -47,15 +47,15 @@ class Anomalies:
         for stream, number, end, outcome in islice(self._outcomes(), MAX_HISTORIES):
             sent = stream.due(number) - zero
             steps = [(sent, f"sent to {stream.node}"), *_fault_steps(faults, sent, end - zero)]
-            if number < len(stream.told) and stream.told[number] >= ACKNOWLEDGED:
-                latency = format_latency(latency_ms(stream.told[number]))
+            if number < len(stream.outcomes) and stream.outcomes[number] >= ACKNOWLEDGED:
+                latency = format_latency(latency_ms(stream.outcomes[number]))
                 steps.append((stream.acknowledged_at(number) - zero, f"acknowledged after {latency}"))
             steps = [*sorted(steps, key=lambda step: step[0]), (end - zero, outcome)]
             histories.append({"key": self.load.key(stream.number, number), "kind": self.kind, "steps": steps})
         return histories
 
     def _writes(self) -> Mapping[str, WritesByStream]:
-        if self.kind == "stale" or self.load.sought is None:
+        if self.kind == "stale" or self.load.read_back is None:
             return {}
         return missing(self.load).lost if self.kind == "lost" else duplicates(self.load)
 

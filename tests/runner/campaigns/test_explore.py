@@ -273,7 +273,7 @@ def test_every_node_becomes_a_victim_before_the_space_is_exhausted():
     scenario, space = load(MISSING).scenario, SearchSpace([KILL], 1)
     trials = queued(scenario, space, 3).trials(1, 1)
     plans = [plan_timeline(scenario, space.timeline(schedule), 7)[0] for schedule in trials]
-    assert sorted(plan.trials[0].chosen.targets for plan in plans) == [("n1",), ("n2",), ("n3",)]
+    assert sorted(plan.occurrences[0].chosen.targets for plan in plans) == [("n1",), ("n2",), ("n3",)]
 
 
 @pytest.mark.parametrize("unsupported", ["", "it requires root"])

@@ -130,6 +130,6 @@ def test_a_crash_after_a_heal_hits_the_node_that_was_cut_off(tmp_path, cut):
     lasts = [space.generate(rng, first=0)[-1] for _ in range(200)]
     assert sum(step.template == 1 and step.same_as > 0 and 2 < step.at_s < 3 for step in lasts) > 25
     schedule = (GeneratedStep(0, (), 0, 1), GeneratedStep(1, (), 2.3, 2, same_as=1))
-    first, kill = modelled(tmp_path, space)._plan(schedule)[0].trials
+    first, kill = modelled(tmp_path, space)._plan(schedule)[0].occurrences
     assert kill.chosen.targets == first.fault.harmed(first.chosen)
     assert space.timeline(schedule)[1]["at"] == f"end of {first.name} + 0.3s"

@@ -100,6 +100,6 @@ def test_check_and_sweep_refuse_the_same_values(run, started, sweep, culprit):
 def test_a_link_fault_of_zeros_is_a_control_with_a_warning():
     scenario = load(LOSSY, params={"delay": "0ms", "jitter": "0ms", "loss": "0%"}).scenario
     plan = make(scenario, describe_nodes(scenario.network), 1)
-    assert plan.trials[0].fault.claims() == {"undisturbed"}
+    assert plan.occurrences[0].fault.claims() == {"undisturbed"}
     assert plan.normal == ()
     assert [text.partition(":")[0] for text in all_warnings(plan) if "no effect" in text] == ["slow"]

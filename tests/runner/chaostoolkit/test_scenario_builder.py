@@ -42,7 +42,7 @@ def test_exported_scenario_gives_the_same_plan(file):
     assert problems == []
     again = load(document, file="x").scenario
     plans = [make(one, nodes_of(one.network), 7) for one in (scenario, again)]
-    trials = [{t.name: (t.chosen, t.spans, t.start_s, t.end_s) for t in plan.trials} for plan in plans]
+    trials = [{t.name: (t.chosen, t.spans, t.start_s, t.end_s) for t in plan.occurrences} for plan in plans]
     assert trials[0] == trials[1]
     assert [(e.phase, e.of, e.that) for e in again.expect] == [
         (e.phase, e.of, e.that) for e in scenario.expect

@@ -77,7 +77,7 @@ def test_stored_run_cut_at_its_early_end_is_still_judged_as_held(release, every,
                     )
                     for s in steps.values()
                 ]
-                plan = SimpleNamespace(open_steps=(), trials=trials)
+                plan = SimpleNamespace(open_steps=(), occurrences=trials)
                 if early.check(plan, event["t"], event["t"] - zero, events) == "decided":
                     end = {"t": event["t"] + 0.1, "event": "end", "why": "decided", "over": event["t"] + 0.1}
                     found = judge(scenario, [*events, *final_log_read(remaining), end])

@@ -34,7 +34,7 @@ def test_each_redraw_reads_the_graph_and_a_replay_needs_none(monkeypatch, tmp_pa
         run.end()
     plan = run.live.scheduler.plan
     replay = make(plan.scenario, plan.nodes, 99, recorded_choices(run.written))
-    assert [t.chosen.targets for t in replay.trials] == [("n2",), ("n4",)]
+    assert [t.chosen.targets for t in replay.occurrences] == [("n2",), ("n4",)]
     assert not replay.open_steps
 
 

@@ -22,7 +22,7 @@ def code_of(outcome, *, is_released=False):
     announced = {"load": "w", "prefix": "st", "at": 0, "every": 1, "timeout": 1, "audits": True}
     begin(loads, {**announced, "streams": {"n1": [0, 0.0]}})
     record_outcomes(loads, *upgrade([{"t": 2.0, "event": "load", "load": "w", "nodes": {"n1": report}}]))
-    return loads["w"].streams["n1"].told[0]
+    return loads["w"].streams["n1"].outcomes[0]
 
 
 @pytest.mark.parametrize("is_released", [False, True])

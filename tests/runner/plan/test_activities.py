@@ -8,7 +8,7 @@ from runner.plan.changes import changes
 from runner.plan.planner import PlanError, finish, opens_at, why_open
 from runner.plan.render.formats import svg, text
 from runner.plan.render.worst_case import worst_case_plan
-from runner.plan.windows import trial_windows
+from runner.plan.windows import occurrence_windows
 from runner.scenario.model import Limits
 from tests.builders.plans import CONNECTED, expect, plan, step, times
 
@@ -61,7 +61,7 @@ def test_overlapping_occurrences_must_all_finish_before_a_dependent_step():
 
 def test_activity_targets_no_node_and_does_not_add_to_the_blast_radius():
     made = plan(drain(), step("all", "restart", "n1", "10s"), limits=Limits(hit="12%"))
-    assert [t.chosen.targets for t in made.trials] == [(), ("n1",)]
+    assert [t.chosen.targets for t in made.occurrences] == [(), ("n1",)]
     assert made.warnings == ()
 
 
@@ -69,7 +69,7 @@ def test_after_windows_wait_for_the_activity_to_end():
     after = expect("after", "drain", CONNECTED, "5s", "3s")
     faults = expect("after", "faults", CONNECTED, "7s", "3s")
     made = plan(drain(), step("split", "partition", "halves", "10s", "5s"), expectations=[after, faults])
-    assert [trial_windows(made, e) for e in (after, faults)] == [[], []]
+    assert [occurrence_windows(made, e) for e in (after, faults)] == [[], []]
     assert closes_at(made, [after, faults]) == 10 + 25 + 2 + 1, "at the latest when it must have ended"
     over = finish(made, "drain", 30.0)
     assert closes_at(over, [after]) == 30 + 8 + 1
@@ -116,7 +116,7 @@ def test_steps_that_depend_on_an_activity_are_rendered_at_their_latest_time():
     made = plan(drain(at="0s"), drain("second", "end of drain + 5s"), expectations=[after])
     late = worst_case_plan(made)
     assert times(late) == {"drain": (0.0, 25.0), "second": (30.0, 55.0)}
-    assert [(w.opens_s, w.closes_s) for w in trial_windows(late, after)] == [(55.0, 65.0)]
+    assert [(w.opens_s, w.closes_s) for w in occurrence_windows(late, after)] == [(55.0, 65.0)]
     drawn = text(made).partition("\ntimeline\n")[2].splitlines()
     assert "shown at their latest" in drawn[0]
     assert [line.split()[0] for line in drawn[2:5]] == ["drain", "second", after.name.split()[0]]

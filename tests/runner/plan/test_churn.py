@@ -9,9 +9,9 @@ from runner.networks.description import Group, Version
 from runner.plan import descriptions
 from runner.plan.changes import changes, model_at
 from runner.plan.membership import departed_nodes
-from runner.plan.model import Plan, PlanError, PlannedTrial
+from runner.plan.model import Plan, PlanError, PlannedOccurrence
 from runner.plan.planner import activate_batch, finish, make
-from runner.plan.windows import trial_windows
+from runner.plan.windows import occurrence_windows
 from runner.scenario.model import All, Limits, Roll
 from tests.builders.plans import CONNECTED, FREE, expect, nodes, scenario, step, times
 from tests.builders.plans import plan as planned
@@ -25,8 +25,8 @@ def upgrades(*steps, count=6, versions=("v2", "v3"), **rest) -> Plan:
     return make(replace(one, network=replace(one.network, groups=(group,))), nodes(count), 7)
 
 
-def of(plan: Plan, name: str) -> PlannedTrial:
-    return next(t for t in plan.trials if t.name == name)
+def of(plan: Plan, name: str) -> PlannedOccurrence:
+    return next(t for t in plan.occurrences if t.name == name)
 
 
 def down(plan: Plan, at: float) -> set[str]:
@@ -34,7 +34,7 @@ def down(plan: Plan, at: float) -> set[str]:
     return {n for n in model.nodes if model.status_of(n).status is Status.DOWN}
 
 
-def spans(trial: PlannedTrial) -> list[tuple[float, float | None, list[str] | None]]:
+def spans(trial: PlannedOccurrence) -> list[tuple[float, float | None, list[str] | None]]:
     return [(s.start_s, s.end_s, None if s.units is None else sorted(map(str, s.units))) for s in trial.spans]
 
 
@@ -81,8 +81,8 @@ def test_node_that_leaves_permanently_stays_down_after_the_step():
     trial = of(plan, "out")
     assert (trial.end_s, trial.permanent) == (15.0, False)
     assert down(plan, 1000.0) == set(trial.chosen.targets)
-    assert departed_nodes(plan.trials, 12.0) == set(trial.chosen.targets)
-    assert departed_nodes(plan.trials, 10.0) == frozenset()
+    assert departed_nodes(plan.occurrences, 12.0) == set(trial.chosen.targets)
+    assert departed_nodes(plan.occurrences, 10.0) == frozenset()
 
 
 def test_departed_node_is_not_targeted_unless_named_explicitly():
@@ -116,7 +116,7 @@ def test_each_occurrence_of_repeated_churn_removes_different_nodes():
         step("waves", "churn", {"leave": 2}, "10s", "5s", repeat=(3, "20s", False)),
         count=20,
     )
-    hit = [t.chosen.targets for t in plan.trials]
+    hit = [t.chosen.targets for t in plan.occurrences]
     assert len({n for targets in hit for n in targets}) == 6
     assert len(down(plan, 100.0)) == 6
 
@@ -125,7 +125,7 @@ def test_churn_that_removes_the_majority_is_rejected_unless_limits_allow_it():
     leave = step("out", "churn", {"leave": 5}, "10s", "5s", line=3)
     with pytest.raises(PlanError, match="this step leaves 4 of 9 nodes running, which is not a majority"):
         planned(leave)
-    assert planned(leave, limits=FREE).trials
+    assert planned(leave, limits=FREE).occurrences
 
 
 def test_ending_churn_early_cancels_its_pending_leaves_and_joins():
@@ -159,15 +159,15 @@ def test_churn_description_lists_every_absence_and_join():
         f"join: {who} at 15s",
     ]
     for_good = planned(step("churn", "churn", {"leave": 1}, "10s", "5s"))
-    assert descriptions.describe_targets(for_good.trials[0], for_good)[1:] == [
-        f"absent: {for_good.trials[0].chosen.targets[0]} from 10s onwards"
+    assert descriptions.describe_targets(for_good.occurrences[0], for_good)[1:] == [
+        f"absent: {for_good.occurrences[0].chosen.targets[0]} from 10s onwards"
     ]
 
 
 def test_replay_reproduces_the_churn_schedule_with_a_different_seed():
     plan = planned(CHURN, count=12)
     again = planned(CHURN, count=12, seed=99, choices={"churn": of(plan, "churn").chosen})
-    assert again.trials == plan.trials
+    assert again.occurrences == plan.occurrences
 
 
 # -- upgrades
@@ -185,7 +185,7 @@ def test_upgrade_without_a_duration_is_instantaneous_and_permanent():
     assert times(plan) == {"up": (10.0, 10.0)}
     assert model_at(plan, 1000.0).describe().get("versions", {}) == {"n1": "v2", "n2": "v2"}
     assert plan.warnings == ()
-    assert descriptions.describe_duration(plan.trials[0]) == "at 10s"
+    assert descriptions.describe_duration(plan.occurrences[0]) == "at 10s"
     assert descriptions.describe_modifiers(plan.scenario.timeline[0]) == ["not reverted"]
 
 
@@ -198,7 +198,7 @@ def test_upgrade_counts_towards_the_blast_radius_only_while_nodes_restart():
     up = {"of": ["n1", "n2", "n3", "n4"], "to": "v2"}
     with pytest.raises(PlanError, match="at 10s this step affects 4 of 6 nodes"):
         upgrades(step("up", "upgrade", up, "10s"), limits=Limits(hit="40%"))
-    assert upgrades(step("up", "upgrade", up, "10s", "20s", roll="2s"), limits=Limits(hit="20%")).trials
+    assert upgrades(step("up", "upgrade", up, "10s", "20s", roll="2s"), limits=Limits(hit="20%")).occurrences
 
 
 def test_rolling_upgrade_ends_when_the_last_node_is_upgraded():
@@ -211,7 +211,7 @@ def test_rolling_upgrade_ends_when_the_last_node_is_upgraded():
         {"n1": "v2", "n2": "v2"},
         {"n1": "v2", "n2": "v2", "n3": "v2"},
     ]
-    [window] = trial_windows(plan, during)
+    [window] = occurrence_windows(plan, during)
     assert (window.opens_s, window.closes_s) == (10.0, 20.0)
     spread = step("up", "upgrade", {"of": ["n1", "n2", "n3"], "to": "v2"}, "10s", onset=("4s", "listed"))
     assert times(upgrades(spread)) == {"up": (10.0, 14.0)}
@@ -254,7 +254,7 @@ def test_overlapping_upgrades_of_a_node_are_rejected(at, lasting, refused):
     one = step("one", "upgrade", {"of": "n1", "to": "v2"}, "10s", "20s")
     two = step("two", "upgrade", {"of": "n1", "to": "v3"}, at, lasting, line=8)
     if not refused:
-        assert upgrades(one, two).trials
+        assert upgrades(one, two).occurrences
         return
     with pytest.raises(PlanError) as error:
         upgrades(one, two)

@@ -30,8 +30,8 @@ def test_control_trial_keeps_targets_and_schedule_but_injects_nothing():
     scenario = load(SCENARIO).scenario
     nodes = nodes_of(scenario.network)
     full, quiet = make(scenario, nodes, 7), make(without_faults(scenario), nodes, 7)
-    assert [(t.name, t.chosen, t.spans) for t in quiet.trials] == [
-        (t.name, t.chosen, t.spans) for t in full.trials
+    assert [(t.name, t.chosen, t.spans) for t in quiet.occurrences] == [
+        (t.name, t.chosen, t.spans) for t in full.occurrences
     ]
     healthy = NetworkModel(tuple(n.name for n in nodes))
     assert any(c.model != healthy for c in changes(full))

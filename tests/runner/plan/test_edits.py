@@ -31,7 +31,7 @@ def plan():
 
 
 def trials(plan):
-    return {t.name: t for t in plan.trials}
+    return {t.name: t for t in plan.occurrences}
 
 
 def test_added_step_can_refer_to_existing_steps(plan):
@@ -54,7 +54,7 @@ def test_separate_seed_selects_the_targets_of_only_the_added_step(plan):
     step = {"at": "20s", "for": "1s", "pause": {"pick": 4}, "name": "more"}
     found = [edits.with_steps(plan, [step], seed=n) for n in range(6)]
     assert len({trials(one)["more"].chosen.targets for one in found}) > 2
-    assert all(one.trials[:2] == plan.trials and one.seed == plan.seed for one in found)
+    assert all(one.occurrences[:2] == plan.occurrences and one.seed == plan.seed for one in found)
 
 
 @pytest.mark.parametrize(

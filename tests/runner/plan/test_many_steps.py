@@ -61,9 +61,11 @@ def all_of(seed: int):
         one = plan(*some_steps(seed), expectations=expected[: seed % 4], limits=FREE, waits=["j1"])
     except PlanError as error:
         return error.problems
-    later = finish(one, one.trials[0].name, one.trials[0].start_s + 0.5)
+    later = finish(one, one.occurrences[0].name, one.occurrences[0].start_s + 0.5)
     less = cancel_steps(one, ["s2"], 7.0)
-    return [(p.trials, all_warnings(p), changes(p), phases(p), plan_errors(p)) for p in (one, later, less)]
+    return [
+        (p.occurrences, all_warnings(p), changes(p), phases(p), plan_errors(p)) for p in (one, later, less)
+    ]
 
 
 @pytest.mark.parametrize("seed", range(2, 7))

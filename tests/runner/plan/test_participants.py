@@ -113,19 +113,19 @@ def test_one_of_two_redundant_clients_is_enough():
 
 def test_pick_takes_the_matching_clients_of_whole_participants():
     for seed in range(5):
-        (whole,) = planned("for: 9s, kill: {pick: 25%}", seed=seed).trials
-        (some,) = planned("for: 9s, kill: {of: [el, vc], pick: f}", seed=seed).trials
+        (whole,) = planned("for: 9s, kill: {pick: 25%}", seed=seed).occurrences
+        (some,) = planned("for: 9s, kill: {of: [el, vc], pick: f}", seed=seed).occurrences
         number = int(whole.chosen.targets[0][2])
         assert set(whole.chosen.targets) == clients(number)
         assert some.chosen.targets == (f"el{number}", f"vc{number}")
-    assert set(planned("for: 9s, kill: {participant: 2}").trials[0].chosen.targets) == clients(2)
+    assert set(planned("for: 9s, kill: {participant: 2}").occurrences[0].chosen.targets) == clients(2)
 
 
 def test_the_stake_of_one_group_is_the_stake_of_the_participant():
     stake = {"vc": "stake: [7, 1, 1, 1]"}
     assert predicted(planned("for: 9s, isolate: {participant: 1}", **stake))[1] == [7]
     assert set(
-        planned("for: 9s, pause: {pick: majority, by: stake}", **stake).trials[0].chosen.targets
+        planned("for: 9s, pause: {pick: majority, by: stake}", **stake).occurrences[0].chosen.targets
     ) == clients(1)
     with pytest.raises(PlanError):
         planned("for: 9s, kill: el1", **stake)
@@ -138,7 +138,7 @@ def test_limits_count_participants():
 
 
 def test_rolls_and_churn_move_participant_by_participant():
-    (roll,) = planned("restart: nodes, roll: {every: 2s}").trials
+    (roll,) = planned("restart: nodes, roll: {every: 2s}").occurrences
     assert [span.units for span in roll.spans] == [clients(number) for number in range(1, 5)]
-    (churn,) = planned("for: 9s, churn: {leave: f}").trials
+    (churn,) = planned("for: 9s, churn: {leave: f}").occurrences
     assert set(churn.chosen.targets) == clients(int(churn.chosen.targets[0][2]))

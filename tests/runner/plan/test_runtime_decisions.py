@@ -37,7 +37,7 @@ def test_activating_a_step_schedules_it_and_its_dependents():
     assert times(one) == {"some": (33.3, 43.3), "later": (48.3, 53.3), "fixed": (10, 15)}
     assert one.open_steps == ("then",)
     assert opens_at(one, "then") == 54.3
-    trials = {t.name: t for t in one.trials}
+    trials = {t.name: t for t in one.occurrences}
     assert trials["later"].chosen.targets == trials["some"].chosen.targets
     assert activate(one, "then", 60).open_steps == ()
     with pytest.raises(KeyError):
@@ -54,7 +54,7 @@ def test_where_selector_uses_the_facts_at_activation_time():
     assert why_open(one, "headless") == "node facts, to select its targets"
     facts = {"n1": {"leader": False}, "n4": {"leader": True}}
     done = activate(one, "headless", 10, facts=facts)
-    assert [(t.name, t.chosen.targets) for t in done.trials] == [("headless", ("n4",)), ("x", ("n4",))]
+    assert [(t.name, t.chosen.targets) for t in done.occurrences] == [("headless", ("n4",)), ("x", ("n4",))]
     assert activate(one, "headless", 10).open_steps == ("headless", "x")
     with pytest.raises(PlanError, match="no node matches"):
         activate(one, "headless", 10, facts={"n1": {"leader": False}})
@@ -81,7 +81,7 @@ def test_early_end_reschedules_dependent_steps_unless_they_have_started():
     assert times(sooner) == {"some": (10, 30), "early": (30, 35), "next": (50, 55), "other": (90, 95)}
     later = finish(one, "some", 62)
     assert times(later) == {"some": (10, 62), "early": (60, 65), "next": (82, 87), "other": (90, 95)}
-    assert [t.chosen for t in sooner.trials] == [t.chosen for t in one.trials]
+    assert [t.chosen for t in sooner.occurrences] == [t.chosen for t in one.occurrences]
     assert "n1" in model_at(sooner, 30).running()
     assert "n1" not in model_at(one, 30).running()
 
@@ -100,13 +100,13 @@ def test_early_end_starts_the_heal():
         )
     )
     done = finish(one, "s", 25)
-    assert [(s.start_s, s.end_s, set(s.units)) for s in done.trials[0].spans] == [
+    assert [(s.start_s, s.end_s, set(s.units)) for s in done.occurrences[0].spans] == [
         (10, 25, {"n1"}),
         (20, 30, {"n2"}),
     ]
-    assert (done.trials[0].heals_s, done.trials[0].end_s) == (25, 30)
+    assert (done.occurrences[0].heals_s, done.occurrences[0].end_s) == (25, 30)
     flap = finish(plan(step("f", "isolate", "n1", "10s", "40s", flap=("4s", "2s"), until=CONDITION)), "f", 15)
-    assert [(s.start_s, s.end_s) for s in flap.trials[0].spans] == [(10, 12), (14, 15)]
+    assert [(s.start_s, s.end_s) for s in flap.occurrences[0].spans] == [(10, 12), (14, 15)]
     permanent = finish(plan(step("p", "isolate", "n1", "10s", "rest", until=CONDITION)), "p", 15)
     assert times(permanent) == {"p": (10, 15)}
 
@@ -128,7 +128,7 @@ def rolling(**rest):
 def test_conditional_roll_starts_each_batch_on_activation():
     one = rolling()
     assert one.open_steps == ("after",)
-    assert one.trials[0].pending == (("n3", "n4"), ("n5",))
+    assert one.occurrences[0].pending == (("n3", "n4"), ("n5",))
     two = activate_batch(one, "r", 14.5)
     three = activate_batch(two, "r", 17.25)
     assert [c.events[0]["nodes"] for c in changes(three) if c.events] == [["n1", "n2"], ["n3", "n4"], ["n5"]]
@@ -143,7 +143,7 @@ def test_rolling_fault_with_a_duration_ends_with_its_last_batch():
     assert times(activate_batch(one, "r", 20)) == {"r": (10, 24)}
     stopped = finish(one, "r", 12)
     assert times(stopped) == {"r": (10, 12)}
-    assert stopped.trials[0].pending == ()
+    assert stopped.occurrences[0].pending == ()
 
 
 def test_editing_one_step_does_not_change_the_targets_of_other_steps():
@@ -153,7 +153,7 @@ def test_editing_one_step_does_not_change_the_targets_of_other_steps():
             step("crash", "kill", {"pick": 2} | crash, "40s", "5s"),
             step("skew", "clock", {"pick": 3, "offset": "-2s..+2s"}, "60s", "5s"),
         )
-        return {t.name: t.chosen for t in one.trials}
+        return {t.name: t.chosen for t in one.occurrences}
 
     one, two = chosen(), chosen(pick=1)
     assert one["split"] == two["split"]
@@ -169,7 +169,7 @@ def test_replay_reuses_the_targets_of_the_earlier_run():
         step("x", "kill", {"of": "split.a"}, "60s", "5s"),
         choices=former,
     )
-    assert [t.chosen.targets for t in one.trials] == [("n1", "n2", "n3"), ("n9",), ("n1",)]
+    assert [t.chosen.targets for t in one.occurrences] == [("n1", "n2", "n3"), ("n9",), ("n1",)]
     assert model_at(one, 41).on_nodes(ClockCondition)["n9"].offset_s == 1
     with pytest.raises(PlanError, match="the replayed run targeted n77"):
         plan(step("skew", "kill", "n1", "1s", "5s"), choices={"skew": Chosen(("n77",))})
@@ -178,14 +178,14 @@ def test_replay_reuses_the_targets_of_the_earlier_run():
 def test_replayed_targets_let_a_where_step_be_scheduled_in_advance():
     one = plan(step("x", "isolate", {"where": "leader"}, "10s", "5s"), choices={"x": Chosen(("n4",))})
     assert one.open_steps == ()
-    assert one.trials[0].chosen.targets == ("n4",)
+    assert one.occurrences[0].chosen.targets == ("n4",)
 
 
 def test_unrecorded_random_values_are_regenerated_from_the_seed():
     written = step("skew", "clock", {"pick": 3, "offset": "-2s..+2s"}, "10s", "5s")
     first = plan(written)
-    bare = {t.name: Chosen(t.chosen.targets, t.chosen.sides) for t in first.trials}
-    assert plan(written, choices=bare).trials == first.trials
+    bare = {t.name: Chosen(t.chosen.targets, t.chosen.sides) for t in first.occurrences}
+    assert plan(written, choices=bare).occurrences == first.occurrences
 
 
 def test_overlapping_steps_of_the_same_kind_pick_different_nodes():
@@ -198,7 +198,7 @@ def test_overlapping_steps_of_the_same_kind_pick_different_nodes():
             seed=seed,
             limits=FREE,
         )
-        a, b, _, d = (set(t.chosen.targets) for t in one.trials)
+        a, b, _, d = (set(t.chosen.targets) for t in one.occurrences)
         assert not a & b
         assert len(d) == 8
     with pytest.raises(PlanError, match=r"only 5 of \d+ nodes are not already targeted"):
@@ -224,7 +224,7 @@ def test_redraw_evaluates_where_before_each_occurrence():
     for leader in ("n2", "n3"):
         one = activate(one, "frozen", opens_at(one, "frozen"), facts={leader: {"leader": True}})
     assert one.open_steps == ()
-    assert [(t.name, t.start_s, *t.chosen.targets) for t in one.trials] == [
+    assert [(t.name, t.start_s, *t.chosen.targets) for t in one.occurrences] == [
         ("second", 9, "n2"),
         ("frozen.1", 1, "n1"),
         ("frozen.2", 8, "n2"),

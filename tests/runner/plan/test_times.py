@@ -29,7 +29,7 @@ def test_steps_may_be_listed_in_any_order():
         step("split", "partition", "halves", "10s", "20s"),
     )
     assert times(one)["late"] == (40, 45)
-    assert [t.name for t in one.trials] == ["late", "split"]
+    assert [t.name for t in one.occurrences] == ["late", "split"]
 
 
 def test_start_times_do_not_drift_with_the_durations_of_other_steps():
@@ -61,7 +61,7 @@ def test_protocol_time_expressions_resolve_to_boundaries_from_genesis(moment, ge
 
 
 def spans(one, name=None):
-    trial = next(t for t in one.trials if name in (None, t.name))
+    trial = next(t for t in one.occurrences if name in (None, t.name))
     return [(s.start_s, s.end_s, None if s.units is None else sorted(s.units)) for s in trial.spans]
 
 
@@ -79,7 +79,7 @@ def test_onset_and_heal_stagger_the_targets():
         )
     )
     assert spans(one) == [(10, 60, ["n1"]), (20, 55, ["n2"]), (30, 50, ["n3"])]
-    trial = one.trials[0]
+    trial = one.occurrences[0]
     assert (trial.start_s, trial.heals_s, trial.end_s) == (10, 50, 60)
     assert [len(c.model.components()) for c in changes(one)] == [2, 3, 4, 3, 2, 1]
 
@@ -91,9 +91,9 @@ def test_random_onset_and_heal_order_is_determined_by_the_seed(seed):
 
     one = once()
     assert one == once()
-    starts = [s.start_s for s in one.trials[0].spans]
+    starts = [s.start_s for s in one.occurrences[0].spans]
     assert starts == sorted(starts) == [10, 15, 20, 25, 30]
-    assert sorted(s.end_s for s in one.trials[0].spans) == [50, 55, 60, 65, 70]
+    assert sorted(s.end_s for s in one.occurrences[0].spans) == [50, 55, 60, 65, 70]
 
 
 def test_onset_cuts_links_one_at_a_time():
@@ -106,8 +106,8 @@ def test_onset_cuts_links_one_at_a_time():
 
 def test_onset_over_many_links_is_batched_into_200_changes():
     one = plan(step("s", "cut", {"between": ["nodes", "nodes"]}, "10s", "60s", onset="20s"), count=60)
-    assert len({s.start_s for s in one.trials[0].spans}) == 200
-    assert sum(len(s.units) for s in one.trials[0].spans) == 60 * 59 / 2
+    assert len({s.start_s for s in one.occurrences[0].spans}) == 200
+    assert sum(len(s.units) for s in one.occurrences[0].spans) == 60 * 59 / 2
 
 
 def test_roll_faults_one_node_at_a_time():
@@ -131,10 +131,10 @@ def test_clock_drift_starts_at_each_nodes_onset_time():
 def test_repeat_creates_separate_occurrences():
     steady = plan(step("s", "partition", "halves", "10s", "20s", repeat=(3, "80s", False)))
     assert times(steady) == {"s.1": (10, 30), "s.2": (90, 110), "s.3": (170, 190)}
-    assert len({str(t.chosen) for t in steady.trials}) == 1
+    assert len({str(t.chosen) for t in steady.occurrences}) == 1
     redrawn = plan(step("s", "partition", "halves", "10s", "20s", repeat=(5, "80s", True)))
-    assert len({str(t.chosen) for t in redrawn.trials}) > 1
-    assert redrawn.trials[0].chosen == steady.trials[0].chosen
+    assert len({str(t.chosen) for t in redrawn.occurrences}) > 1
+    assert redrawn.occurrences[0].chosen == steady.occurrences[0].chosen
 
 
 def test_times_and_selectors_can_refer_to_a_single_occurrence():
@@ -145,18 +145,22 @@ def test_times_and_selectors_can_refer_to_a_single_occurrence():
         step("z", "kill", "n1", "end of s + 1s", "5s"),
         step("w", "pause", "s.a", "s.2 + 5s", "5s"),
     )
-    assert one.trials[-1].chosen.targets == one.trials[1].chosen.sides["a"] != one.trials[0].chosen.sides["a"]
+    assert (
+        one.occurrences[-1].chosen.targets
+        == one.occurrences[1].chosen.sides["a"]
+        != one.occurrences[0].chosen.sides["a"]
+    )
     assert times(one)["x"] == (95, 100)
     assert times(one)["y"] == (31, 36)
     assert times(one)["z"] == (191, 196)
-    trials = {t.name: t for t in one.trials}
+    trials = {t.name: t for t in one.occurrences}
     assert set(trials["x"].chosen.targets) <= set(trials["s.2"].chosen.sides["a"])
     assert set(trials["y"].chosen.targets) <= set(trials["s.1"].chosen.sides["a"])
 
 
 def test_fault_with_duration_rest_lasts_until_the_end_of_the_run():
     one = plan(step("s", "kill", "n1", "10s", "rest"), step("t", "kill", "n2", "20s", "5s"))
-    assert one.trials[0].permanent
+    assert one.occurrences[0].permanent
     assert model_at(one, 1e9).running() == tuple(f"n{i}" for i in range(2, 10))
     assert phases(one)[-1].end_s is None
 
@@ -203,7 +207,7 @@ def test_standby_nodes_enter_the_model_when_started():
     assert "j1" not in model_at(one, 19).nodes
     assert "j1" in model_at(one, 20).running()
     assert changes(one)[1].events == ({"do": "start", "nodes": ["j1", "j2"]},)
-    split = next(t for t in one.trials if t.name == "split")
+    split = next(t for t in one.occurrences if t.name == "split")
     assert {"j1", "j2"} <= set(split.chosen.sides["b"])
     assert model_at(one, 25).is_cut("j1", split.chosen.sides["a"][0])
 

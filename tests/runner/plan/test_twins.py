@@ -44,7 +44,7 @@ def test_a_twin_gets_the_keys_and_starts_behind_the_partition():
 )
 def test_the_plan_compares_twins_with_f(old, new, quorums, bound):
     plan = planned(TEXT.replace(old, new))
-    assert bound in describe_targets(plan.trials[0], plan)[-1]
+    assert bound in describe_targets(plan.occurrences[0], plan)[-1]
     assert max(len(phase.quorate) for phase in phases(plan)) == quorums
 
 

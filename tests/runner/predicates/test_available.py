@@ -28,7 +28,7 @@ def slow(ms, blocks=("12345",), pairs=((0, 0),)):
 def quorum(*states, quorum=0.5, baseline=None):
     """Return the healthy and the connected nodes after the states, which are applied a second apart."""
     changes = [AppliedState(t, t, t, state) for t, state in enumerate([baseline or {}, *states])]
-    timeline = SimpleNamespace(trials={"f": SimpleNamespace(start=1.0, claims=())})
+    timeline = SimpleNamespace(occurrences={"f": SimpleNamespace(start=1.0, claims=())})
     header = {"nodes": [{"name": name} for name in N], "quorum": quorum}
     period = HealthyQuorums(header, timeline, ModelTimeline(changes)).at(99.0)
     return tuple("".join(name[1:] for name in nodes) for nodes in (period.healthy, period.connected))

@@ -77,7 +77,10 @@ def test_a_stored_scenario_has_the_same_requests():
 
 @pytest.mark.parametrize(("selector", "targets"), [("", ("n1", "n2", "n3", "n4")), (", of: n5", ("n5",))])
 def test_a_selector_in_the_step_replaces_the_declared_one(selector, targets):
-    assert plan(f"{{at: 1s, request: {{operation: compact{selector}}}}}").trials[0].chosen.targets == targets
+    assert (
+        plan(f"{{at: 1s, request: {{operation: compact{selector}}}}}").occurrences[0].chosen.targets
+        == targets
+    )
 
 
 def test_the_predicted_quorum_follows_a_change_and_its_undo():
@@ -123,4 +126,4 @@ def test_a_schedule_has_at_most_one_membership_change_and_shrinks_to_it():
     failing = max(filter(removals, rounds), key=len)
     least = space.timeline(shrink_schedule(failing, lambda tried: next(filter(removals, tried), None)))
     assert [(step["for"], step["request"]["operation"]) for step in least] == [("5s", "remove")]
-    assert plan_timeline(loaded, least, 1)[0].trials[0].fault.reversal
+    assert plan_timeline(loaded, least, 1)[0].occurrences[0].fault.reversal

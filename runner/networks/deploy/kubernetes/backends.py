@@ -80,7 +80,7 @@ class NamespaceBackend(Backend):
         """Check the objects, create the namespace, install the objects, and wait for the nodes."""
         resources = self._api_resources(meanwhile)
         rendered = list(self.render(resources, meanwhile))
-        own = self._checked(rendered, resources)
+        checked_objects = self._checked(rendered, resources)
         declared = (one["metadata"] for one in self._confined(rendered) if one["kind"] == "Namespace")
         metadata: Json = next(declared, {})
         self._namespace.create(metadata, meanwhile, agents=agent_namespace(self.network.place))
@@ -90,10 +90,12 @@ class NamespaceBackend(Backend):
         rollout = Rollout(
             self._namespace, self.network.groups, report, meanwhile, may_fail=self.deploy.allows_failure
         )
-        own = self._install(own, resources, rollout, run / "logs", meanwhile)
+        checked_objects = self._install(checked_objects, resources, rollout, run / "logs", meanwhile)
         # A readiness probe may need the set-up steps or the late nodes.
         rollout.wait_for_nodes(ready=not self.network.setup and not any(g.waits for g in self.network.groups))
-        self._driver.installation = Installation(self._namespace, own, self._pull(own, rollout), run / "logs")
+        self._driver.installation = Installation(
+            self._namespace, checked_objects, self._pull(checked_objects, rollout), run / "logs"
+        )
 
     def sync_ledger(self) -> None:
         """Wait for the running tasks, and for the last changes of the namespace's pods and Jobs."""
@@ -134,8 +136,8 @@ class NamespaceBackend(Backend):
         pod = self._namespace.cluster.get(PODS, name, self.name)
         container = workloads.node_container(group_of(self.network, node), pod)["name"]
         command = self._kubectl("exec", name, f"--container={container}", "--", *argv)
-        code, out, err = run_tool(command, within_s=within_s, meanwhile=meanwhile)
-        return code, out, err.removesuffix(f"command terminated with exit code {code}\n")
+        code, stdout, err = run_tool(command, within_s=within_s, meanwhile=meanwhile)
+        return code, stdout, err.removesuffix(f"command terminated with exit code {code}\n")
 
     def replace(self, node: str, *, image: str | None, wipe: bool) -> Replacement:
         """Change the pod's image in place, or delete the pod and its claims for a wipe."""
@@ -146,11 +148,16 @@ class NamespaceBackend(Backend):
         self._driver.is_ending = True
 
     def _install(
-        self, own: list[Json], resources: ApiResources, rollout: Rollout, logs: Path, meanwhile: Meanwhile
+        self,
+        checked_objects: list[Json],
+        resources: ApiResources,
+        rollout: Rollout,
+        logs: Path,
+        meanwhile: Meanwhile,
     ) -> list[Json]:
         """Create the checked objects in the namespace, and return the objects that were created."""
-        self._errors.hide_secrets(own)
-        for stage in filter(None, objects.stages(own)):
+        self._errors.hide_secrets(checked_objects)
+        for stage in filter(None, objects.stages(checked_objects)):
             kind = stage[0]["kind"]
             is_awaited = objects.hooks_of(stage[0]) and kind in ("Job", "Pod")
             since = self._namespace.resource_version(JOBS if kind == "Job" else PODS) if is_awaited else ""
@@ -159,7 +166,7 @@ class NamespaceBackend(Backend):
             created = self._output(argv, meanwhile, stdin=listed, log=logs / "deploy.log")
             if is_awaited:
                 rollout.wait_for_completion(kind, created.strip().rpartition("/")[2], since=since)
-        return own
+        return checked_objects
 
     @cached_property
     def _errors(self) -> ToolErrors:
@@ -198,7 +205,7 @@ class NamespaceBackend(Backend):
         """Return labelled copies of the installed objects, or of the delete hooks. Raises Missing."""
         skipped, old = set(self.deploy.skip or ()), self.deploy.replace_namespace
         is_selected = objects.is_delete_hook if delete_hooks else objects.is_installed
-        own = [
+        checked_objects = [
             merged(
                 objects.with_namespace(one, old, self.name) if old else one,
                 {"metadata": {"labels": {LABEL: self.name}}},
@@ -206,28 +213,31 @@ class NamespaceBackend(Backend):
             for one in copy.deepcopy(list(rendered))
             if skipped.isdisjoint((one["kind"], objects.title(one))) and is_selected(one)
         ]
-        objects.require_confined(own, self.name)
-        for one in own:
+        objects.require_confined(checked_objects, self.name)
+        for one in checked_objects:
             objects.free_node_ports(one)
-        return own
+        return checked_objects
 
     def _checked(
         self, rendered: Sequence[Json], resources: ApiResources, *, delete_hooks: bool = False
     ) -> list[Json]:
         """Return the objects as they may be created in this cluster. Raises Missing."""
-        own = [o for o in self._confined(rendered, delete_hooks=delete_hooks) if o["kind"] != "Namespace"]
+        checked_objects = [
+            o for o in self._confined(rendered, delete_hooks=delete_hooks) if o["kind"] != "Namespace"
+        ]
         objects.require_namespaced(
-            own, {objects.group_and_kind(*key): is_namespaced for key, is_namespaced in resources.items()}
+            checked_objects,
+            {objects.group_and_kind(*key): is_namespaced for key, is_namespaced in resources.items()},
         )
         if not delete_hooks:
-            workloads.hold(self.network.groups, workloads.workloads_of(own))
-        return own
+            workloads.hold(self.network.groups, workloads.workloads_of(checked_objects))
+        return checked_objects
 
-    def _pull(self, own: Sequence[Json], rollout: Rollout) -> dict[str, str]:
+    def _pull(self, checked_objects: Sequence[Json], rollout: Rollout) -> dict[str, str]:
         """Pull the images that nodes start later, so that a missing one fails before the first fault."""
         digests: dict[str, str] = {}
         for group in (group for group in self.network.groups if group.waits or group.images):
-            for workload in workloads.of_group(group, workloads.workloads_of(own)):
+            for workload in workloads.of_group(group, workloads.workloads_of(checked_objects)):
                 container = workloads.node_container(group, workload.template)
                 for image in (
                     container["image"].removesuffix(HELD),
@@ -269,13 +279,13 @@ class HelmBackend(NamespaceBackend):
             self._rendered = self._chart.template(self.name, capabilities, meanwhile)
         except Missing:
             # The chart may need the result of a lookup. The agents' namespace has the Secrets to be copied.
-            agents, found = agent_namespace(self.network.place), []
+            agents, rendered = agent_namespace(self.network.place), []
             with suppress(NetworkError):
                 self._namespace.cluster.about()  # without a context, Helm would use the current one
-                found = self._chart.dry_run(agents, meanwhile)
-            if not found:
+                rendered = self._chart.dry_run(agents, meanwhile)
+            if not rendered:
                 raise
-            self._rendered = [objects.with_namespace(one, agents, self.name) for one in found]
+            self._rendered = [objects.with_namespace(one, agents, self.name) for one in rendered]
         yield from self._rendered
 
     def undo_record(self) -> Mapping[str, Any]:
@@ -324,7 +334,12 @@ class HelmBackend(NamespaceBackend):
         return Chart(self, self._errors)
 
     def _install(
-        self, own: list[Json], resources: ApiResources, rollout: Rollout, logs: Path, meanwhile: Meanwhile
+        self,
+        checked_objects: list[Json],
+        resources: ApiResources,
+        rollout: Rollout,
+        logs: Path,
+        meanwhile: Meanwhile,
     ) -> list[Json]:
         with rollout.installing(logs) as tick:
             release = self._chart.install(
@@ -339,11 +354,11 @@ class HelmBackend(NamespaceBackend):
 
     def _release_objects(self, rendered: Sequence[Json], resources: ApiResources) -> list[Json]:
         """Return the objects that Helm may create. Test, upgrade and rollback hooks never run."""
-        own = self._checked(rendered, resources)
+        checked_objects = self._checked(rendered, resources)
         try:
-            own += self._checked(rendered, resources, delete_hooks=True)
+            checked_objects += self._checked(rendered, resources, delete_hooks=True)
         except Missing as error:  # the deletion of the namespace does not need them
             self.report(f"the chart's delete hooks will not run: {error}")
-        for metadata in (one["metadata"] for one in own if "name" not in one["metadata"]):
+        for metadata in (one["metadata"] for one in checked_objects if "name" not in one["metadata"]):
             metadata["name"] = metadata["generateName"][:58] + secrets.token_hex(3)[:5]  # Helm needs a name
-        return own
+        return checked_objects

@@ -104,8 +104,12 @@ class DeployedPods(KubernetesDriver):
         """Return the image that a node must run; empty if its pod is not from the manifests."""
         group, pod = group_of(self.network, node), self._pod_of(node)
         owner = "/".join(pod.workload) if pod.workload[0] else f"Pod/{pod.name}"
-        own = workloads.workloads_of([one for one in self.installation.objects if title(one) == owner])
-        initial = str(workloads.node_container(group, own[0].template)["image"]) if own else ""
+        all_workloads = workloads.workloads_of(
+            [one for one in self.installation.objects if title(one) == owner]
+        )
+        initial = (
+            str(workloads.node_container(group, all_workloads[0].template)["image"]) if all_workloads else ""
+        )
         return self._images.get(node) or initial.removesuffix(pods.HELD)
 
     def _apply_image(self, node: str, pod: Json) -> None:
@@ -127,8 +131,8 @@ class DeployedPods(KubernetesDriver):
         """Return whether the node's latest container has the digest of the image that it must run."""
         container = workloads.node_container(group_of(self.network, node), pod)
         _, digest = pods.read(pod).images.get(container["name"], ("", ""))
-        wanted = self.installation.digests.get(self._image_of(node), digest)
-        return bool(digest) and digest.rpartition(":")[2] == wanted.rpartition(":")[2]
+        expected = self.installation.digests.get(self._image_of(node), digest)
+        return bool(digest) and digest.rpartition(":")[2] == expected.rpartition(":")[2]
 
     def _wipe(self, node: str, pod: Json) -> Replacement:
         """Delete a pod and its own claims, and recreate those that no controller recreates."""
@@ -150,20 +154,20 @@ class DeployedPods(KubernetesDriver):
 
     def _wait_until_gone(self, kind: Kind, old: Json) -> None:
         def pending() -> str:
-            found = self._cluster.find(kind, old["metadata"]["name"], self._namespace)
-            remains = found and found["metadata"]["uid"] == old["metadata"]["uid"]
+            current = self._cluster.find(kind, old["metadata"]["name"], self._namespace)
+            remains = current and current["metadata"]["uid"] == old["metadata"]["uid"]
             return f"{title(old)} is still terminating" if remains else ""
 
         self.installation.namespace.wait(pending, self._raise_if_ending)
 
     # -- KubernetesDriver hooks
 
-    def _programs(self, found: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
-        own = list(super()._programs(found))
-        yield from own
+    def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
+        programs = list(super()._programs(reply))
+        yield from programs
         others = {one for pod in self._pods.values() for one in (*pod.init_images, *pod.images.values())}
         helpers = (fingerprints.of_image("", *one) for one in sorted(others))
-        digests = {program.sha256 for program in own}
+        digests = {program.sha256 for program in programs}
         yield from (helper for helper in helpers if helper.sha256 not in digests)
         for node in sorted(self._absent):
             image = self._image_of(node)

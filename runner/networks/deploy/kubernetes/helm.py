@@ -70,8 +70,8 @@ class Helm:
 
     def major_version(self) -> int:
         """Return the client's major version."""
-        found = re.search(r"\d+", self.run("version", "--short"))
-        return int(found[0]) if found else 0
+        match = re.search(r"\d+", self.run("version", "--short"))
+        return int(match[0]) if match else 0
 
     def chart_metadata(self, chart: str, version: str | None = None) -> dict[str, str]:
         """Return the name and the exact version of the chart that an installation would use now."""

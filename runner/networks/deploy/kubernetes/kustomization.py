@@ -21,15 +21,15 @@ def file_in(folder: Path) -> Path | None:
 
 def bases_of(folder: Path) -> list[str]:
     """Return the other kustomizations that a folder includes, directly or not."""
-    found = {os.path.realpath(folder): folder}
+    bases = {os.path.realpath(folder): folder}
     pending = [folder]
     while pending:
         current = pending.pop()
         for base in (Path(os.path.normpath(current / text)) for text in _scalars(current)):
-            if file_in(base) and os.path.realpath(base) not in found:
-                found[os.path.realpath(base)] = base
+            if file_in(base) and os.path.realpath(base) not in bases:
+                bases[os.path.realpath(base)] = base
                 pending.append(base)
-    return [str(base) for base in found.values() if base != folder]
+    return [str(base) for base in bases.values() if base != folder]
 
 
 def _scalars(folder: Path) -> list[str]:

@@ -113,35 +113,39 @@ class Namespace:
                 if not identity or identity in self._saved:
                     continue
                 self._saved.add(identity)
-                with file.open("ab") as out:
-                    out.write(f"\n==> {name}/{container['name']} <==\n".encode())
+                with file.open("ab") as stream:
+                    stream.write(f"\n==> {name}/{container['name']} <==\n".encode())
                     try:
-                        out.writelines(
+                        stream.writelines(
                             self.cluster.log(self.name, name, container["name"], previous=previous)
                         )
                     except ApiError as error:
-                        out.write(f"seatrial: {error}\n".encode())
+                        stream.write(f"seatrial: {error}\n".encode())
 
     def remove(self, agents: str) -> None:
         """Delete the namespace, and its agents in the namespace ``agents``; wait until they are gone."""
-        found, own = self.cluster.find(NAMESPACES, self.name), f"{LABEL}={self.name}"
-        if found and found["metadata"].get("labels", {}).get(LABEL) != self.name:
-            raise NetworkError(f"namespace '{self.name}' was not deleted, because it lacks the label {own}")
-        if found and "deletionTimestamp" not in found["metadata"]:
-            self.cluster.delete(NAMESPACES, self.name, preconditions={"uid": found["metadata"]["uid"]})
-        for job in self.cluster.list(JOBS, agents, own)[0]:
+        current, selector = self.cluster.find(NAMESPACES, self.name), f"{LABEL}={self.name}"
+        if current and current["metadata"].get("labels", {}).get(LABEL) != self.name:
+            raise NetworkError(
+                f"namespace '{self.name}' was not deleted, because it lacks the label {selector}"
+            )
+        if current and "deletionTimestamp" not in current["metadata"]:
+            self.cluster.delete(NAMESPACES, self.name, preconditions={"uid": current["metadata"]["uid"]})
+        for job in self.cluster.list(JOBS, agents, selector)[0]:
             self.cluster.delete(JOBS, job["metadata"]["name"], agents, propagationPolicy="Background")
         with suppress(ApiError):  # only a shortcut: the data is discarded, so no grace period is needed
             for pod in self.pods():
                 self.cluster.delete(PODS, pod["metadata"]["name"], self.name, gracePeriodSeconds=1)
         self.wait(self._remaining)
-        self.wait(lambda: "its agents are still running" if self.cluster.list(PODS, agents, own)[0] else "")
+        self.wait(
+            lambda: "its agents are still running" if self.cluster.list(PODS, agents, selector)[0] else ""
+        )
 
     def _remaining(self) -> str:
-        found = self.cluster.find(NAMESPACES, self.name)
-        if found is None:
+        current = self.cluster.find(NAMESPACES, self.name)
+        if current is None:
             return ""
         causes = [
-            c.get("message", "") for c in found["status"].get("conditions", ()) if c["status"] == "True"
+            c.get("message", "") for c in current["status"].get("conditions", ()) if c["status"] == "True"
         ]
         return "; ".join([f"namespace '{self.name}' is still terminating", *causes])

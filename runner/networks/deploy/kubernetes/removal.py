@@ -47,5 +47,5 @@ def remove_job(cluster: Cluster, agents: str, name: str, within_s: float) -> Non
     try:
         Namespace(cluster, agents, within_s).wait(pending)  # a running pod could create another namespace
     finally:
-        for found in cluster.list(NAMESPACES, labels=f"{JOB_LABEL}={name}")[0]:
-            Namespace(cluster, found["metadata"]["name"], within_s).remove(agents)
+        for namespace in cluster.list(NAMESPACES, labels=f"{JOB_LABEL}={name}")[0]:
+            Namespace(cluster, namespace["metadata"]["name"], within_s).remove(agents)

@@ -77,12 +77,12 @@ class Rollout:
             by_name = {item["metadata"]["name"]: item for item in items}
             all_pods = [pods.read(item) for item in items]
             for group in self._groups:
-                found = pods.nodes_of(pods.matching(all_pods, group.find))
+                nodes = pods.nodes_of(pods.matching(all_pods, group.find))
                 for node in group.members:
-                    if node not in found:
+                    if node not in nodes:
                         return f"the pod of {node} was not created"
-                    if not self._has_started(by_name[found[node].name], group, ready=ready):
-                        return f"pod {found[node].name} is not {'ready' if ready else 'running'}"
+                    if not self._has_started(by_name[nodes[node].name], group, ready=ready):
+                        return f"pod {nodes[node].name} is not {'ready' if ready else 'running'}"
             return ""
 
         self._wait(pending)
@@ -102,9 +102,9 @@ class Rollout:
                 *(c["type"] for c in status.get("conditions", ()) if c["status"] == "True"),
             }
             if "Failed" in states:
-                own = [item for item in items if pods.read(item).workload == (kind, name)]
+                own_pods = [item for item in items if pods.read(item).workload == (kind, name)]
                 raise NetworkError(
-                    ": ".join([f"{kind}/{name} failed", *(explain(namespace, p) for p in own[:1])])
+                    ": ".join([f"{kind}/{name} failed", *(explain(namespace, p) for p in own_pods[:1])])
                 )
             if states & {"Complete", "Succeeded"}:
                 return ""
@@ -159,7 +159,9 @@ class Rollout:
         try:
             yield
         except NetworkError as error:
-            if any(found.crashed for found in filter(None, map(obstacle, filter(self._is_node, self._pods)))):
+            if any(
+                problem.crashed for problem in filter(None, map(obstacle, filter(self._is_node, self._pods)))
+            ):
                 error.caused_by("node_exited")
             raise
 

@@ -48,7 +48,7 @@ class ToolErrors:
                 text = text.replace(value, MASK)
         return text
 
-    def checked(self, what: str, result: ToolResult, log: Path | None = None) -> str:
+    def checked(self, action: str, result: ToolResult, log: Path | None = None) -> str:
         """Append a tool's stderr to ``log``, and return its stdout. Raises Missing if the tool failed."""
         errors = redact(self.masked(result.err))
         if log is not None:
@@ -57,7 +57,7 @@ class ToolErrors:
         if result.code:
             noise = ("Warning", "Use --debug", "level=")
             lines = [line.strip() for line in errors.splitlines() if not line.startswith(noise)]
-            raise Missing(f"{what} failed: {' '.join(filter(None, lines))[:500]}")
+            raise Missing(f"{action} failed: {' '.join(filter(None, lines))[:500]}")
         return result.out
 
 

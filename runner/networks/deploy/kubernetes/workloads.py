@@ -27,7 +27,7 @@ class Workload(NamedTuple):
 
 def workloads_of(objects: Sequence[Json]) -> list[Workload]:
     """Return the objects whose pods are predictable. Raises Missing for a malformed one."""
-    found = []
+    workloads = []
     for one in objects:
         if one["kind"] in ("StatefulSet", "Deployment", "Pod") and not hooks_of(one):
             try:
@@ -37,7 +37,7 @@ def workloads_of(objects: Sequence[Json]) -> list[Workload]:
                         **template,
                         "metadata": {**template.get("metadata", {}), "name": one["metadata"]["name"]},
                     }
-                found.append(Workload(one, template, list(_pods(one, template))))
+                workloads.append(Workload(one, template, list(_pods(one, template))))
                 unresolved = [c["image"] for c in pods.containers_of(template) if "$" in c["image"]]
             except (KeyError, TypeError, AttributeError) as error:
                 detail = (
@@ -46,7 +46,7 @@ def workloads_of(objects: Sequence[Json]) -> list[Workload]:
                 raise Missing(f"{title(one)} is malformed: {detail}") from None
             for image in unresolved:
                 raise Missing(f"{title(one)} has the image '{image}': write ${{NAME}}, and set it in 'env'")
-    return found
+    return workloads
 
 
 def _pods(one: Json, template: Json) -> Iterator[pods.Pod]:
@@ -57,12 +57,12 @@ def _pods(one: Json, template: Json) -> Iterator[pods.Pod]:
     owners = [] if kind == "Pod" else [{"kind": kind, "name": name, "controller": True}]
     metadata = template.get("metadata", {})
     for ordinal in range(first, first + count):
-        own = name if kind == "Pod" else f"{name}-{ordinal}"
+        pod_name = name if kind == "Pod" else f"{name}-{ordinal}"
         marks = {k: {a: str(b) for a, b in metadata.get(k, {}).items()} for k in ("labels", "annotations")}
         if kind == "StatefulSet":
-            marks["labels"]["statefulset.kubernetes.io/pod-name"] = own
+            marks["labels"]["statefulset.kubernetes.io/pod-name"] = pod_name
             marks["labels"]["apps.kubernetes.io/pod-index"] = str(ordinal)
-        identity = {"name": own, "uid": own, "creationTimestamp": "", "ownerReferences": owners}
+        identity = {"name": pod_name, "uid": pod_name, "creationTimestamp": "", "ownerReferences": owners}
         yield pods.read({"metadata": {**marks, **identity}, "spec": template["spec"]})
 
 
@@ -98,11 +98,11 @@ def hold(groups: Sequence[Group], workloads: Sequence[Workload]) -> None:
     image, on data that a later version wrote.
     """
     for group in (group for group in groups if group.waits or group.images):
-        own = of_group(group, workloads)
-        if not own:
+        group_workloads = of_group(group, workloads)
+        if not group_workloads:
             text = "'waits' and 'versions' need a StatefulSet, Deployment or Pod in the manifests"
             raise Missing(text, group=group.name)
-        for container in (c for workload in own for c in pods.containers_of(workload.template)):
+        for container in (c for workload in group_workloads for c in pods.containers_of(workload.template)):
             image = container["image"].removesuffix(pods.HELD)
             # Kubernetes derives the default from the tag, which the suffix hides.
             is_latest = image.endswith(":latest") or ":" not in image.rpartition("/")[2]

@@ -11,7 +11,7 @@ SPLIT = step("split", "partition", "halves", "next epoch + 10s", "2 epochs")
 def test_a_step_at_the_next_epoch_has_the_sides_that_the_run_will_choose():
     made = plan(SPLIT, count=4)
     data = as_json(made)
-    (actual,), (predicted,) = activate(made, "split", 43.7).trials, data["estimated"]["trials"]
+    (actual,), (predicted,) = activate(made, "split", 43.7).occurrences, data["estimated"]["trials"]
     assert predicted["sides"] == {side: list(nodes) for side, nodes in actual.chosen.sides.items()}
     assert [len(phase["quorate"]) for phase in data["estimated"]["phases"]] == [1, 0, 1]
     assert (data["trials"], [one["step"] for one in data["open"]]) == ([], ["split"])

@@ -8,7 +8,7 @@ from faults.model import NetworkModel
 from runner.plan.changes import holds_quorum, phases
 from runner.plan.model import PlanError
 from runner.plan.planner import activate, make
-from runner.plan.windows import trial_windows
+from runner.plan.windows import occurrence_windows
 from runner.scenario.model import All, Is, Limits, Not
 from tests.builders.plans import CONNECTED, FREE, components, duration, expect, plan, progress, step
 
@@ -26,7 +26,7 @@ def test_overlapping_clock_strobes_on_one_node_are_rejected():
     two = step("t", "clock", {"of": ["n1", "n2"], "strobe": "50ms", "every": "1s"}, "20s", "20s", line=9)
     assert refused(one, two) == [("t", 9, "two clock strobes overlap on n1: this step overlaps 's'")]
     apart = step("t", "clock", {"of": "n1", "strobe": "50ms", "every": "1s"}, "30s", "20s")
-    assert plan(one, apart).trials
+    assert plan(one, apart).occurrences
 
 
 def test_peak_blast_radius_above_the_limit_is_rejected():
@@ -37,12 +37,12 @@ def test_peak_blast_radius_above_the_limit_is_rejected():
     [(name, line, text)] = refused(*steps, limits=Limits(hit="40%"))
     assert (name, line) == ("b", 3)
     assert "at 20s this step together with a affects 4 of 9 nodes (44.4%)" in text
-    assert plan(*steps, limits=Limits(hit="45%")).trials
+    assert plan(*steps, limits=Limits(hit="45%")).occurrences
     assert plan(
         step("p", "partition", {"sides": ["30%", "rest"]}, "1s", "5s"), limits=Limits(hit="34%")
-    ).trials
+    ).occurrences
     assert refused(step("r", "restart", "nodes", "1s"), limits=Limits(hit="50%"))
-    assert plan(step("r", "restart", "nodes", "1s", roll="5s"), limits=Limits(hit="20%")).trials
+    assert plan(step("r", "restart", "nodes", "1s", roll="5s"), limits=Limits(hit="20%")).occurrences
 
 
 def test_killing_a_majority_is_rejected_unless_limits_allow_it():
@@ -50,8 +50,8 @@ def test_killing_a_majority_is_rejected_unless_limits_allow_it():
     [(name, line, text)] = refused(kill)
     assert (name, line) == ("k", 6)
     assert "leaves 4 of 9 nodes running, which is not a majority" in text
-    assert plan(kill, limits=FREE).trials
-    assert plan(step("k", "kill", {"pick": "minority"}, "10s", "5s")).trials
+    assert plan(kill, limits=FREE).occurrences
+    assert plan(step("k", "kill", {"pick": "minority"}, "10s", "5s")).occurrences
     two = [step("a", "kill", ["n1", "n4"], "10s", "20s"), step("b", "kill", ["n2", "n3", "n5"], "20s", "5s")]
     assert "together with a leaves 4 of 9" in refused(*two)[0][2]
     assert refused(step("k", "kill", "n1", "1s", "5s"), stakes=[10] + [1] * 8)
@@ -274,7 +274,7 @@ def test_expectation_windows_open_and_close_at_the_planned_times():
     )
 
     def found(*args):
-        return [(w.trial, w.opens_s, w.closes_s) for w in trial_windows(one, expect(*args))]
+        return [(w.occurrence, w.opens_s, w.closes_s) for w in occurrence_windows(one, expect(*args))]
 
     assert found("during", "s", CONNECTED, "2s") == [("s.1", 42, 60), ("s.2", 92, 110)]
     assert found("during", "s.2", CONNECTED) == [("s.2", 90, 110)]
