@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from runner import input_files
+from runner.networks.node_files import readable_path
 from runner.networks.tls import TlsUnavailable, resolve_tls
 from runner.redaction import register
 from runner.scenario.model import Observe, Scenario
@@ -81,7 +82,7 @@ def resolve_credential(written: Any, folder: Path, put: Substitute) -> str:
         return register(os.environ.get(written["env"], "").strip())
     path = folder / put(written["file"])
     try:
-        return register(input_files.read_credential(path))
+        return register(input_files.read_credential(readable_path(path, put)))
     except OSError as error:
         raise CredentialUnavailable(f"{path} cannot be read: {error.strerror}") from error
 

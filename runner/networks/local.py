@@ -187,6 +187,17 @@ class LocalDriver:
         """Return a node's data directory."""
         return self._run / "data" / name
 
+    def readable_path(self, path: Path) -> Path:
+        """Return the path at which the runner can read a node's file. Raises OSError.
+
+        A node's volume is mounted only in the mount namespace of the agent's PID 1, its only child.
+        """
+        if self._agent is None or not any(path.is_relative_to(self.data_of(n)) for n in self.network.disks):
+            return path
+        pid = self._agent.pid
+        init = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+        return Path(f"/proc/{init[0]}/root{path}") if init else path
+
     def saved(self, name: str) -> Mapping[str, str]:
         """Return the values that set-up steps stored for a node with ``save``, and ``$run``."""
         return self._setting_up.saved(name)

@@ -15,6 +15,7 @@ from runner.networks.base import Driver, Meanwhile, NetworkError, group_of, noth
 from runner.networks.command_variables import UnknownVariable, node_variables, substitute
 from runner.networks.description import Group, Ready
 from runner.networks.discovery import with_node_ports
+from runner.networks.node_files import NodeSubstitution
 from runner.networks.tls import TlsFields, TlsUnavailable, resolve_tls
 
 POLL_S = 0.05
@@ -86,7 +87,7 @@ def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path)
             if url.scheme == "https":
                 data = getattr(driver, "data_of", lambda _: None)(name)
                 own = node_variables(nodes[name], run="", data=str(data or ""), ports={}, saved={})
-                put = partial(substitute, values=own, others={})
+                put = NodeSubstitution(driver, partial(substitute, values=own, others={}))
                 get["tls"] = resolve_tls(ready.tls or TlsFields(), folder, put)
             gets.append(get)
         except (TlsUnavailable, UnknownVariable) as error:  # the node may still write its certificate

@@ -84,6 +84,28 @@ expect:
 KEY, TOKEN = "a-key-of-somebody", "a-token-of-somebody"
 
 
+def test_a_login_is_read_from_the_volume_of_a_node_with_a_disk_fault(
+    trial: Callable[..., Trial], tmp_path: Path
+):
+    (tmp_path / "node.py").write_text(NODE)
+    scenario = tmp_path / "volume.yaml"
+    scenario.write_text("""
+seatrial: 1
+network:
+  driver: local
+  nodes: {count: 1, run: [python3, node.py, $index, $address, $data], ready: {port: 8000}}
+  observe: {rpc: height, ports: {rpc: 8000}, login: {file: $data/cookie}, facts: {height: .}}
+limits: {lose_quorum: true, hit: 100%}
+timeline:
+  - {at: 0s, for: 1s, starve: {of: n1, disk: full}}
+expect:
+  - {before: faults, within: 20s, that: {progress: height}}
+""")
+    live = trial(scenario, "--brief")
+    done = live.end()
+    assert live.events("steady"), done
+
+
 def test_all_observer_types_work_and_no_secret_reaches_the_run_output(
     trial: Callable[..., Trial], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):

@@ -24,6 +24,7 @@ from runner.networks import command_variables
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver, NetworkError, group_of
+from runner.networks.node_files import NodeSubstitution
 from runner.observers import fact_parameters
 from runner.predicates.node_bounds import DEPTHS
 from runner.records.events.nodes import StartedEvent
@@ -281,6 +282,8 @@ def node_substitutions(driver: Driver, kept: Iterable[str] = ("height", "fact"))
         for node in driver.nodes
     }
     return {
-        name: partial(command_variables.substitute, values=variables, others=all_nodes)
+        name: NodeSubstitution(
+            driver, partial(command_variables.substitute, values=variables, others=all_nodes)
+        )
         for name, variables in all_nodes.items()
     }
