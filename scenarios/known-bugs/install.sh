@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Installs releases of etcd, NATS and CometBFT where Seatrial finds them. Needs no root.
-# Unpacks Debian's package if it has the exact version, and otherwise builds the Go module.
+# Installs releases of etcd, NATS, CometBFT, Consul and ZooKeeper where Seatrial finds them. Needs no root.
+# Consul comes from conda-forge and ZooKeeper from Maven Central. For the others, the script
+# unpacks Debian's package if it has the exact version, and otherwise builds the Go module.
 set -euo pipefail
 programs=${SEATRIAL_PROGRAMS:-${XDG_CACHE_HOME:-$HOME/.cache}/seatrial/programs}
 
 usage() {
-  echo "usage: $0 NAME-VERSION...  (NAME is etcd, nats-server or cometbft; for example etcd-3.5.16)" >&2
+  echo "usage: $0 NAME-VERSION...  (NAME is etcd, nats-server, cometbft, consul or zookeeper; for example etcd-3.5.16)" >&2
   exit 2
 }
 
@@ -37,13 +38,38 @@ from_go() {
   esac
 }
 
+from_conda() {
+  command -v micromamba >/dev/null || { echo "$release comes from conda-forge: install micromamba" >&2; exit 1; }
+  micromamba create -q -y -p "$PWD/environment" --override-channels -c conda-forge --no-deps "$name=$version" >&2
+  cp "environment/bin/$name" .
+}
+
+# Download the server's JAR files, and write a script that starts it with a configuration file.
+zookeeper_from_maven() {
+  command -v mvn >/dev/null || { echo "$release comes from Maven Central: install Maven" >&2; exit 1; }
+  local artifact group id number dependencies=
+  for artifact in org.apache.zookeeper:zookeeper:"$version" io.dropwizard.metrics:metrics-core:4.1.12.1 org.xerial.snappy:snappy-java:1.1.10.5; do
+    IFS=: read -r group id number <<<"$artifact"
+    dependencies+="<dependency><groupId>$group</groupId><artifactId>$id</artifactId><version>$number</version></dependency>"
+  done
+  echo "<project><modelVersion>4.0.0</modelVersion><groupId>local</groupId><artifactId>server</artifactId><version>1</version>
+    <dependencies>$dependencies</dependencies></project>" >pom.xml
+  mvn -q -B dependency:copy-dependencies "-DoutputDirectory=$programs/$release-jars" >&2
+  cat >zookeeper <<'SCRIPT'
+#!/bin/sh
+exec java -Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData -cp "$0-jars/*" \
+  org.apache.zookeeper.server.quorum.QuorumPeerMain "$@"
+SCRIPT
+  chmod +x zookeeper
+}
+
 [ $# -gt 0 ] || usage
 mkdir -p "$programs"
 programs=$(cd "$programs" && pwd)
 scratch=$(mktemp -d "$programs/building-XXXXXX")
 trap 'rm -rf "$scratch"' EXIT
 for release; do
-  [[ $release =~ ^(etcd|nats-server|cometbft)-([0-9][0-9a-z.-]*)$ ]] || usage
+  [[ $release =~ ^(etcd|nats-server|cometbft|consul|zookeeper)-([0-9][0-9a-z.-]*)$ ]] || usage
   name=${BASH_REMATCH[1]} version=${BASH_REMATCH[2]}
   if [ ! -x "$programs/$release" ]; then
     mkdir "$scratch/$release"
@@ -54,7 +80,11 @@ for release; do
       etcd-3.5.30 | nats-server-2.15.1) suite=forky ;;
       *) suite= ;;
     esac
-    { [ -n "$suite" ] && from_debian "$suite" "${name%-server}-server"; } || from_go
+    case $name in
+      consul) from_conda ;;
+      zookeeper) zookeeper_from_maven ;;
+      *) { [ -n "$suite" ] && from_debian "$suite" "${name%-server}-server"; } || from_go ;;
+    esac
     mv "$name" "$programs/$release"
   fi
   echo "$programs/$release"

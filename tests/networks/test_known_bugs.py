@@ -15,20 +15,31 @@ ATTEMPTS = 4
 """Some of these failures depend on timing."""
 SYMPTOMS = {
     "cometbft-blocksync": ("cometbft-0.38.9", "v1 synced is false"),
+    "consul-disk-stall": ("consul-1.7.3", "leader"),
+    "consul-node-id": ("consul-1.7.3", "n3.*code 1"),
     "etcd-alarm-list": ("etcd-3.5.4", "n3.*code 2"),
     "etcd-compaction-kill": ("etcd-3.4.23", "n1, n2 have 3; n3 has 1"),
     "etcd-defrag-full": ("etcd-3.5.16", "n3.*code 2"),
     "etcd-defrag-kill": ("etcd-3.5.4", "n1, n2 have 2; n3 has 3"),
     "etcd-early-ack": ("etcd-3.5.4", "is missing at n1"),
+    "etcd-lease-revoked": ("etcd-3.4.23", "is missing at n1, n2, n3"),
     "etcd-no-fsync": ("etcd-3.5.16", "is missing|does not respond|exited"),
     "etcd-rejoin": ("etcd-3.4.23", "became leader"),
     "geth-clique-deadlock": ("geth", "head differs.*did not rise"),
+    "litecoin-settings": ("litecoind", "l3"),
     "nats-blackout": ("nats-server-2.10.22", "is missing at s1, s2, s3"),
     "nats-deposed": ("nats-server-2.9.10", "is missing"),
     "nats-power-loss": ("nats-server-2.15.1", "is missing"),
     "redis-power-loss": ("redis-server", "is missing at r1, r2, r3"),
+    "zookeeper-snapshot": ("zookeeper-3.9.6", "code 1"),
 }
 """Scenario → its program, and a pattern for the reason of a violated expectation."""
+CAUSES = {
+    "consul-node-id": "Failed to setup node ID: uuid string is wrong length",
+    "litecoin-settings": "Unable to parse settings file",
+    "zookeeper-snapshot": "No snapshot found, but there are log entries",
+}
+"""Scenario → a text in a node's log, where the reason alone does not identify the defect."""
 FIXED = {
     "cometbft-blocksync": "cometbft-0.38.26",
     "etcd-alarm-list": "etcd-3.5.16",
@@ -36,6 +47,7 @@ FIXED = {
     "etcd-defrag-full": "etcd-3.5.30",
     "etcd-defrag-kill": "etcd-3.5.16",
     "etcd-early-ack": "etcd-3.5.16",
+    "etcd-lease-revoked": "etcd-3.5.16",
     "nats-blackout": "nats-server-2.10.27",
 }
 """Scenario → a release that has the upstream fix."""
@@ -48,15 +60,16 @@ def run(trial, name, program, *options):
     live = trial(file, "--json", "--brief", "--allow-exec", *options)
     ended = live.end(200)
     shutil.rmtree(live.directory / "data", ignore_errors=True)  # etcd preallocates 128 MB per member
-    return ended
+    return ended, "".join(log.read_text(errors="replace") for log in live.directory.glob("logs/*.log"))
 
 
 @pytest.mark.parametrize("name", SYMPTOMS)
 def test_reproduces(trial, name):
     program, symptom = SYMPTOMS[name]
     for _ in range(ATTEMPTS):
-        ended = run(trial, name, program)
-        if any(result == "violated" and re.search(symptom, why) for result, why in verdicts(ended).values()):
+        ended, logs = run(trial, name, program)
+        reasons = [why for result, why in verdicts(ended).values() if result == "violated"]
+        if any(re.search(symptom, why) for why in reasons) and CAUSES.get(name, "") in logs:
             return
     pytest.fail(f"not reproduced in {ATTEMPTS} runs; the last: {ended}")
 
@@ -64,7 +77,7 @@ def test_reproduces(trial, name):
 @pytest.mark.parametrize("name", FIXED)
 def test_holds_on_a_fixed_release(trial, name):
     for _ in range(ATTEMPTS):
-        ended = run(trial, name, FIXED[name], "--param", f"version={FIXED[name].rpartition('-')[2]}")
+        ended, _ = run(trial, name, FIXED[name], "--param", f"version={FIXED[name].rpartition('-')[2]}")
         if ended.code != exit_codes.ABORTED:  # a new NATS cluster sometimes fails to create its stream
             break
     assert ended.code == 0, str(ended)
