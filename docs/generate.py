@@ -39,7 +39,7 @@ SCHEMA_MODULES = {
 }
 
 
-DEVNET = """# The built-in network and its known bugs
+DEVNET = """# The built-in network and its planted bugs
 
 {note}
 
@@ -171,7 +171,7 @@ def workloads() -> str:
 
 
 def devnet() -> str:
-    """Build the page of the devnet and its known bugs."""
+    """Build the page of the devnet and its planted bugs."""
     from runner.devnet.bugs import as_json
 
     rows = [

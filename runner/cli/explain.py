@@ -16,7 +16,7 @@ EPILOG = (
     "  seatrial explain partition          a fault, its fields, its short form\n"
     "  seatrial explain targets            how to select nodes\n"
     "  seatrial explain observe            how nodes are polled, and the observer presets\n"
-    "  seatrial explain devnet --json      the built-in network's known bugs"
+    "  seatrial explain devnet --json      the built-in network's planted bugs"
 )
 
 

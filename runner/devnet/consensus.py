@@ -80,7 +80,7 @@ class Consensus(Transactions):
         self.mine = 1 << config.number
         self.everybody = (1 << len(config.names)) - 1
 
-    # -- rules that a known bug may break --
+    # -- rules that a planted bug may break --
 
     def has_quorum(self, bits: int) -> bool:
         """Return whether the nodes in ``bits`` hold more than two thirds of the stake."""

@@ -1,4 +1,4 @@
-"""Benchmark of 'seatrial explore' finding the devnet's known bugs, given only the expectations.
+"""Benchmark of 'seatrial explore' finding the devnet's planted bugs, given only the expectations.
 
 It reports the time, trials and schedule steps per bug. The healthy devnet is the control and must yield no
 finding. Root is optional. All bugs take one hour, or two on a busy machine. With --simulated, it only

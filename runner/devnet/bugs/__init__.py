@@ -23,7 +23,7 @@ _T = TypeVar("_T", bound=type[Core])
 
 @dataclass(frozen=True)
 class Bug:
-    """A known bug.
+    """A planted bug.
 
     In the scenario ``caught_by`` it violates ``expectation``, with a reason that contains ``reason_has``.
     """
@@ -40,7 +40,7 @@ _declared: dict[str, Bug] = {}
 
 
 def bug(*, name: str, about: str, caught_by: str, expectation: str, reason_has: str) -> Callable[[_T], _T]:
-    """Register the decorated subclass of ``Core`` as a known bug.
+    """Register the decorated subclass of ``Core`` as a planted bug.
 
     Raises ``BadConfig`` for a duplicate name.
     """
