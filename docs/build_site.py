@@ -7,6 +7,7 @@ a user page that the index does not list.
 from __future__ import annotations
 
 import argparse
+import json
 import logging
 import re
 import shutil
@@ -58,6 +59,13 @@ def anchor(heading: str, separator: str) -> str:
     return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", separator)
 
 
+def drop_whole_pages(index: Path) -> None:
+    """Keep only the sections in the search index. MkDocs also indexes each page, which doubles every hit."""
+    data = json.loads(index.read_text(encoding="utf-8"))
+    data["docs"] = [entry for entry in data["docs"] if "#" in entry["location"]]
+    index.write_text(json.dumps(data), encoding="utf-8")
+
+
 def build_site(root: Path, folder: Path) -> None:
     """Write the site of the repository at ``root``. Raises MkDocsException after logging each problem."""
     with tempfile.TemporaryDirectory() as scratch:
@@ -83,6 +91,7 @@ def build_site(root: Path, folder: Path) -> None:
                 validation=dict.fromkeys(("omitted_files", "unrecognized_links", "anchors"), "warn"),
             )
         )
+    drop_whole_pages(folder / "search/search_index.json")
 
 
 def main() -> int:

@@ -114,7 +114,7 @@ def gates() -> str:
     from runner.scenario.docstrings import docstring
     from runner.scenario.field_table import field_rows
 
-    models = {
+    models: dict[str, Any] = {
         "gate": gate_file.GateFields,
         "scenarios": gate_file.SeriesFields,
         "pass": gate_file.RuleFields,

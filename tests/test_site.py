@@ -22,6 +22,7 @@ def test_the_manual_builds_and_has_the_structure_that_github_shows(tmp_path):
     build_site(ROOT, tmp_path)
     indexed = json.loads((tmp_path / "search/search_index.json").read_text())["docs"]
     assert "soundness.html#resolution" in {entry["location"].removeprefix("docs/") for entry in indexed}
+    assert "docs/soundness.html" not in {entry["location"] for entry in indexed}
     github = MarkdownIt("commonmark").enable("table")
     different = {}
     for page in ROOT.glob("docs/**/*.md"):
