@@ -192,7 +192,7 @@ class _PlannerState:
     plan: Plan
     facts: Mapping[str, Facts]
     graphs: Mapping[str, GraphReader]
-    trials: list[PlannedOccurrence] = field(default_factory=list)
+    occurrences: list[PlannedOccurrence] = field(default_factory=list)
     index: OccurrenceIndex = field(default_factory=OccurrenceIndex)
     timed: list[PlannedOccurrence] = field(default_factory=list)
     """Trials of self-scheduled faults (churn), whose effect may outlast their step."""
