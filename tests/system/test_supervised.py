@@ -90,3 +90,4 @@ def test_a_start_that_fails_between_two_polls(start, verdicts, fault, run, tmp_p
             os.killpg(loop.pid, signal.SIGKILL)
             loop.wait()
     assert ended.verdict["expectations"][-1]["verdict"] in verdicts, ended
+    assert ended.verdict["faults"][0]["effective"], ended

@@ -358,11 +358,12 @@ class Nodes:
 
     def _bring_up(self, node: Node, why: str) -> None:
         """Restart a node that the agent terminated, or wait for its supervisor to do so."""
-        if not node.begun or not (node.startable or node.spec.supervised):
+        needs_supervisor = node.place.found and not node.startable
+        if not node.begun or not (node.startable or node.spec.supervised or needs_supervisor):
             return
         if request_replacement(self._emit, node, partial(self._bring_up, node, why)):
             return
-        supervised = node.spec.supervised or node.supervisor_s is not None
+        supervised = node.spec.supervised or needs_supervisor or node.supervisor_s is not None
         seen = partial(
             self._ready, "supervisor" if supervised and why != "first" else why, _ignore_start, node
         )
@@ -371,6 +372,8 @@ class Nodes:
         elif node.spec.supervised:
             node.awaited = seen
             self._emit("awaited", node=node.name, why=why)
+        elif needs_supervisor:
+            node.awaited = seen
         elif supervised:
             await_supervisor(self._loop, node, seen, partial(self.start, node.name, why))
         else:
