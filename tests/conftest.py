@@ -32,7 +32,7 @@ WITNESSES = {"nft": "nftables", "ip": "iproute2", "tc": "iproute2", "nsenter": "
 
 @pytest.fixture(scope="session", autouse=True)
 def kept() -> Iterator[None]:
-    """Take away at last what benches keep for all tests of a process."""
+    """Finally remove the resources that benches share between the tests of a process."""
     yield
     if "tests.conformance.bench" in sys.modules:
         sys.modules["tests.conformance.bench"].KEPT.close()
@@ -47,7 +47,7 @@ def isolated_secrets() -> Iterator[None]:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Where nobody chose, the quick tests run; ``pytest tests`` runs all."""
+    """Select the quick tests by default; ``pytest tests`` runs all."""
     config.pluginmanager.register(plugin)
     chosen = config.option.markexpr or config.option.keyword
     if not chosen and config.args_source is pytest.Config.ArgsSource.TESTPATHS:
@@ -85,9 +85,9 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """A test that failed for want of a witness is skipped, and says how to get it."""
+    """Skip a test that failed because a probe tool is missing, and say how to install it."""
     report = yield
-    program = _lacking(call.excinfo.value) if call.excinfo and report.failed else None
+    program = _missing_tool(call.excinfo.value) if call.excinfo and report.failed else None
     if program is not None:
         path, line, _ = item.location
         report.outcome = "skipped"
@@ -95,10 +95,10 @@ def pytest_runtest_makereport(
     return report
 
 
-def _lacking(error: BaseException) -> str | None:
-    """The witness that this machine lacks, if that is what an error tells of."""
-    said = getattr(error, "stderr", None) or ""
-    text = f"{error} {said if isinstance(said, str) else said.decode(errors='replace')}"
+def _missing_tool(error: BaseException) -> str | None:
+    """Return the missing tool that caused an error, if any."""
+    output = getattr(error, "stderr", None) or ""
+    text = f"{error} {output if isinstance(output, str) else output.decode(errors='replace')}"
     if not re.search(r"No such file|not found|exec of|status 127", text):
         return None
     words = set(re.findall(r"\w+", text))

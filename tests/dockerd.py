@@ -42,7 +42,7 @@ class Engine:
         self.host = f"unix://{folder}/socket"
 
     def docker(self, *words: str, check: bool = True, stdin: IO[bytes] | None = None) -> str:
-        """What a command of the client says."""
+        """Run a Docker command and return its output."""
         argv = ["docker", "-H", self.host, *words]
         done = subprocess.run(
             argv, capture_output=True, text=True, timeout=90, stdin=stdin or subprocess.DEVNULL
@@ -51,17 +51,21 @@ class Engine:
         return done.stdout.strip()
 
     def spots(self, containers: Mapping[str, str]) -> dict[str, Spot]:
-        """Where nodes (node → its container) are now; process 0 and no address where one does not run."""
+        """Return the locations of nodes, given as node → container.
+
+        A stopped node has PID 0 and no address.
+        """
         form = "{{.State.Pid}} {{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
-        said = self.docker("inspect", "--format", form, *containers.values()).splitlines()
-        found = (line.partition(" ") for line in said)
+        output = self.docker("inspect", "--format", form, *containers.values()).splitlines()
+        found = (line.partition(" ") for line in output)
         return {n: Spot(f"/proc/{pid}/ns/net", ip) for n, (pid, _, ip) in zip(containers, found, strict=True)}
 
 
 @functools.cache
 def engine(*, remapped: bool = False) -> Engine:
-    """The engine, started by the first who asks; skips the test where there can be none. There is another one
-    that is ``remapped``: root in its containers is an ordinary user of the machine (``userns-remap``).
+    """Return the shared Docker engine, starting it on first use; skip the test if it cannot run.
+
+    ``remapped`` selects a second engine with ``userns-remap``.
     """
     if os.geteuid():
         pytest.skip("needs root")
@@ -100,7 +104,7 @@ def _start(found: Engine, lock: Path) -> None:
     found.folder.mkdir(mode=0o711)  # a remapped root has to get through
     apart = ["unshare", "--net", "--mount", "--propagation", "slave"]
     with open(found.folder / "log", "wb") as log:
-        keeper = subprocess.Popen(
+        supervisor = subprocess.Popen(
             [*apart, sys.executable, __file__, str(found.folder), str(lock)],
             stdin=subprocess.DEVNULL,
             stdout=log,
@@ -110,7 +114,7 @@ def _start(found: Engine, lock: Path) -> None:
         )
     until = time.monotonic() + START_WITHIN_S
     while not found.docker("info", "--format", "{{.ServerVersion}}", check=False):
-        if keeper.poll() is not None or time.monotonic() > until:
+        if supervisor.poll() is not None or time.monotonic() > until:
             last = (found.folder / "log").read_text(errors="replace").strip().splitlines()[-1:]
             pytest.skip(f"dockerd does not run here: {' '.join(last)[-300:]}")
         time.sleep(0.1)
@@ -123,7 +127,7 @@ def _start(found: Engine, lock: Path) -> None:
 
 
 def keep(folder: Path, lock: Path) -> None:
-    """Run the engine until nobody holds the lock, then leave nothing of it."""
+    """Run the engine until no process holds the lock, then remove all its state."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     places = ["--data-root", f"{folder}/data", "--exec-root", f"{folder}/exec", "--pidfile", f"{folder}/pid"]
     group = f"/{GROUP}-{os.getpid()}"
@@ -141,14 +145,14 @@ def keep(folder: Path, lock: Path) -> None:
             with contextlib.suppress(OSError):
                 os.rmdir(f"/sys/fs/cgroup/{hierarchy}{group}")
         mounts = [line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines()]
-        if ours := [m for m in reversed(mounts) if m.startswith(f"{folder}/")]:
-            subprocess.run(["umount", "--lazy", *ours], check=False)
+        if own_mounts := [m for m in reversed(mounts) if m.startswith(f"{folder}/")]:
+            subprocess.run(["umount", "--lazy", *own_mounts], check=False)
         shutil.rmtree(folder, ignore_errors=True)
         lock.unlink()
 
 
 def _remap(folder: Path) -> list[str]:
-    """Give root of the containers users that nobody has, as far as this process and its children see."""
+    """Map the containers' root to unused user IDs, visible only to this process and its children."""
     (folder / "sub").write_text("nobody:300000:65536\n")
     for file in ("/etc/subuid", "/etc/subgid"):
         subprocess.run(["mount", "--bind", f"{folder}/sub", file], check=True)

@@ -26,7 +26,7 @@ from typing import Any
 
 PORT = 7000
 """Of every node's program, TCP and UDP."""
-_WITNESS = 5
+_PROBE_PORT = 5
 _libc = ctypes.CDLL(None, use_errno=True)
 _OWN_RULES = """
 table inet own {
@@ -122,9 +122,9 @@ class ExternalNetwork:
     # --- programs
 
     def start(self, name: str, *, wait: bool = True) -> int:
-        """Start the node's program, a session of its own; its pid file is written. Returns the pid.
+        """Start the node's program in a new session, write its PID file and return the PID.
 
-        ``wait``: until it answers.
+        With ``wait``, wait until it responds.
         """
         with self._lock:
             argv = [sys.executable, "-E", "-s", "-S", __file__, name, str(self.ports[name])]
@@ -145,7 +145,7 @@ class ExternalNetwork:
         return process.pid
 
     def _bound(self, name: str) -> str:
-        """Where the program listens: everywhere, but at its own address where others live beside it."""
+        """Return the listen address: the node's own in a shared namespace, otherwise the wildcard."""
         return self.addresses[name][0] if name in self.shared else "::"
 
     def _await(self, name: str, process: subprocess.Popen[bytes]) -> None:
@@ -168,7 +168,7 @@ class ExternalNetwork:
         process.wait(10)
 
     def supervise(self, *names: str) -> None:
-        """From now on whatever of these ends is started again within a few hundredths of a second."""
+        """Restart these nodes within a few hundredths of a second whenever they exit."""
         self._supervised |= set(names)
         if self._supervisor is None:
             self._supervisor = threading.Thread(target=self._supervise, daemon=True)
@@ -182,7 +182,7 @@ class ExternalNetwork:
                         self.start(name)
 
     def group(self, name: str, controller: str = "pids") -> str:
-        """Put the node's processes into a cgroup of their own; returns its path below the mount."""
+        """Move the node's processes into a new cgroup, and return its path below the mount point."""
         path = f"/sys/fs/cgroup/{controller}/{self.mark}-{name}"
         os.mkdir(path)
         self._groups.append(path)
@@ -205,7 +205,7 @@ class ExternalNetwork:
         self.start(name, wait=wait)
 
     def replace_address(self, name: str, new: str) -> None:
-        """Take the node's addresses away and give it this one."""
+        """Replace the node's addresses by this one."""
         space, link = self.netns[name], self.link_of(name)
         for one in self.addresses[name]:
             _run("ip", "-n", space, "addr", "del", one + ("/64" if ":" in one else "/24"), "dev", link)
@@ -220,16 +220,15 @@ class ExternalNetwork:
         return inside(f"/run/netns/{self.netns[name]}", call)
 
     def everything(self) -> set[tuple[str, str]]:
-        """All ordered pairs."""
+        """Return all ordered pairs of nodes."""
         return {(a, b) for a in self.names for b in self.names if a != b}
 
-    def reach(self, port: int | None = None, patience_s: float = 0.5) -> set[tuple[str, str]]:
-        """The ordered pairs (a, b) whose datagrams arrive: from all addresses of a to those of b.
-
-        A pair is in it if *any* of its ways lets one through. They go to ``port`` (5), on which nobody else
-        may listen. Nothing is waited for once all have arrived.
+    def reach(self, port: int | None = None, timeout_s: float = 0.5) -> set[tuple[str, str]]:
+        """Return the ordered pairs (a, b) for which a datagram from any address of a reaches any address of
+        b. The datagrams go to ``port`` (default 5), which must be unused. Returns as soon as all have
+        arrived.
         """
-        to = port or _WITNESS
+        to = port or _PROBE_PORT
         owner = {a: n for n, all_of in self.addresses.items() for a in all_of}
         socks = {a: self.inside(n, lambda a=a: _bound_udp(a, to)) for a, n in owner.items()}
         mark = os.urandom(8)
@@ -244,7 +243,7 @@ class ExternalNetwork:
                         if owner[a] != owner[b] and (":" in a) == (":" in b):
                             with contextlib.suppress(OSError):
                                 sock.sendto(mark, (b, to))
-            deadline, most = time.monotonic() + patience_s, len(self.everything())
+            deadline, most = time.monotonic() + timeout_s, len(self.everything())
             while len(seen) < most and (left := deadline - time.monotonic()) > 0:
                 for key, _ in selector.select(left):
                     data, sender = key.fileobj.recvfrom(64)  # type: ignore[union-attr]
@@ -253,7 +252,7 @@ class ExternalNetwork:
         return seen
 
     def ask(self, a: str, b: str, timeout_s: float = 1.0) -> dict[str, Any] | None:
-        """What b's program answers when it is asked over HTTP from inside a; None without an answer."""
+        """Return the response of b's program to an HTTP request from a; None without a response."""
         host = self.addresses[b][0]
 
         def get() -> bytes:
@@ -290,7 +289,7 @@ class ExternalNetwork:
     # --- taking away
 
     def close(self) -> None:
-        """End every process and remove everything; nothing happens to what is gone already."""
+        """Kill all processes and remove everything. Idempotent."""
         self._ending.set()
         if self._supervisor:
             self._supervisor.join(25)
@@ -320,7 +319,7 @@ class ExternalNetwork:
 
 
 def differences(before: Mapping[str, Any], after: Mapping[str, Any], at: str = "") -> list[str]:
-    """Where two snapshots differ, in words."""
+    """Describe the differences between two snapshots."""
     found: list[str] = []
     for key in dict.fromkeys([*before, *after]):
         old, new = before.get(key), after.get(key)
@@ -372,7 +371,10 @@ def _bound_udp(host: str, port: int) -> socket.socket:
 
 
 def inside(namespace: str, call: Callable[[], Any]) -> Any:
-    """The value of ``call`` in a network namespace (a path), in a thread of its own; raises as it does."""
+    """Run ``call`` in a new thread inside the network namespace at a path.
+
+    Return its result or raise its error.
+    """
     fd = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
 
     def moved() -> Any:
@@ -387,7 +389,7 @@ def inside(namespace: str, call: Callable[[], Any]) -> Any:
 
 
 def in_thread(call: Callable[[], Any]) -> Any:
-    """Run where a change of namespace does no harm. Raises what the call raises."""
+    """Run a call in a separate thread, where changing namespaces is harmless. Its errors propagate."""
     result: list[Any] = []
 
     def run() -> None:

@@ -24,13 +24,13 @@ _INSIDE = {
     "links": ("ip", "addr", "show"),
 }
 _GROUPS = Path("/sys/fs/cgroup")
-_BESIDE = re.compile(r"seatrial-(kubernetes|k8s|dockerd)[^/ ]*")
+_TEST_INFRASTRUCTURE = re.compile(r"seatrial-(kubernetes|k8s|dockerd)[^/ ]*")
 """The cluster and the engine that other tests use at the same time."""
 
 
 @dataclass(frozen=True)
 class Snapshot:
-    """One look; every part by name, as lines of text."""
+    """The kernel state at one time: the lines of each part, by name."""
 
     namespaces: Mapping[str, str]
     """``NAME: nft``, ``NAME: qdiscs``, ``NAME: links``."""
@@ -56,7 +56,7 @@ def snapshot(namespaces: Mapping[str, Namespace] | None = None, *, marked: str =
 
 
 def difference(before: Snapshot, after: Snapshot) -> list[str]:
-    """What is not as before, in words; empty where all is. Processes that began or ended are left out."""
+    """Describe the differences between two snapshots, ignoring processes that started or exited."""
     found = []
     for part in fields(Snapshot):
         old, new = getattr(before, part.name), getattr(after, part.name)
@@ -102,7 +102,7 @@ def _processes(namespaces: Mapping[str, str]) -> dict[str, str]:
 
 
 def _groups(marked: str) -> dict[str, str]:
-    """Those of agents that this process started; others run beside it."""
+    """List only the cgroups of agents that this process started, since others run concurrently."""
     found = {}
     for folder, folders, _ in os.walk(_GROUPS):
         for one in folders:
@@ -113,7 +113,7 @@ def _groups(marked: str) -> dict[str, str]:
 
 
 def _is_marked(text: str, marked: str) -> bool:
-    return marked in _BESIDE.sub("", text)
+    return marked in _TEST_INFRASTRUCTURE.sub("", text)
 
 
 _of_ours: set[str] = set()

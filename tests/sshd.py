@@ -37,7 +37,7 @@ PasswordAuthentication no
 PermitRootLogin prohibit-password
 MaxStartups 100
 """
-_WAY = """
+_PROXY_SCRIPT = """
 import socket, sys
 with socket.create_connection((sys.argv[1], int(sys.argv[2])), 10) as stream, socket.socket(fileno=1) as ssh:
     socket.send_fds(ssh, [b"x"], [stream.fileno()])
@@ -65,10 +65,11 @@ def _sshd() -> str:
 
 
 class Hosts:
-    """Hosts by ``names``, beside the nodes of ``network`` or with the node of that name on them;
-    ``addresses`` are theirs, ``config`` is ssh's. Each has its own folder ``/run/seatrial`` (``records``).
+    """SSH hosts named ``names``, next to the nodes of ``network`` or each running the node of its name.
 
-    ``shell`` is everybody's login shell there, and ``more`` goes into the servers' configuration.
+    ``addresses`` are the hosts' addresses, and ``config`` is the client configuration. Each host has its own
+    ``/run/seatrial`` (``records``). ``shell`` is the login shell, and ``more`` is added to the servers'
+    configuration.
     """
 
     def __init__(
@@ -98,7 +99,7 @@ class Hosts:
         (self.folder / "known_hosts").write_text("".join(known))
         about = {"folder": self.folder, "client": self._network.switch, "python": sys.executable}
         self.config.write_text(_CLIENT.format(**about))
-        (self.folder / "way.py").write_text(_WAY)
+        (self.folder / "way.py").write_text(_PROXY_SCRIPT)
         accounts = f"root:x:0:0:root:/root:{self._shell}\nsshd:x:65533:65534::/run/sshd:/usr/sbin/nologin\n"
         (self.folder / "passwd").write_text(accounts)
         _run("ip", "-n", self._network.switch, "addr", "add", f"{self._below}.{CLIENT}/24", "dev", "br0")
@@ -138,8 +139,8 @@ class Hosts:
         until = time.monotonic() + 60
         while self._ssh(name, "true").returncode:
             if time.monotonic() > until or self._servers[name].poll() is not None:
-                said = log.read_text() if log.exists() else ""
-                raise AssertionError(f"no sshd on {name}: {self._ssh(name, 'true').stderr!r} {said}")
+                log_text = log.read_text() if log.exists() else ""
+                raise AssertionError(f"no sshd on {name}: {self._ssh(name, 'true').stderr!r} {log_text}")
             time.sleep(0.1)
 
     def stop(self, name: str, *, sessions: bool = False) -> None:
@@ -151,11 +152,11 @@ class Hosts:
         _kill(own)
 
     def end_sessions(self, name: str) -> None:
-        """End a host's sessions; its server goes on."""
+        """End a host's sessions, leaving its server running."""
         _kill(_sessions(self._servers[name].pid))
 
     def reboot(self, name: str) -> None:
-        """Start a host anew that has a node on it: no process, no rule and no record of before is there."""
+        """Reboot a host that runs a node. No earlier process, rule or record remains."""
         self._servers.pop(name).kill()
         self._network.end_all(self.spaces[name])
         self._network.replace_namespace(name)
@@ -177,13 +178,13 @@ class Hosts:
 
 
 def _sessions(server: int) -> list[int]:
-    """The server's processes that look after a session each."""
-    found, sought = [], [server]
-    while sought:
-        pid = sought.pop()
+    """Return the server's per-session processes."""
+    found, pending = [], [server]
+    while pending:
+        pid = pending.pop()
         with contextlib.suppress(OSError):
             children = map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())
-            sought += [p for p in children if Path(f"/proc/{p}/comm").read_text() == "sshd\n"]
+            pending += [p for p in children if Path(f"/proc/{p}/comm").read_text() == "sshd\n"]
         found.append(pid)
     return found[1:]
 

@@ -39,7 +39,7 @@ def test_the_generated_reference_is_not_stale():
 
 
 def anchors(page):
-    """What a link may name in a page: its headings, as GitHub and GitLab make them into anchors."""
+    """Return the anchors that GitHub and GitLab derive from a page's headings."""
     text = re.sub(r"```.*?```", "", page.read_text(), flags=re.S)
     headings = re.findall(r"^#+ (.+)$", text, re.M)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
@@ -108,8 +108,8 @@ def test_documented_gate_file_is_valid(tmp_path):
     assert read_gate(tmp_path / "gates" / "launch.yaml").problems == ()
 
 
-def shown(page):
-    """What a page's examples and sentences call ``seatrial`` with, as lists of words."""
+def documented_commands(page):
+    """Return the ``seatrial`` argument lists in a page's examples and prose."""
     text = page.read_text()
     if page.suffix == ".yml":
         text = f"```yaml\n{text}```"
@@ -126,7 +126,7 @@ RECIPES = sorted(ROOT.glob("scenarios/gates/*.yml"))
 @pytest.mark.parametrize("page", [p for p in PAGES + RECIPES if "reference" not in p.parts], ids=named)
 def test_documented_commands_exist(page):
     """Their options and the scenario files that they name must also exist."""
-    for words in shown(page):
+    for words in documented_commands(page):
         command, rest = typer.main.get_command(app), list(words)
         while hasattr(command, "commands") and rest:
             assert rest[0] in command.commands, words

@@ -23,12 +23,14 @@ class TwoHosts(FoundDriver):
     """A driver as for nodes of two machines; described as those of ``attach``."""
 
     def _ways(self) -> Mapping[str, AgentWay]:
-        sought = [item for n in self.nodes for item in self._find(n).items()]
-        states = {host: state_directories.folder_for([("host", host), *sought]) for host in (EAST, WEST)}
-        ways = {host: local_transport(state, self._run, self._complaints) for host, state in states.items()}
+        selectors = [item for n in self.nodes for item in self._find(n).items()]
+        states = {host: state_directories.folder_for([("host", host), *selectors]) for host in (EAST, WEST)}
+        transports = {
+            host: local_transport(state, self._run, self._complaints) for host, state in states.items()
+        }
         if os.path.exists("/proc/self/ns/time"):
-            ways[WEST] = replace(ways[WEST], attach=[*AHEAD, *ways[WEST].attach])
-        return ways
+            transports[WEST] = replace(transports[WEST], attach=[*AHEAD, *transports[WEST].attach])
+        return transports
 
     def _host_of(self, node: NodeInfo) -> str:
         return EAST if node.index <= len(self.nodes) // 2 else WEST

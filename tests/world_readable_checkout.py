@@ -17,7 +17,10 @@ _NOT_NEEDED = ("__pycache__", "mypy*", "ruff*", "hypothesis*", "pip*", "setuptoo
 
 
 def readable(path: Path) -> bool:
-    """Whether user nobody can read it (only root can ask; others answer for themselves)."""
+    """Return whether user nobody can read a path.
+
+    Only root can check that; other users check for themselves.
+    """
     become = "os.setgroups([]); os.setgid(65534); os.setuid(65534); " if os.geteuid() == 0 else ""
     script = f"import os, sys; {become}sys.exit(not os.access(sys.argv[1], os.R_OK))"
     return subprocess.run([sys.executable, "-c", script, str(path)], check=False).returncode == 0

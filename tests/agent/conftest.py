@@ -20,9 +20,9 @@ def agent() -> Iterator[Agent]:
 @pytest.fixture
 def lab(agent: Agent) -> Iterator[Lab]:
     """Six running nodes."""
-    made = Lab(agent, 6)
-    yield made
-    made.close()
+    instance = Lab(agent, 6)
+    yield instance
+    instance.close()
 
 
 @pytest.fixture(params=["root", "nobody"])
@@ -33,8 +33,8 @@ def anyones(request: pytest.FixtureRequest) -> Iterator[Agent]:
 
 
 @pytest.fixture
-def eye(lab):
-    """An eye on the test's own ``lab``, which must end well."""
+def monitor(lab):
+    """A monitor process for the test's ``lab``. It must exit cleanly."""
     client = MonitorClient(lab)
     yield client
     assert client.close() == 0

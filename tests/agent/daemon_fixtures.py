@@ -22,7 +22,7 @@ RUN = "run-1"
 
 
 def lives(pid: int) -> bool:
-    """Whether a process has not ended; one that nobody has reaped yet has."""
+    """Return whether a process is alive. A zombie counts as exited."""
     try:
         os.stat(f"/proc/{pid}/ns/net")
     except OSError:
@@ -48,7 +48,7 @@ def kill(*pids: int) -> None:
 
 
 class Client(Agent):
-    """A client that has said hello; ``greeting`` is the answer."""
+    """A client that has sent ``hello``; ``greeting`` is the reply."""
 
     def __init__(self, state: Path, run: str = RUN, seen: int = 0, *, hello: bool = True) -> None:
         super().__init__(arguments=("attach", "--state", str(state), "--run", run))
@@ -85,7 +85,7 @@ class Host:
         self.heal()
 
     def client(self, run: str = RUN, seen: int = 0, *, hello: bool = True) -> Client:
-        """A new client by a relay of its own."""
+        """Connect a new client through its own relay."""
         client = Client(self.state, run, seen, hello=hello)
         self._clients.append(client)
         self.processes()
@@ -102,7 +102,10 @@ class Host:
         return int(holder["pid"]) if holder and holder.get("since") else 0
 
     def processes(self) -> dict[str, int]:
-        """Daemon, watcher, keeper and eye, as they are called by the kernel (the keeper: like the daemon)."""
+        """Return the daemon, watcher, clock tracer and monitor, by process name.
+
+        The tracer shares the daemon's name.
+        """
         daemon = self.daemon()
         found = {"daemon": daemon} if daemon else {}
         for name in filter(str.isdecimal, os.listdir("/proc")):
@@ -119,7 +122,7 @@ class Host:
         return found
 
     def heal(self) -> dict[str, Any]:
-        """What ``heal`` prints."""
+        """Run ``heal`` and return its output."""
         done = subprocess.run(
             [sys.executable, "-I", "-S", str(AGENT), "heal", "--state", str(self.state)],
             capture_output=True,
@@ -131,7 +134,7 @@ class Host:
         return result
 
     def ended(self, within: float = 15.0) -> bool:
-        """Whether every process of ours that was ever seen here ends in time."""
+        """Return whether every agent process seen so far exits in time."""
         return wait_for(lambda: not any(start_ticks(p) == s and lives(p) for p, s in self.seen), within)
 
 

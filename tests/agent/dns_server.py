@@ -14,22 +14,22 @@ _ANSWER = b"\xc0\x0c\0\1\0\1\0\0\0\x3c\0\4" + bytes([192, 0, 2, 1])
 
 
 def question(host: str, kind: int = 1) -> bytes:
-    """A question for the addresses of a host."""
+    """Build a DNS query for a host's addresses."""
     labels = b"".join(bytes([len(x)]) + x.encode() for x in host.split("."))
     return struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + labels + b"\0" + struct.pack(">HH", kind, 1)
 
 
 def answer(asked: bytes, also: bytes = b"") -> bytes:
-    """Its answer, with one more record (a name) in front if asked for."""
+    """Build the response to a query, optionally preceded by an alias record."""
     count = 2 if also else 1
     alias = b"\xc0\x0c\0\5\0\1\0\0\0\x3c" + struct.pack(">H", len(also)) + also if also else b""
     return asked[:2] + struct.pack(">5H", 0x8180, 1, count, 0, 0) + asked[12:] + alias + _ANSWER
 
 
 class NameServer:
-    """Serves UDP and TCP at an address, in the namespace that ``inside`` calls in, until closed.
+    """A DNS server on UDP and TCP, in the namespace that ``inside`` enters.
 
-    ``alias``: a name (as in a question) that every answer speaks of besides.
+    ``alias`` is an encoded name that every response also contains.
     """
 
     def __init__(self, address: str, inside: Callable[[Callable[[], Any]], Any], alias: bytes = b"") -> None:
@@ -37,14 +37,14 @@ class NameServer:
         family = socket.AF_INET6 if ":" in address else socket.AF_INET
         self.asked: list[bytes] = []
 
-        def made(kind: int) -> socket.socket:
+        def open_socket(kind: int) -> socket.socket:
             one = socket.socket(family, kind)
             one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             one.bind((address, PORT))
             return one
 
-        self._udp = inside(lambda: made(socket.SOCK_DGRAM))
-        self._tcp = inside(lambda: made(socket.SOCK_STREAM))
+        self._udp = inside(lambda: open_socket(socket.SOCK_DGRAM))
+        self._tcp = inside(lambda: open_socket(socket.SOCK_STREAM))
         self._tcp.listen()
         self._threads = [threading.Thread(target=t, daemon=True) for t in (self._serve_udp, self._serve_tcp)]
         for thread in self._threads:
@@ -53,19 +53,19 @@ class NameServer:
     def _serve_udp(self) -> None:
         with contextlib.suppress(OSError):
             while True:
-                asked, peer = self._udp.recvfrom(512)
-                if len(asked) > 12:
-                    self.asked.append(asked)
-                    self._udp.sendto(answer(asked, self._alias), peer)
+                query, peer = self._udp.recvfrom(512)
+                if len(query) > 12:
+                    self.asked.append(query)
+                    self._udp.sendto(answer(query, self._alias), peer)
 
     def _serve_tcp(self) -> None:
         with contextlib.suppress(OSError):
             while True:
                 stream, _ = self._tcp.accept()
                 with contextlib.suppress(OSError), stream:
-                    asked = stream.recv(514)[2:]
-                    said = answer(asked, self._alias)
-                    stream.sendall(struct.pack(">H", len(said)) + said)
+                    query = stream.recv(514)[2:]
+                    response = answer(query, self._alias)
+                    stream.sendall(struct.pack(">H", len(response)) + response)
                     stream.settimeout(1)
                     stream.recv(1)
 
@@ -93,15 +93,15 @@ def resolves(
     tcp: bool = False,
     within: float = 0.4,
 ) -> bool:
-    """Whether a program in a namespace gets an answer about a host. Raises OSError where asking fails."""
+    """Return whether a host name resolves in a namespace. Raises OSError if the query cannot be sent."""
     family = socket.AF_INET6 if ":" in server else socket.AF_INET
 
     def ask() -> bool:
         with socket.socket(family, socket.SOCK_STREAM if tcp else socket.SOCK_DGRAM) as one:
             one.settimeout(within)
             one.connect((server, PORT))
-            asked = question(host)
-            one.sendall((struct.pack(">H", len(asked)) if tcp else b"") + asked)
+            query = question(host)
+            one.sendall((struct.pack(">H", len(query)) if tcp else b"") + query)
             try:
                 return bytes([192, 0, 2, 1]) in one.recv(1024)
             except TimeoutError:

@@ -17,8 +17,9 @@ GROUPS = next(p for p in ("/sys/fs/cgroup/pids", "/sys/fs/cgroup") if os.path.ex
 
 
 class FakeContainers(ExternalNetwork):
-    """As ``ExternalNetwork``; every node is a container, or with ``pods`` a pod of one container. By node
-    name: ``ids`` (of containers), ``uids`` and ``sandboxes`` (processes) of pods.
+    """An ``ExternalNetwork`` whose nodes are containers or, with ``pods``, single-container pods.
+
+    ``ids`` (containers), ``uids`` and ``sandboxes`` (pods) are keyed by node name.
     """
 
     def __init__(self, count: int, *, pods: bool = False, shared: bool | int = 0) -> None:
@@ -28,7 +29,7 @@ class FakeContainers(ExternalNetwork):
         self.sandboxes: dict[str, subprocess.Popen[bytes]] = {}
 
     def find(self, name: str) -> dict[str, str]:
-        """How an agent is told to find a node."""
+        """Return the ``find`` selector for a node."""
         return {"pod": self.uids[name]} if self.uids else {"container": self.ids[name]}
 
     def _above(self, name: str) -> str:
@@ -68,7 +69,7 @@ class FakeContainers(ExternalNetwork):
         return ["sh", "-c", f"setsid sh -c {shlex.quote(begin)} >/dev/null 2>&1 &"]
 
     def replace(self, name: str, *, wait: bool = True) -> None:
-        """End the node and put another container or pod in its place: new id, namespace and processes."""
+        """Replace a node's container or pod by one with a new ID, namespace and processes."""
         self.ids[name] = secrets.token_hex(32)
         if self.uids:
             self.uids[name] = str(uuid.uuid4())

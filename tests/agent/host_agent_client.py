@@ -19,9 +19,9 @@ from tests.external_network import ExternalNetwork
 
 
 class FoundAgent(Agent):
-    """A client of a daemon in a fresh folder, or in ``folder``; it says hello, ``run`` is the run's id.
+    """A client of a daemon in ``folder`` or a new one.
 
-    ``relay``: another command that relays to the daemon.
+    It sends ``hello`` with the ID ``run``. ``relay`` replaces the relay command.
     """
 
     def __init__(
@@ -56,11 +56,11 @@ class FoundAgent(Agent):
         Those that share a namespace are given with their addresses.
         """
         chosen = names or tuple(network.names)
-        ways = {"pidfile": network.pidfiles, "netns": network.netns}
+        lookups = {"pidfile": network.pidfiles, "netns": network.netns}
         nodes = []
         for n in chosen:
             given = {"addresses": network.addresses[n]} if n in network.shared else {}
-            node = {"name": n, "find": {by: str(ways[by][n])}, "ports": {"api": network.ports[n]}}
+            node = {"name": n, "find": {by: str(lookups[by][n])}, "ports": {"api": network.ports[n]}}
             nodes.append({**node, **given, **fields})
         return dict(self.ask("attach", nodes=nodes)["nodes"])
 
@@ -84,7 +84,7 @@ class FoundAgent(Agent):
             os.kill(self.pid, signal.SIGKILL)
 
     def heal(self) -> dict[str, Any]:
-        """What the command ``heal`` says of the folder."""
+        """Run ``heal`` on the state folder and return its output."""
         argv = [sys.executable, "-E", "-s", str(AGENT), "heal", "--state", str(self.folder)]
         return dict(json.loads(subprocess.run(argv, capture_output=True, check=True).stdout))
 

@@ -40,7 +40,7 @@ def in_switch(lab: Lab, command: str) -> str:
 
 
 def detour(lab: Lab, a: int, b: int, fate: Fate) -> int:
-    """What node a sends to node b goes by way of a program; returns its pid."""
+    """Route packets from a to b through a program, and return its PID."""
     name = f"tun{a}x{b}"
     pid = lab.fork(-1, lambda: _forward(name, fate))
     end = time.monotonic() + 5
@@ -80,14 +80,14 @@ def _forward(name: str, fate: Fate) -> None:
 
 
 def _damaged(data: bytes, rng: random.Random) -> bytes:
-    """One bit of the payload turned."""
+    """Flip one bit of the payload."""
     changed = bytearray(data)
     changed[rng.randrange(28, len(data))] ^= 1 << rng.randrange(8)
     return bytes(changed)
 
 
 def loses(lab: Lab, a: int, b: int, share: float) -> None:
-    """The switch drops this share of what a sends to b."""
+    """Make the switch drop this fraction of the packets from a to b."""
     in_switch(
         lab,
         "nft add table ip bad; nft add chain ip bad f '{type filter hook forward priority 0;}'; "
@@ -101,7 +101,7 @@ def narrows(lab: Lab, b: int, rate: str, burst: int = 5000) -> None:
     in_switch(lab, f"tc qdisc add dev v{b} root tbf rate {rate} burst {burst} latency 100ms")
 
 
-def shown(reply: dict[str, Any], a: int, b: int) -> dict[str, Any]:
+def pair_figures(reply: dict[str, Any], a: int, b: int) -> dict[str, Any]:
     """The figures of one pair."""
     found: dict[str, Any] = reply["pairs"][f"n{a} n{b}"]
     return found

@@ -46,7 +46,7 @@ _CLOCK_S = 0.01
 
 
 class Stage(Protocol):
-    """A network whose nodes are looked at."""
+    """A network under test."""
 
     names: Sequence[str]
     addresses: Mapping[str, str]
@@ -58,16 +58,16 @@ class Stage(Protocol):
         """The node's living processes, by the host's ids."""
 
     def data(self, name: str) -> Path | None:
-        """Its data folder as it is reached from outside, where that is a file system of its own."""
+        """Return the host path of a node's data directory, if it is a separate file system."""
 
 
 def discrepancies(
     stage: Stage, model: NetworkModel, *, count: int = 40, rates: bool = False, ports: Sequence[int] = ()
 ) -> list[str]:
-    """Where the network is not as the model says, in words; empty where it is.
+    """Describe each difference between the network and the model.
 
-    ``count`` datagrams tell of each link. ``rates``: links with a rate are filled, one after another.
-    ``ports`` that may be closed are tried as well.
+    Each link is measured with ``count`` datagrams. ``rates`` also saturates the rate-limited links, one at a
+    time. ``ports`` are also probed.
     """
     found = [*_processes(stage, model), *_limits(stage, model), *_disks(stage, model)]
     found += [*clocks(stage, model), *_names(stage, model), *_links(stage, model, count)]
@@ -76,7 +76,7 @@ def discrepancies(
 
 
 def agrees(stage: Stage, model: NetworkModel, within: float = 4.0, **how: Any) -> list[str]:
-    """What is still not as the model says when it has had some time; empty as soon as all is."""
+    """Wait until the network matches the model. Return the differences that remain at the timeout."""
     deadline = time.monotonic() + within
     while (wrong := discrepancies(stage, model, **how)) and time.monotonic() < deadline:
         time.sleep(0.02)
@@ -100,29 +100,31 @@ def _version(pid: int) -> str:
 
 def _processes(stage: Stage, model: NetworkModel) -> Iterator[str]:
     for name in model.nodes:
-        wanted = model.status_of(name).status
+        expected = model.status_of(name).status
         states = {pid: _state(pid) for pid in stage.processes(name)}
         living = {pid: state for pid, state in states.items() if state not in "ZX"}
         stopped = [pid for pid, state in living.items() if state in "Tt"]
-        if wanted is Status.DOWN and living:
+        if expected is Status.DOWN and living:
             yield f"{name} is down and has {living}"
-        elif wanted is not Status.DOWN and not living:
+        elif expected is not Status.DOWN and not living:
             yield f"{name} has no process"
-        elif wanted is Status.PAUSED and len(stopped) < len(living):
+        elif expected is Status.PAUSED and len(stopped) < len(living):
             yield f"{name} is paused and has {living}"
-        elif wanted is Status.RUNNING and stopped:
+        elif expected is Status.RUNNING and stopped:
             yield f"{name} runs and has {living}"
         own = model.on_nodes(Version).get(name, Version("v1")).name
         for pid in living:
             # One that is stopped before its first instruction has no version yet.
             if (version := _version(pid)) in ("v1", "v2") and version != own:
                 yield f"{name} is of version {own} and has {version}"
-            elif version not in ("v1", "v2") and name in model.on_nodes(Version) and wanted is Status.RUNNING:
+            elif (
+                version not in ("v1", "v2") and name in model.on_nodes(Version) and expected is Status.RUNNING
+            ):
                 yield f"{name} is of version {own} and has another program"
 
 
-def _told(stage: Stage, name: str) -> tuple[float, float, float] | None:
-    """The time that a node's program tells, the true one right before and after; None without an answer."""
+def _reported_time(stage: Stage, name: str) -> tuple[float, float, float] | None:
+    """Return a node's reported time and the true times just before and after; None without a response."""
 
     def ask() -> bytes:
         with socket.create_connection((stage.addresses[name], PORT), 1) as stream:
@@ -132,26 +134,26 @@ def _told(stage: Stage, name: str) -> tuple[float, float, float] | None:
 
     before = time.time_ns() * 1e-9
     try:
-        said: bytes = stage.inside(name, ask)
+        response: bytes = stage.inside(name, ask)
     except OSError:
         return None
-    if b"\r\n\r\n" not in said:
+    if b"\r\n\r\n" not in response:
         return None
-    return json.loads(said.split(b"\r\n\r\n", 1)[1])["clock_ns"] * 1e-9, before, time.time_ns() * 1e-9
+    return json.loads(response.split(b"\r\n\r\n", 1)[1])["clock_ns"] * 1e-9, before, time.time_ns() * 1e-9
 
 
 def clocks(stage: Stage, model: NetworkModel) -> Iterator[str]:
-    """As ``discrepancies``, of the time alone that those who run tell; quick."""
+    """Like ``discrepancies``, but check only the clocks of running nodes, which is quick."""
     wall = time.time_ns() * 1e-9 - time.monotonic()  # of the timeline's zero
     for name in model.running():
-        told = _told(stage, name)
-        if told is None:
+        reported = _reported_time(stage, name)
+        if reported is None:
             yield f"{name} does not answer"
             continue
-        clock, before, after = told
+        clock, before, after = reported
         condition = model.on_nodes(ClockCondition).get(name, ClockCondition())
-        wanted = [(at, condition.error_at(at - wall)) for at in (before, (before + after) / 2, after)]
-        low, high = (end(at + error for at, error in wanted) for end in (min, max))
+        expected = [(at, condition.error_at(at - wall)) for at in (before, (before + after) / 2, after)]
+        low, high = (end(at + error for at, error in expected) for end in (min, max))
         if not low - _CLOCK_S <= clock <= high + _CLOCK_S:
             yield f"{name} tells {clock - before:+.4f} s, not {low - before:+.4f} to {high - before:+.4f}"
 
@@ -160,7 +162,9 @@ def clocks(stage: Stage, model: NetworkModel) -> Iterator[str]:
 
 
 def _bound(pid: int, controller: str) -> str:
-    """What the process's group may have: ``cpu`` in cores, ``memory`` and ``blkio`` in bytes; else empty."""
+    """Return the limits of a process's cgroup: ``cpu`` in cores, ``memory`` and ``blkio`` in bytes; empty if
+    unset.
+    """
     try:
         group = group_of(pid, controller)
     except (LookupError, OSError):
@@ -182,21 +186,26 @@ def _bound(pid: int, controller: str) -> str:
 def _limits(stage: Stage, model: NetworkModel) -> Iterator[str]:
     for name in model.nodes:
         limits = model.on_nodes(ResourceLimits).get(name, ResourceLimits())
-        wanted = {
+        expected = {
             "cpu": "" if limits.cpu is None else f"{limits.cpu:.3g}",
             "memory": "" if limits.memory is None else str(limits.memory),
             "blkio": "" if limits.disk_bytes_s is None else str(limits.disk_bytes_s),
         }
         for pid in stage.processes(name):
-            for controller, bound in wanted.items():
+            for controller, bound in expected.items():
                 has = _bound(pid, controller)
-                if not _alike(has, bound, _HELD if controller == "memory" else 0) and _state(pid) not in "ZX":
+                if (
+                    not _is_close(has, bound, _HELD if controller == "memory" else 0)
+                    and _state(pid) not in "ZX"
+                ):
                     yield f"{name} ({pid}) has {controller} {has or 'unbounded'}, not {bound or 'unbounded'}"
 
 
-def _alike(has: str, wanted: str, less: int) -> bool:
+def _is_close(has: str, expected: str, less: int) -> bool:
     """The same, or up to ``less`` below."""
-    return has == wanted or bool(less and has and wanted and int(wanted) - less <= int(has) <= int(wanted))
+    return has == expected or bool(
+        less and has and expected and int(expected) - less <= int(has) <= int(expected)
+    )
 
 
 def _disks(stage: Stage, model: NetworkModel) -> Iterator[str]:
@@ -220,9 +229,9 @@ def _disks(stage: Stage, model: NetworkModel) -> Iterator[str]:
 
 
 def _names(stage: Stage, model: NetworkModel) -> list[str]:
-    """A resolver on each node's loopback is asked by its neighbour in the same namespace."""
+    """Query a resolver on each node's loopback interface from the same namespace."""
     with contextlib.ExitStack() as stack:
-        asked = {}
+        clients = {}
         for name in model.nodes:
             server, client = (stack.enter_context(stage.inside(name, _datagrams)) for _ in "12")
             server.bind(("127.0.0.1", 53))
@@ -230,10 +239,10 @@ def _names(stage: Stage, model: NetworkModel) -> list[str]:
             for number, host in enumerate(HOSTS):
                 client.sendto(number.to_bytes(2, "big") + question(host)[2:], ("127.0.0.1", 53))
             for _ in HOSTS:
-                said, peer = server.recvfrom(512)
-                server.sendto(answer(said), peer)
-            asked[name] = client
-        resolved = {name: _answers(client) for name, client in asked.items()}
+                response, peer = server.recvfrom(512)
+                server.sendto(answer(response), peer)
+            clients[name] = client
+        resolved = {name: _answers(client) for name, client in clients.items()}
     return [
         f"{name} {'resolves' if host in resolved[name] else 'cannot resolve'} {host}"
         for name in model.nodes
@@ -250,7 +259,7 @@ def _datagrams() -> socket.socket:
 
 
 def _answers(client: socket.socket) -> set[str]:
-    """On loopback an answer that comes at all is there at once."""
+    """Return the resolved names. On loopback, a response arrives at once or never."""
     client.setblocking(False)
     found = set()
     with contextlib.suppress(BlockingIOError):
@@ -264,7 +273,7 @@ def _answers(client: socket.socket) -> set[str]:
 
 @dataclass
 class Arrivals:
-    """What arrived of one link's datagrams."""
+    """The datagrams that arrived on one link."""
 
     delays: dict[int, float] = field(default_factory=dict)
     """By number, of the first copy that came whole."""
@@ -279,48 +288,48 @@ def _links(stage: Stage, model: NetworkModel, count: int, port: int = _WITNESS) 
     for a, b in seen:
         closed = model.on_link(a, b, PortCut)
         passes = not model.is_cut(a, b) and (closed is None or port not in closed.ports)
-        for wrong in _wrong(seen[a, b], model.link(a, b) if passes else None, count):
+        for wrong in _mismatches(seen[a, b], model.link(a, b) if passes else None, count):
             yield f"{a} to {b} at {port}: {wrong}"
 
 
-def _wrong(seen: Arrivals, wanted: LinkCondition | None, count: int) -> Iterator[str]:
-    if wanted is None:
+def _mismatches(seen: Arrivals, expected: LinkCondition | None, count: int) -> Iterator[str]:
+    if expected is None:
         if seen.copies or seen.bent:
             yield f"{seen.copies + seen.bent} of {count} passed a cut"
         return
     # A bit turned in the head of a datagram loses it.
-    lost = wanted.loss * (1 - wanted.duplicate)
+    lost = expected.loss * (1 - expected.duplicate)
     yield from _unlike(
         "lost",
         count - len(seen.delays) - seen.bent,
         lost,
         count,
-        loose=wanted.corrupt * 0.1 + wanted.duplicate * wanted.corrupt,
+        loose=expected.corrupt * 0.1 + expected.duplicate * expected.corrupt,
     )
     yield from _unlike(
         "doubled",
         seen.copies - len(seen.delays),
-        wanted.duplicate * (1 - wanted.loss),
+        expected.duplicate * (1 - expected.loss),
         count,
-        loose=2 * wanted.duplicate * wanted.corrupt,
+        loose=2 * expected.duplicate * expected.corrupt,
     )
     yield from _unlike(
         "bent",
         seen.bent,
-        wanted.corrupt * (1 - lost),
+        expected.corrupt * (1 - lost),
         count,
-        loose=0.1 * wanted.corrupt + wanted.duplicate * wanted.corrupt,
+        loose=0.1 * expected.corrupt + expected.duplicate * expected.corrupt,
     )
     late = sorted(seen.delays.values())
-    earliest = wanted.delay_s - wanted.jitter_s - 0.0005
+    earliest = expected.delay_s - expected.jitter_s - 0.0005
     early = [d for d in late if d < earliest]
-    yield from _unlike("early", len(early), wanted.reorder, len(late) or 1)
+    yield from _unlike("early", len(early), expected.reorder, len(late) or 1)
     proper = late[len(early) :]
-    behind = [d for d in late if d > wanted.delay_s + wanted.jitter_s + _LATE_S]
+    behind = [d for d in late if d > expected.delay_s + expected.jitter_s + _LATE_S]
     if len(behind) > _BEHIND * len(late):
-        yield f"{len(behind)} of {len(late)} are later than {wanted.delay_s} +- {wanted.jitter_s} s"
-    if wanted.jitter_s and len(proper) > 10 and proper[-1] - proper[0] < wanted.jitter_s / 2:
-        yield f"delays of {proper[0]:.4f} to {proper[-1]:.4f} s have no jitter of {wanted.jitter_s}"
+        yield f"{len(behind)} of {len(late)} are later than {expected.delay_s} +- {expected.jitter_s} s"
+    if expected.jitter_s and len(proper) > 10 and proper[-1] - proper[0] < expected.jitter_s / 2:
+        yield f"delays of {proper[0]:.4f} to {proper[-1]:.4f} s have no jitter of {expected.jitter_s}"
 
 
 def _unlike(what: str, number: int, chance: float, of: int, loose: float = 0.0) -> Iterator[str]:
@@ -385,7 +394,7 @@ def _bound_to(address: str, port: int) -> Callable[[], socket.socket]:
 
 
 def _take(one: socket.socket, link: Callable[[str], Arrivals | None], mark: bytes) -> None:
-    """All that has come to one end."""
+    """Receive all pending datagrams at one end."""
     while True:
         try:
             data, (sender, _) = one.recvfrom(512)
@@ -408,11 +417,11 @@ def _take(one: socket.socket, link: Callable[[str], Arrivals | None], mark: byte
 def _rates(stage: Stage, model: NetworkModel) -> Iterator[str]:
     for a in model.nodes:
         for b in model.nodes:
-            wanted = model.link(a, b)
-            if a != b and wanted.rate_bit_s and not model.is_cut(a, b):
-                rate = _train(stage, a, b, wanted.rate_bit_s)
-                if not 0.6 * wanted.rate_bit_s < rate < 1.25 * wanted.rate_bit_s:
-                    yield f"{a} to {b} carries {rate:.0f} bit/s, not {wanted.rate_bit_s:.0f}"
+            expected = model.link(a, b)
+            if a != b and expected.rate_bit_s and not model.is_cut(a, b):
+                rate = _train(stage, a, b, expected.rate_bit_s)
+                if not 0.6 * expected.rate_bit_s < rate < 1.25 * expected.rate_bit_s:
+                    yield f"{a} to {b} carries {rate:.0f} bit/s, not {expected.rate_bit_s:.0f}"
 
 
 def _train(stage: Stage, a: str, b: str, rate: float, size: int = 1000, lasts_s: float = 0.8) -> float:

@@ -33,9 +33,10 @@ _MIB = 1 << 20
 
 
 class Stage:
-    """What both grounds have in common. ``disk``: ``""`` (the data folder is on the host's file system),
-    ``"memory"`` or ``"disk"`` (a file system of its own, on a loop device). ``waiting``: nodes that have
-    not been started.
+    """The base of lab and attached networks.
+
+    ``disk`` is ``""`` (the host's file system), ``"memory"`` or ``"disk"`` (a loop device). ``waiting`` lists
+    the nodes that have not started.
     """
 
     ground = ""
@@ -67,13 +68,13 @@ class Stage:
         raise NotImplementedError
 
     def end(self, name: str) -> None:
-        """Kill the node's processes as somebody else would; somebody else starts it again."""
+        """Kill and restart a node's processes externally."""
         raise NotImplementedError
 
     # --- what does not
 
     def change(self, model: NetworkModel, *events: Mapping[str, Any]) -> list[str]:
-        """Have the agent make it so, now; returns the problems. Raises Refused."""
+        """Apply a state immediately and return the problems. Raises Refused."""
         self.generation += 1
         began = self.agent.change(self.generation, model.describe(), events=events)
         return list(began["problems"])
@@ -97,11 +98,11 @@ class Stage:
         return found
 
     def at(self, name: str) -> Path:
-        """The node's data folder as it is reached from outside."""
+        """Return the host path of a node's data directory."""
         return self.folder / name
 
     def data(self, name: str) -> Path | None:
-        """The same where it has a file system of its own."""
+        """Return that path if the directory is a separate file system."""
         return self.at(name) if self.disk else None
 
     def open_records(self) -> list[Any]:
@@ -109,7 +110,7 @@ class Stage:
         return read_open(self.records) if os.path.isdir(self.records) else []
 
     def rows(self, name: str) -> list[dict[str, Any]]:
-        """What is known of a node's processes, but for their ids and times."""
+        """Return a node's process states, without PIDs and times."""
         found = []
         for pid in self.processes(name):
             with contextlib.suppress(OSError):
@@ -134,7 +135,7 @@ class Stage:
         return True
 
     def settle(self) -> None:
-        """Wait until every node that was started answers."""
+        """Wait until every started node responds."""
         for name in NAMES:
             if name not in self.waiting:
                 assert wait_for(lambda name=name: self.answers(name), 20), f"{name} did not begin"
@@ -162,8 +163,8 @@ class LabStage(Stage):
         self.agent.ask("renew", lease=60)
         pid = host_pid(self.agent, self.agent.ask("hello")["pid"])
         self.root, self.switch = Path(f"/proc/{pid}/root"), f"/proc/{pid}/ns/net"
-        made = self.agent.ask("create", nodes=[self._node(n) for n in NAMES])
-        self.addresses = made["addresses"]
+        reply = self.agent.ask("create", nodes=[self._node(n) for n in NAMES])
+        self.addresses = reply["addresses"]
         self.agent.ask("start", nodes=[n for n in NAMES if n not in self.waiting], patience=30)
         self.settle()
 
@@ -206,18 +207,18 @@ class LabStage(Stage):
         return self._spaces[name]
 
     def at(self, name: str) -> Path:
-        """In the agent's own mount namespace."""
+        """Return the path through the agent's mount namespace."""
         return self.root / str(self.folder / name).lstrip("/")
 
     def snapshot(self) -> dict[str, Any]:
-        there = [n for n in NAMES if n not in self.waiting]
-        spaces = {**{n: self.space(n) for n in there}, "switch": self.switch}
+        present = [n for n in NAMES if n not in self.waiting]
+        spaces = {**{n: self.space(n) for n in present}, "switch": self.switch}
         seen = kernel_snapshot.snapshot(spaces, marked=f"{self.agent.process.pid}-")
         return {
             "namespaces": dict(seen.namespaces),
             "groups": dict(seen.groups),
-            "processes": {n: self.rows(n) for n in there},
-            "files": {n: _files(self.at(n)) for n in there},
+            "processes": {n: self.rows(n) for n in present},
+            "files": {n: _files(self.at(n)) for n in present},
         }
 
     def end(self, name: str) -> None:
@@ -233,7 +234,7 @@ class LabStage(Stage):
 
 
 class FoundStage(Stage):
-    """Nodes that others started, in namespaces of others; the agent is told how to start them again."""
+    """Externally started nodes in external namespaces. The agent has commands to restart them."""
 
     ground = "found"
 
@@ -357,7 +358,7 @@ class StagePool:
         self._stages: dict[tuple[str, str], Stage] = {}
 
     def take(self, ground: str, disk: str = "", waiting: Sequence[str] = ()) -> Stage:
-        """One that was kept, or a new one. It is closed in the end unless the test says that it is clean."""
+        """Return a pooled stage or a new one. It is closed at the end unless the test returns it as clean."""
         kept = None if waiting else self._stages.pop((ground, disk), None)
         stage = kept or STAGES[ground](disk, waiting)
         stage.clean = False

@@ -103,7 +103,7 @@ def group_of(pid: int, controller: str) -> str:
     raise LookupError(controller)
 
 
-def said(folder: Path, name: str) -> list[str]:
+def log_lines(folder: Path, name: str) -> list[str]:
     """The lines of a node's log."""
     path = folder / f"{name}.log"
     return path.read_text().splitlines() if path.exists() else []

@@ -39,9 +39,10 @@ Fields = dict[str, Any]
 
 @dataclass(frozen=True)
 class Case:
-    """One way to write a fault, drawn anew by each generator. ``refused``: by ground, what the agent says.
+    """One form of a fault, generated with random values.
 
-    ``disk`` is what the nodes' data is on, ``waits`` whether n4 has not been started yet.
+    ``refused`` maps each kind of network to the expected refusal. ``disk`` is the nodes' storage, and
+    ``waits`` means that n4 has not started.
     """
 
     fields: Callable[[random.Random], Fields]
@@ -55,7 +56,7 @@ def some(rng: random.Random, most: int = 3) -> list[str]:
 
 
 def apart(rng: random.Random) -> tuple[list[str], list[str]]:
-    """Two sets without a common member."""
+    """Return two disjoint sets of nodes."""
     drawn = rng.sample(NAMES, rng.randint(2, 4))
     middle = rng.randint(1, len(drawn) - 1)
     return drawn[:middle], drawn[middle:]
@@ -153,12 +154,12 @@ CASES: Mapping[str, Sequence[Case]] = {
 
 STORAGE = {"power_loss", "crash_point", "fsync", "backup", "damage"}
 """Faults that need nodes that write data. The tests in ``storage/`` inject them."""
-BESIDE = {"activity", "request", "twins"}
+NOT_AGENT_FAULTS = {"activity", "request", "twins"}
 """Steps without an agent mechanism of their own. Twins combine a partition and a start."""
 
 
 def test_every_fault_has_test_cases_that_cover_all_its_fields() -> None:
-    assert CASES.keys() | STORAGE | BESIDE == catalogue().keys()
+    assert CASES.keys() | STORAGE | NOT_AGENT_FAULTS == catalogue().keys()
     for kind in CASES:
         fault = catalogue()[kind]
         given = {name for case in CASES[kind] for name in case.fields(random.Random(1))}
@@ -168,17 +169,17 @@ def test_every_fault_has_test_cases_that_cover_all_its_fields() -> None:
 
 
 @pytest.fixture(scope="module")
-def kept() -> Iterator[StagePool]:
+def stage_pool() -> Iterator[StagePool]:
     stages = StagePool()
     yield stages
     stages.close()
 
 
 @pytest.fixture
-def stage(ground: str, case: Case, kept: StagePool) -> Iterator[Stage]:
-    made = kept.take(ground, case.disk, ["n4"] if case.waits else [])
-    yield made
-    kept.put_back(made)
+def stage(ground: str, case: Case, stage_pool: StagePool) -> Iterator[Stage]:
+    instance = stage_pool.take(ground, case.disk, ["n4"] if case.waits else [])
+    yield instance
+    stage_pool.put_back(instance)
 
 
 ALL = [
@@ -195,12 +196,12 @@ def test_fault_takes_effect_and_is_fully_removed(
 ) -> None:
     rng = random.Random(f"{SEED} {request.node.name}")
     fault = catalogue()[kind].model_validate(case.fields(rng))
-    there = [n for n in NAMES if n not in stage.waiting]
+    present = [n for n in NAMES if n not in stage.waiting]
     chosen = fault.choose(pool(stage, rng))
-    healthy = NetworkModel(tuple(there))
+    healthy = NetworkModel(tuple(present))
     assert agrees(stage, healthy) == []
     before, records = stage.snapshot(), stage.open_records()
-    pids = {n: stage.processes(n) for n in there}
+    pids = {n: stage.processes(n) for n in present}
     stage.agent.ask("renew", lease=60)
     if ground in case.refused:
         with pytest.raises(Refused, match=case.refused[ground]):
@@ -215,10 +216,10 @@ def test_fault_takes_effect_and_is_fully_removed(
     assert differences(before, after(stage, before)) == []
     assert stage.open_records() == records
     assert [e for e in stage.agent.events if e["event"] in ("lapsed", "problem")] == []
-    anew = set(chosen.targets) if ENDS & fault.claims() and ground not in case.refused else set()
-    assert {n for n in there if stage.processes(n) != pids[n]} == anew - set(stage.waiting)
-    gone = anew - set(stage.waiting) if getattr(fault, "wipe", False) else set()
-    assert {n for n in there if not (stage.at(n) / NOTE).exists()} == gone
+    restarted = set(chosen.targets) if ENDS & fault.claims() and ground not in case.refused else set()
+    assert {n for n in present if stage.processes(n) != pids[n]} == restarted - set(stage.waiting)
+    gone = restarted - set(stage.waiting) if getattr(fault, "wipe", False) else set()
+    assert {n for n in present if not (stage.at(n) / NOTE).exists()} == gone
     for name in gone:
         (stage.at(name) / NOTE).touch()
     stage.clean = True
@@ -234,14 +235,14 @@ def pool(stage: Stage, rng: random.Random) -> Pool:
 
 
 def after(stage: Stage, before: Mapping[str, Any]) -> Mapping[str, Any]:
-    """A snapshot of what was there before."""
+    """Take a snapshot of the nodes that existed before the fault."""
     now = stage.snapshot()
     now["processes"] = {n: rows for n, rows in now["processes"].items() if before["processes"].get(n)}
     return {**now, "processes": {**before["processes"], **now["processes"]}}
 
 
 def hold(stage: Stage, fault: Fault, chosen: Chosen, healthy: NetworkModel) -> None:
-    """Let it hold, moment by moment where it says them itself, and end it."""
+    """Apply the fault, in steps if it has its own schedule, and then heal it."""
     held = False
     for units, joining in instants(fault, chosen):
         healthy = NetworkModel(tuple(n for n in NAMES if n in healthy.nodes or n in joining))
@@ -256,7 +257,7 @@ def hold(stage: Stage, fault: Fault, chosen: Chosen, healthy: NetworkModel) -> N
             assert agrees(stage, model) == []
         if model != healthy:
             held = True
-            assert slowed(model) or seen(stage, model, healthy, closed_by(fault)), (
+            assert slowed(model) or is_observed(stage, model, healthy, closed_by(fault)), (
                 "it makes no difference that is seen"
             )
     assert held or fault.event(chosen)
@@ -267,8 +268,8 @@ def closed_by(fault: Fault) -> Sequence[int]:
     return [CLOSED] if "port_cut" in fault.claims() else []
 
 
-def seen(stage: Stage, model: NetworkModel, healthy: NetworkModel, ports: Sequence[int]) -> bool:
-    """Whether what holds is seen at all; a strobe is not all the time."""
+def is_observed(stage: Stage, model: NetworkModel, healthy: NetworkModel, ports: Sequence[int]) -> bool:
+    """Return whether the fault is observable now; a clock strobe is so only part of the time."""
     if model.on_nodes(ClockCondition):
         return wait_for(lambda: any(clocks(stage, healthy)), 4)
     return wait_for(lambda: bool(discrepancies(stage, healthy, ports=ports)), 4)
@@ -299,7 +300,7 @@ def instants(fault: Fault, chosen: Chosen) -> Sequence[tuple[frozenset[Unit] | N
 
 
 def restarted(stage: Stage, fault: Fault, chosen: Chosen, healthy: NetworkModel) -> None:
-    """The test itself asserts that the targets have new processes, and nobody else."""
+    """Assert that the targets, and no other nodes, have new processes."""
     old = {n: set(stage.processes(n)) for n in chosen.targets}
     assert stage.change(healthy, fault.event(chosen) or {}) == []
     for name, pids in old.items():
@@ -323,9 +324,9 @@ def reset(stage: Stage, fault: Fault, chosen: Chosen, healthy: NetworkModel) -> 
     try:
         opened = {(a, b): streams.between(a, b, stage.addresses[b]) for a in NAMES for b in NAMES if a != b}
         assert stage.change(healthy, fault.event(chosen) or {}) == []
-        told = stage.agent.event("reset")
+        event = stage.agent.event("reset")
         met = {(a, b) for a, b in opened if (a in one and b in two) or (a in two and b in one)}
-        assert (told["destroyed"], told["left"]) == (len(met), 0)
+        assert (event["destroyed"], event["left"]) == (len(met), 0)
         for pair, ends in opened.items():
             assert passes(ends) if pair not in met else all(map(is_broken, ends)), pair
     finally:

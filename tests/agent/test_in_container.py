@@ -51,7 +51,7 @@ class Network:
         return f"{self.mark}-{name}"
 
     def begin_agent(self) -> None:
-        """Start a container that is there for the agent, and bring the agent's code to it."""
+        """Start a container for the agent and copy the agent's code into it."""
         mounts = [f"{self.state.parent}:{self.state.parent}", "/sys/fs/cgroup:/sys/fs/cgroup"]
         words = [*deployment.DOCKER_PRIVILEGES, *(w for m in mounts for w in ("--volume", m))]
         guard = deployment.guard(str(self.state), patience_s=1.0)
@@ -92,8 +92,8 @@ class Network:
         """A connection from inside a to b's program. Raises OSError."""
         to = "127.0.0.1" if a == b else self.of(b, "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}")
         space = f"/proc/{self.pid(a)}/ns/net"
-        made: socket.socket = external_network.inside(space, lambda: socket.create_connection((to, PORT), 1))
-        return made
+        sock: socket.socket = external_network.inside(space, lambda: socket.create_connection((to, PORT), 1))
+        return sock
 
     def connects(self, a: str, b: str) -> bool:
         """Whether packets pass both ways; b's program need not run."""
@@ -104,12 +104,12 @@ class Network:
         return True
 
     def ask(self, a: str, b: str) -> dict[str, Any] | None:
-        """What b's program answers to somebody in a."""
+        """Return the response of b's program to a request from a."""
         try:
             with self.connect(a, b) as stream:
                 stream.sendall(b"GET / HTTP/1.0\r\n\r\n")
-                said = b"".join(iter(lambda: stream.recv(4096), b""))
-            return dict(json.loads(said.split(b"\r\n\r\n", 1)[1]))
+                response = b"".join(iter(lambda: stream.recv(4096), b""))
+            return dict(json.loads(response.split(b"\r\n\r\n", 1)[1]))
         except (OSError, IndexError):
             return None
 
@@ -126,8 +126,8 @@ class Network:
 
 @pytest.fixture
 def network(tmp_path: Path) -> Iterator[Network]:
-    with Network(engine(), tmp_path / "state" / "key") as made:
-        yield made
+    with Network(engine(), tmp_path / "state" / "key") as external:
+        yield external
 
 
 def stopped(pid: int) -> bool:

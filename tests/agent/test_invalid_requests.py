@@ -85,7 +85,7 @@ ODD = (
 
 
 def spoilt(good: Any) -> Iterator[Any]:
-    """A value with something odd in its place, or in the place of one of its parts."""
+    """Replace a value, or one of its parts, by an invalid one."""
     yield from ODD
     if isinstance(good, dict):
         for key, part in good.items():

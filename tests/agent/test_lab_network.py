@@ -62,15 +62,15 @@ def test_nodes_can_be_added_to_a_running_lab(agent: Agent) -> None:
 
 def test_hundreds_of_nodes_created_in_one_request_reach_each_other(agent: Agent) -> None:
     """The nodes exceed one netlink message, one batch and one /24."""
-    made = agent.ask("create", nodes=[node(f"n{i}") for i in range(1, 421)])["addresses"]
-    assert made["n420"] == address(420)
+    reply = agent.ask("create", nodes=[node(f"n{i}") for i in range(1, 421)])["addresses"]
+    assert reply["n420"] == address(420)
     for one in ("n1", "n255", "n420"):
         for other in ("n1", "n255", "n420"):
-            assert answers(agent, one, made[other]), (one, other)
+            assert answers(agent, one, reply[other]), (one, other)
 
 
 @pytest.mark.parametrize(
-    ("nodes", "said"),
+    ("nodes", "message"),
     [
         ([node("a"), node("a")], "two nodes named 'a'"),
         ([node("@switch")], "not a valid node name"),
@@ -78,8 +78,8 @@ def test_hundreds_of_nodes_created_in_one_request_reach_each_other(agent: Agent)
         ([{"run": ["x"]}], "'name' is missing"),
     ],
 )
-def test_invalid_create_request_is_rejected_with_a_reason(agent: Agent, nodes: list, said: str) -> None:
-    with pytest.raises(Refused, match=said) as refused:
+def test_invalid_create_request_is_rejected_with_a_reason(agent: Agent, nodes: list, message: str) -> None:
+    with pytest.raises(Refused, match=message) as refused:
         agent.ask("create", nodes=nodes)
     assert refused.value.kind == "refused"
     assert agent.ask("members") == {}

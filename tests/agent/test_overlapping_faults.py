@@ -36,8 +36,8 @@ DISK = "memory"
 
 
 @dataclass
-class Drawn:
-    """A fault of an example, and whom it hit."""
+class GeneratedFault:
+    """A generated fault and its targets."""
 
     fault: Fault
     chosen: Chosen
@@ -49,10 +49,10 @@ class Drawn:
         return self.begins <= moment < self.ends
 
 
-def draw(stage: Stage, rng: random.Random) -> list[Drawn]:
+def draw(stage: Stage, rng: random.Random) -> list[GeneratedFault]:
     """Faults that can hold together, of kinds and at times drawn."""
     kinds = [k for k, fault in catalogue().items() if k in CASES and not fault.momentary and not fault.timed]
-    found: list[Drawn] = []
+    found: list[GeneratedFault] = []
     for _ in range(rng.randint(2, MOST)):
         kind = rng.choice(kinds)
         case = rng.choice(
@@ -66,14 +66,14 @@ def draw(stage: Stage, rng: random.Random) -> list[Drawn]:
             chosen = fault.choose(pool(stage, rng))
         except ChoiceError:  # of two sets one happened to be empty
             continue
-        one = Drawn(fault, chosen, begins, rng.randint(begins + 1, MOMENTS))
+        one = GeneratedFault(fault, chosen, begins, rng.randint(begins + 1, MOMENTS))
         shared = [d for d in found if d.fault.kind == kind and set(d.chosen.targets) & set(chosen.targets)]
         if not any(fault.conflict(d.fault, NAMES) for d in shared):
             found.append(one)
     return found
 
 
-def model_at(drawn: list[Drawn], moment: int) -> NetworkModel:
+def model_at(drawn: list[GeneratedFault], moment: int) -> NetworkModel:
     model = NetworkModel(NAMES)
     for one in drawn:
         if one.holds(moment):
@@ -86,7 +86,7 @@ EVENTS = ("restart", "reset", "end", "nothing")
 
 
 def disturb(stage: Stage, rng: random.Random, model: NetworkModel) -> str:
-    """Let something happen in the middle; says what."""
+    """Cause a disturbance during the faults, and return its description."""
     others = ("replace",) if isinstance(stage, FoundStage) else ()
     what, node = rng.choice(EVENTS + others), rng.choice(NAMES)
     if what == "restart":
@@ -101,7 +101,7 @@ def disturb(stage: Stage, rng: random.Random, model: NetworkModel) -> str:
 
 
 def reset(stage: Stage, model: NetworkModel) -> None:
-    """Connections that could be opened are ended, whatever else holds."""
+    """Check that a reset closes open connections, whichever other faults are active."""
     streams = Streams(stage.inside)
     plain = [
         (a, b)
@@ -119,17 +119,17 @@ def reset(stage: Stage, model: NetworkModel) -> None:
 
 
 @pytest.fixture(scope="module")
-def kept() -> Iterator[StagePool]:
+def stage_pool() -> Iterator[StagePool]:
     stages = StagePool()
     yield stages
     stages.close()
 
 
 @pytest.fixture
-def stage(ground: str, kept: StagePool) -> Iterator[Stage]:
-    made = kept.take(ground, DISK)
-    yield made
-    kept.put_back(made)
+def stage(ground: str, stage_pool: StagePool) -> Iterator[Stage]:
+    instance = stage_pool.take(ground, DISK)
+    yield instance
+    stage_pool.put_back(instance)
 
 
 @pytest.mark.parametrize("example", range(EXAMPLES))
@@ -152,8 +152,8 @@ def test_kernel_state_matches_the_model_under_random_overlapping_faults(
     assert stage.change(healthy) == []
     assert agrees(stage, healthy, 6) == [], happened
     replaced = any(what.startswith("replace") for what in happened)
-    wait_for(lambda: not left(stage, before, replaced), 5)
-    assert left(stage, before, replaced) == []
+    wait_for(lambda: not leftovers(stage, before, replaced), 5)
+    assert leftovers(stage, before, replaced) == []
     assert stage.open_records() == records
     unexpected = [e for e in stage.agent.events if e["event"] in ("lapsed", "problem")]
     assert [e for e in unexpected if not (replaced and e.get("what") == "down")] == []
@@ -163,11 +163,11 @@ def test_kernel_state_matches_the_model_under_random_overlapping_faults(
     stage.clean = not replaced
 
 
-def left(stage: Stage, before: dict[str, Any], replaced: bool) -> list[str]:
-    """What is not as before; a namespace that was replaced has links and addresses of its own numbers."""
+def leftovers(stage: Stage, before: dict[str, Any], replaced: bool) -> list[str]:
+    """Return the differences from the initial state, ignoring interface numbers in replaced namespaces."""
     now = stage.snapshot()
     if replaced:
         for one in (before, now):
-            kept = ("nft", "tc", "routes")
-            one["namespaces"] = {s: {k: of[k] for k in kept} for s, of in one["namespaces"].items()}
+            parts = ("nft", "tc", "routes")
+            one["namespaces"] = {s: {k: of[k] for k in parts} for s, of in one["namespaces"].items()}
     return differences(before, now)

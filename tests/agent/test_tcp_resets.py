@@ -55,13 +55,13 @@ class Streams:
 @pytest.fixture
 def streams(lab: Lab) -> Iterator[Streams]:
     lab.agent.ask("renew", lease=60)
-    made = Streams(lab.inside)
-    yield made
-    made.close()
+    instance = Streams(lab.inside)
+    yield instance
+    instance.close()
 
 
 def is_broken(end: socket.socket) -> bool:
-    """Whether a program at this end is told that its connection is gone."""
+    """Return whether this end of the connection reports that it was closed."""
     try:
         select.select([end], [], [], 1)
         end.setblocking(False)

@@ -84,8 +84,8 @@ def test_invalid_change_is_rejected_and_pending_changes_are_kept(ready: Agent) -
         ({"cuts": {"blocks": [["a"]], "cut": [[0, 1]]}}, "not in 'blocks'"),
         ({"clocks": {"z": {}}}, "no node 'z'"),
     ]
-    for state, said in bad:
-        with pytest.raises(Refused, match=said):
+    for state, message in bad:
+        with pytest.raises(Refused, match=message):
             ready.ask("reconcile", generation=2, changes=[{"at": 0, "state": state}])
     with pytest.raises(Refused, match="unknown event 'dance'"):
         ready.ask("reconcile", generation=2, changes=[{"at": 0, "events": [{"do": "dance", "nodes": ["a"]}]}])
@@ -161,8 +161,8 @@ def test_agent_has_realtime_priority_that_its_nodes_do_not_inherit(ready: Agent)
         pytest.skip("nobody may come first here")
     first = [p for p in process_tree(ready) if os.sched_getscheduler(p) in (RR, RR | os.SCHED_RESET_ON_FORK)]
     assert len(first) == 1, "the agent alone, none of its helpers"
-    ours = os.getpriority(os.PRIO_PROCESS, 0)
+    own_priority = os.getpriority(os.PRIO_PROCESS, 0)
     for (member,) in (ready.members("a"), ready.members("b")):
         pid = host_pid(ready, member["pid"])
         assert os.sched_getscheduler(pid) == os.SCHED_OTHER
-        assert os.getpriority(os.PRIO_PROCESS, pid) == ours
+        assert os.getpriority(os.PRIO_PROCESS, pid) == own_priority

@@ -34,7 +34,7 @@ names: dict[int, str] = {}
 
 
 def fork(agent: socket.socket, asked: dict, descriptors: list[int]) -> None:
-    """One node."""
+    """Start one node."""
     namespace, gate = descriptors.pop(0), descriptors.pop(0)
     if asked["config"].get("die"):
         sys.exit(3)

@@ -68,7 +68,7 @@ def deviations(folder: Path, name: str, more: str) -> list[tuple[float, float]]:
     return [(1e3 * (e["at"] - e["asked"]), 1e3 * (e["done"] - e["asked"])) for e in planned]
 
 
-def told(name: str, values: list[tuple[float, float]]) -> tuple[float, float]:
+def print_figures(name: str, values: list[tuple[float, float]]) -> tuple[float, float]:
     """Print the figures of one kind of run; median and worst until the last change in the kernel."""
     first, last = (sorted(side) for side in zip(*values, strict=True))
     median, worst = statistics.median(last), last[-1]
@@ -88,9 +88,15 @@ def main() -> None:
         for _ in range(rounds):
             for name, more in (("without", ""), ("with", STEPS)):
                 found[name] += deviations(Path(folder), name, more)
-    alone, beside = (told(name, values) for name, values in found.items())
-    print(f"with / without: median {beside[0] / alone[0]:.2f}, worst {beside[1] / alone[1]:.2f}")
-    print(f"with - without: median {beside[0] - alone[0]:+.2f} ms, worst {beside[1] - alone[1]:+.2f} ms")
+    alone, with_activities = (print_figures(name, values) for name, values in found.items())
+    print(
+        f"with / without: median {with_activities[0] / alone[0]:.2f}, worst "
+        f"{with_activities[1] / alone[1]:.2f}"
+    )
+    print(
+        f"with - without: median {with_activities[0] - alone[0]:+.2f} ms, worst "
+        f"{with_activities[1] - alone[1]:+.2f} ms"
+    )
 
 
 if __name__ == "__main__":

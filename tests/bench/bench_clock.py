@@ -27,21 +27,21 @@ LINES = {
 }
 
 
-def costs(folder: Path, keeper: Keeper) -> None:
+def costs(folder: Path, tracer: Keeper) -> None:
     """Cost of a call and error, per kind of line, against the same process before."""
     node = start([compiled(folder, "costs")])
     try:
         cost, bias = node.ask()
         print(f"{'a call, unbent (baseline)':32} {cost / 1000:8.1f} ns")
         for name, line in LINES.items():
-            keeper.set("a", node.inode, line)
-            bent, offset = node.ask()
-            text = f"{'a call, ' + name:32} {bent / 1000:8.1f} ns"
-            text += f"  {(bent - cost) / 1000:+6.1f} ns  × {bent / cost:.2f}"
+            tracer.set("a", node.inode, line)
+            skewed, offset = node.ask()
+            text = f"{'a call, ' + name:32} {skewed / 1000:8.1f} ns"
+            text += f"  {(skewed - cost) / 1000:+6.1f} ns  × {skewed / cost:.2f}"
             if "drift" not in name:
                 text += f"   error of the offset {offset - bias - HOUR:+d} ns"
             print(text)
-        keeper.set("a", node.inode, None)
+        tracer.set("a", node.inode, None)
         again, _ = node.ask()
         print(f"{'a call, restored':32} {again / 1000:8.1f} ns  × {again / cost:.2f}")
     finally:
@@ -61,8 +61,10 @@ def libfaketime(folder: Path) -> None:
     print(f"{'a call, libfaketime +3600s':32} {cost / 1000:8.1f} ns")
 
 
-def installs(keeper: Keeper, argv: list[str], what: str, rounds: int = 50) -> None:
-    """Request to answer, with the search for processes and the measuring; and the keeper's part of it."""
+def installs(tracer: Keeper, argv: list[str], what: str, rounds: int = 50) -> None:
+    """Measure the latency of a clock request, including process search and verification, and the tracer's
+    share.
+    """
     node = start(argv)
     try:
         time.sleep(0.3)
@@ -70,7 +72,7 @@ def installs(keeper: Keeper, argv: list[str], what: str, rounds: int = 50) -> No
         for _ in range(rounds):
             for step, line in (("install", HOUR), ("update", 0), ("restore", None)):
                 begin = time.perf_counter()
-                keeper.set("a", node.inode, None if line is None else {"offset_ns": line})
+                tracer.set("a", node.inode, None if line is None else {"offset_ns": line})
                 whole[step].append(time.perf_counter() - begin)
         for step, took in whole.items():
             ranked = sorted(took)
@@ -82,14 +84,14 @@ def installs(keeper: Keeper, argv: list[str], what: str, rounds: int = 50) -> No
         end(node)
 
 
-def execs(keeper: Keeper) -> None:
-    """What following costs a shell that does nothing but run programs."""
+def execs(tracer: Keeper) -> None:
+    """Measure the tracing overhead for a shell that only runs programs."""
     node = start(["sh", "-c", "while read x; do for i in $(seq 100); do /bin/true; done; echo done; done"])
     try:
         took = [1e9, 1e9]
         for _ in range(5):  # in turn, and the least of each: whatever else the machine does hits both
             for i, line in enumerate((None, {"offset_ns": HOUR})):
-                keeper.set("a", node.inode, line)
+                tracer.set("a", node.inode, line)
                 begin = time.perf_counter()
                 node.say("x\n")
                 node.line()
@@ -97,23 +99,23 @@ def execs(keeper: Keeper) -> None:
         print(f"{'fork + exec (baseline)':32} {took[0] * 1e3:8.2f} ms")
         print(f"{'fork + exec, followed':32} {took[1] * 1e3:8.2f} ms  × {took[1] / took[0]:.2f}")
     finally:
-        keeper.set("a", node.inode, None)
+        tracer.set("a", node.inode, None)
         end(node)
 
 
 def main() -> None:
-    """All of it."""
-    keeper = Keeper()
+    """Run all measurements."""
+    tracer = Keeper()
     try:
         with tempfile.TemporaryDirectory() as name:
             folder = Path(name)
-            costs(folder, keeper)
+            costs(folder, tracer)
             libfaketime(folder)
-            installs(keeper, ["sleep", "60"], "one thread asleep")
-            installs(keeper, [compiled(folder, "hammer"), "8", "0"], "8 threads hammering")
-            execs(keeper)
+            installs(tracer, ["sleep", "60"], "one thread asleep")
+            installs(tracer, [compiled(folder, "hammer"), "8", "0"], "8 threads hammering")
+            execs(tracer)
     finally:
-        keeper.close()
+        tracer.close()
     print(f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}")
 
 

@@ -36,7 +36,7 @@ from tests.external_network import inside
 
 CUTS = 7
 AHEAD_S = 1.0
-PATIENCE_S = 900.0
+TIMEOUT_S = 900.0
 EVERY_S = 0.01
 ROUNDS = 10
 CLOCKS_S = 0.1
@@ -54,7 +54,7 @@ fcntl.ioctl(socket.socket(), 0x890B, struct.pack("L48sHhLPhPLLH", 0, where, 0x20
 
 
 def workload(count: int) -> dict[str, Any]:
-    """So many sleeping pods, a half on each host; they may change their own routes, for the baseline."""
+    """Create sleeping pods, half on each host. They may change their own routes, for the baseline."""
     spread = {
         "maxSkew": 1,
         "topologyKey": "kubernetes.io/hostname",
@@ -95,7 +95,7 @@ def spaces(uids: Mapping[str, str]) -> dict[str, str]:
 
 
 class Talk:
-    """Each pod sends to its partner on the other host, all the time; what arrives is looked at later."""
+    """Each pod sends continuously to its partner on the other host. Arrivals are analysed afterwards."""
 
     def __init__(self, pods: list[Any]) -> None:
         hosts = sorted({p.spec.node_name for p in pods})
@@ -148,15 +148,15 @@ class Talk:
             time.sleep(EVERY_S)
 
     def missed(self, since: float) -> dict[str, float]:
-        """For each pod, how long after a moment (s) the first datagram was sent that it did not get."""
+        """Return, for each pod, the seconds from a given time to the sending of its first lost datagram."""
         out = {}
         for name, sock in self._socks.items():
-            heard = set()
+            received = set()
             with suppress(BlockingIOError):
                 while True:
-                    heard.add(int.from_bytes(sock.recv(64), "big"))
+                    received.add(int.from_bytes(sock.recv(64), "big"))
             sent = self._sent[self._sender[name]]
-            lost = [at for i, at in enumerate(sent, 1) if i not in heard]
+            lost = [at for i, at in enumerate(sent, 1) if i not in received]
             assert lost, f"{name} was never cut"
             assert lost[0] > since - CLOCKS_S, f"{name} missed one {since - lost[0]:.3f} s before the cut"
             out[name] = lost[0] - since
@@ -164,7 +164,7 @@ class Talk:
 
 
 class Ground:
-    """What a session wants of a bench."""
+    """The part of a bench that a session needs."""
 
     def __init__(self, network: Network) -> None:
         self._network = network
@@ -192,7 +192,7 @@ def scheduled(session: Session, talk: Talk) -> list[float]:
 def by_exec(session: Session, talk: Talk, namespace: str) -> float:
     """The same by a command in each pod."""
     api = session.driver._cluster
-    wanted = [(name, talk.nets[1 - i]) for i, half in enumerate(talk.halves) for name in half]
+    pairs = [(name, talk.nets[1 - i]) for i, half in enumerate(talk.halves) for name in half]
 
     def cut(name: str, net: str) -> None:
         stream = ExecStream(api.execute(namespace, name, ["python3", "-ISc", BLACKHOLE.format(net=net)]))
@@ -205,7 +205,7 @@ def by_exec(session: Session, talk: Talk, namespace: str) -> float:
     with talk.going_on():
         since = time.monotonic()
         with ThreadPoolExecutor(16) as pool:
-            list(pool.map(cut, *zip(*wanted, strict=True)))
+            list(pool.map(cut, *zip(*pairs, strict=True)))
     return max(talk.missed(since).values())
 
 
@@ -215,7 +215,7 @@ def main(count: int) -> None:
         os.environ["KUBECONFIG"] = str(cluster.kubeconfig)
         namespace = stack.enter_context(cluster.namespace("bench", {ALLOW: "true"}))
         cluster.apply(yaml.safe_dump(workload(count)), namespace)
-        talk = Talk(cluster.ready(namespace, count, within_s=PATIENCE_S))
+        talk = Talk(cluster.ready(namespace, count, within_s=TIMEOUT_S))
         group = Group("nodes", tuple(f"v-{i}" for i in range(count)), find={"statefulset": "v"})
         agent = {"image": NAME, "namespace": namespace}
         place = {"context": cluster.context, "namespace": namespace, "agent": agent}
@@ -225,16 +225,19 @@ def main(count: int) -> None:
         session.start()
         api = session.driver._cluster
         print(f"{count} pods on two hosts, load {os.getloadavg()[0]:.0f} on {os.cpu_count()} cores")
-        asked, began = api.requests, time.monotonic()
+        requests_before, began = api.requests, time.monotonic()
         took = scheduled(session, talk)
-        requests, lasted = api.requests - asked, time.monotonic() - began
-        ours = statistics.median(took)
+        requests, lasted = api.requests - requests_before, time.monotonic() - began
+        seatrial_result = statistics.median(took)
         print(
-            f"cut at all of them {ours * 1000:.0f} ms after its moment (worst of {CUTS}: "
+            f"cut at all of them {seatrial_result * 1000:.0f} ms after its moment (worst of {CUTS}: "
             f"{max(took) * 1000:.0f}); {requests} API requests in {lasted:.0f} s, {CUTS} cuts and heals"
         )
-        theirs = by_exec(session, talk, namespace)
-        print(f"  by one exec a pod: {theirs * 1000:.0f} ms, {count} requests; ratio {ours / theirs:.3f}")
+        baseline = by_exec(session, talk, namespace)
+        print(
+            f"  by one exec a pod: {baseline * 1000:.0f} ms, {count} requests; ratio "
+            f"{seatrial_result / baseline:.3f}"
+        )
 
 
 if __name__ == "__main__":

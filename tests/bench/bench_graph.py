@@ -23,7 +23,7 @@ AIMS = {"components": 4, "cut vertices": 10}
 
 
 def overlay(count: int) -> tuple[graph_algorithms.Edges, tuple[str, ...]]:
-    """Nodes that each chose half of their peers by chance, as an event of the journal tells them."""
+    """Build a graph event in which each node chose half of its peers at random."""
     rng, nodes = random.Random(7), [f"node-{i}" for i in range(count)]
     chosen = {tuple(sorted((i, rng.randrange(count)))) for i in range(count) for _ in range(PEERS // 2)}
     # Names that are read from a journal are objects of their own in each edge.
@@ -49,7 +49,7 @@ def cpu_ms(work: Callable[[], Any]) -> float:
 
 
 def main() -> None:
-    """Print a line for each size and question."""
+    """Print a line for each size and graph algorithm."""
     for count in [int(a) for a in sys.argv[1:]] or [1000, 10_000, 100_000]:
         edges, nodes = overlay(count)
         pairs: dict[str, tuple[Callable[[], Any], Callable[[], Any]]] = {
@@ -62,10 +62,10 @@ def main() -> None:
                 lambda e=edges, n=nodes: set(nx.articulation_points(built(e, n))),
             ),
         }
-        for what, (ours, theirs) in pairs.items():
-            until, took = time.monotonic() + ROUNDS_S, [(cpu_ms(ours), cpu_ms(theirs))]
+        for what, (measured, baseline) in pairs.items():
+            until, took = time.monotonic() + ROUNDS_S, [(cpu_ms(measured), cpu_ms(baseline))]
             while time.monotonic() < until:
-                took.append((cpu_ms(ours), cpu_ms(theirs)))
+                took.append((cpu_ms(measured), cpu_ms(baseline)))
             us, them = (min(column) for column in zip(*took, strict=True))
             word = "" if count != 10_000 else "  ok" if them >= AIMS[what] * us else "  SLOW"
             figures = f"{us:9.2f} ms  networkx {them:9.2f} ms  {them / us:5.1f} x"

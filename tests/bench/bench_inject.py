@@ -39,7 +39,7 @@ TABLE = "table ip bench { chain o { type filter hook output priority 0; udp dpor
 FLOOR = "import socket; a, b = socket.socketpair(socket.AF_UNIX); a.send(b'1'); b.recv(1)"
 
 
-def seen_here(agent: int) -> dict[int, int]:
+def host_pids(agent: int) -> dict[int, int]:
     """The agent's processes, which have a numbering of their own: their number there → here."""
     out = {}
     for pid in below(agent):
@@ -49,7 +49,7 @@ def seen_here(agent: int) -> dict[int, int]:
 
 
 class Crossing:
-    """Sends packets from one node to all others without a pause, and sees the last that arrives."""
+    """Sends packets continuously from one node to all others, and records the last arrival."""
 
     def __init__(self, nodes: dict[str, dict], pids: dict[str, int], source: str) -> None:
         home = net_namespace()
@@ -90,7 +90,7 @@ class Crossing:
 
 
 def seconds(crossing: Crossing, words: list[str], given: str | None = None) -> float:
-    """From the start of a command to the last packet that arrived."""
+    """Measure the time from the start of a command to the last packet that arrived."""
     crossing.until(True)
     began = time.monotonic()
     subprocess.run(words, input=given, text=True, cwd=ROOT, check=True, stdout=subprocess.DEVNULL)
@@ -98,8 +98,8 @@ def seconds(crossing: Crossing, words: list[str], given: str | None = None) -> f
     return crossing.last - began
 
 
-def took(words: list[str]) -> float:
-    """How long a command takes."""
+def command_duration(words: list[str]) -> float:
+    """Measure the duration of a command."""
     began = time.monotonic()
     subprocess.run(words, check=True)
     return time.monotonic() - began
@@ -108,21 +108,21 @@ def took(words: list[str]) -> float:
 def measure(run: Path) -> None:
     """Print the medians and their ratio."""
     status = request(run, {"do": "status"})
-    nodes, here = status["nodes"], seen_here(status["agent"])
+    nodes, here = status["nodes"], host_pids(status["agent"])
     pids = {name: here[node["pids"][0]] for name, node in nodes.items()}
     crossing = Crossing(nodes, pids, "n1")
     inside = ["nsenter", f"--net=/proc/{pids['n1']}/ns/net", "nft"]
     command = Path(sys.executable).with_name("seatrial")
     inject = [str(command), "inject", "isolate=n1", "for=1s", "--run", str(run)]
-    ours, theirs, floor = [], [], []
+    seatrial_result, baseline, floor = [], [], []
     for _ in range(TIMES):
-        ours.append(seconds(crossing, inject))
-        theirs.append(seconds(crossing, [*inside, "-f", "-"], TABLE))
+        seatrial_result.append(seconds(crossing, inject))
+        baseline.append(seconds(crossing, [*inside, "-f", "-"], TABLE))
         subprocess.run([*inside, "delete", "table", "ip", "bench"], check=True)
-        floor.append(took([sys.executable, "-c", FLOOR]))
-    median, best, worst = (f(ours) * 1e3 for f in (statistics.median, min, max))
+        floor.append(command_duration([sys.executable, "-c", FLOOR]))
+    median, best, worst = (f(seatrial_result) * 1e3 for f in (statistics.median, min, max))
     print(f"{'inject until nothing crosses':<30} {median:5.0f} ms  (best {best:.0f}, worst {worst:.0f})")
-    for name, times in (("nft -f until nothing crosses", theirs), ("an empty Python with a socket", floor)):
+    for name, times in (("nft -f until nothing crosses", baseline), ("an empty Python with a socket", floor)):
         base = statistics.median(times) * 1e3
         print(f"{name:<30} {base:5.0f} ms  ratio {median / base:.1f}")
     events = map(json.loads, (run / "journal.jsonl").read_text().splitlines())

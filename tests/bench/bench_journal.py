@@ -56,7 +56,7 @@ def write_run(folder: Path, count: int) -> None:
 
 
 def events(names: list[str]) -> Iterator[dict[str, Any]]:
-    """All events in their order."""
+    """Yield all events in order."""
     sides = [names[::2], names[1::2]]
     nodes = [{"name": n, "group": "nodes", "index": i} for i, n in enumerate(names, 1)]
     about = {"schema": 0, "seatrial": "0", "run": "long", "scenario": {"name": "long"}, "seed": 7}
@@ -95,7 +95,7 @@ def events(names: list[str]) -> Iterator[dict[str, Any]]:
 
 
 def sample(number: int, t: float, names: list[str]) -> dict[str, Any]:
-    """What all nodes say: their chains part with the network, and nobody finalizes meanwhile."""
+    """Build a sample of all nodes. During the partition their chains diverge and finality stalls."""
     split = BEGINS_S < t <= ENDS_S
     stalled = int(BEGINS_S / EVERY_S)
     missed = [point(h, "a") for h in range(stalled - 1, number - 2)] if t == ENDS_S + EVERY_S else []
@@ -125,7 +125,7 @@ def sample(number: int, t: float, names: list[str]) -> dict[str, Any]:
 
 @cache
 def point(height: int, chain: str) -> list[Any]:
-    """A height with its hash; both chains have what was before the split."""
+    """Return a height and its hash. Both chains share the blocks from before the partition."""
     return [height, hashlib.sha256(f"{chain}{height}".encode()).hexdigest()[:20]]
 
 
@@ -140,13 +140,13 @@ def cost(*arguments: str) -> tuple[float, float]:
 
 
 def main() -> None:
-    """Print a line for each way of reading."""
+    """Print a line for each reading method."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--nodes", type=int, default=100)
     parser.add_argument("--keep", type=Path)
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as made:
-        run = (options.keep or Path(made)) / f"nodes-{options.nodes}"
+    with tempfile.TemporaryDirectory() as temporary:
+        run = (options.keep or Path(temporary)) / f"nodes-{options.nodes}"
         if not run.exists():
             write_run(run, options.nodes)
         journal = run / "journal.jsonl"

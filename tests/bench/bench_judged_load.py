@@ -47,24 +47,41 @@ def events(seconds: int) -> Iterator[dict[str, Any]]:
     streams = {name: [i, 0.0] for i, name in enumerate(NAMES)}
     yield {"t": 1.0, "event": "workload", **about, "streams": streams, "readers": NAMES, "walks": False}
     for second in range(1, seconds + 1):
-        told = {}
+        streams_data = {}
         for name in NAMES:
             ms = [round(draw(1, 0.5), 1) for _ in range(PER)]
-            told[name] = {"sent": second * PER, "acked": f"{(second - 1) * PER}-{second * PER - 1}", "ms": ms}
-        yield {"t": second + 1.0, "event": "load", "load": "transactions", "late_s": 0.001, "nodes": told}
+            streams_data[name] = {
+                "sent": second * PER,
+                "acked": f"{(second - 1) * PER}-{second * PER - 1}",
+                "ms": ms,
+            }
+        yield {
+            "t": second + 1.0,
+            "event": "load",
+            "load": "transactions",
+            "late_s": 0.001,
+            "nodes": streams_data,
+        }
         facts = {name: {"answers": True, "facts": {"height": second}} for name in NAMES}
         yield {"t": second + 1.0, "event": "sample", "n": second, "nodes": facts}
     end = seconds + 1.1
-    there = {str(i): f"0-{seconds * PER - 1}" for i in range(len(NAMES))}
+    found_ranges = {str(i): f"0-{seconds * PER - 1}" for i in range(len(NAMES))}
     yield {"t": end, "event": "heal", "why": "plan"}
     for name in NAMES:
-        yield {"t": end, "event": "found", "load": "transactions", "node": name, "of": there, "twice": {}}
+        yield {
+            "t": end,
+            "event": "found",
+            "load": "transactions",
+            "node": name,
+            "of": found_ranges,
+            "twice": {},
+        }
     yield {"t": end, "event": "sought", "load": "transactions", "nodes": dict.fromkeys(NAMES, True)}
     yield {"t": end, "event": "end", "why": "plan", "over": end}
 
 
 def measured(program: str, path: Path) -> tuple[float, float]:
-    """Seconds of processor time and MB of a program of its own."""
+    """Measure the CPU seconds and megabytes of a subprocess."""
     words = [sys.executable, "-c", MEASURED.format(f"{PEAK}\n{program}"), str(path)]
     seconds, peak = subprocess.run(words, check=True, capture_output=True, text=True).stdout.split()
     return float(seconds), float(peak)

@@ -16,7 +16,7 @@ from faults.agent.lab_network import address
 from tests.builders.agent_client import Agent, node
 
 
-def ours(count: int) -> float:
+def measure_seatrial(count: int) -> float:
     """The whole of ``create``, as the runner sees it."""
     with Agent() as agent:
         agent.ask("hello")
@@ -27,7 +27,7 @@ def ours(count: int) -> float:
 
 
 def by_ip(count: int) -> float:
-    """The same with named namespaces and three batches of the ip program, in a namespace of its own."""
+    """Create the same lab with named namespaces and three ``ip -batch`` runs, in a separate namespace."""
     names = [f"stbench{i}" for i in range(1, count + 1)]
     first, inside, last = [], {}, []
     for i, name in enumerate(names, 1):
@@ -63,7 +63,7 @@ def by_ip(count: int) -> float:
 
 
 def batch(lines: list[str], namespace: str | None = None) -> None:
-    """One run of ``ip -batch``, inside a namespace or here."""
+    """Run ``ip -batch`` once, optionally inside a namespace."""
     command = ["ip", *(["-n", namespace] if namespace else []), "-batch", "-"]
     subprocess.run(command, input="\n".join(lines).encode(), check=True)
 
@@ -74,9 +74,9 @@ def main() -> None:
         sys.exit("bench_lab: needs root and the program ip")
     for count in map(int, sys.argv[1:] or ("100", "1000")):
         rounds = 5 if count <= 200 else 2
-        mine = statistics.median(ours(count) for _ in range(rounds))
-        theirs = statistics.median(by_ip(count) for _ in range(1 if count > 200 else 3))
-        print(f"lab of {count}: {mine:.3f} s; ip -batch {theirs:.3f} s; ratio {mine / theirs:.3f}")
+        mine = statistics.median(measure_seatrial(count) for _ in range(rounds))
+        baseline = statistics.median(by_ip(count) for _ in range(1 if count > 200 else 3))
+        print(f"lab of {count}: {mine:.3f} s; ip -batch {baseline:.3f} s; ratio {mine / baseline:.3f}")
 
 
 if __name__ == "__main__":

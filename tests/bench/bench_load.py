@@ -40,7 +40,7 @@ def cpu_s(pid: int) -> float:
 
 
 def listening(port: int) -> socket.socket:
-    """On the loopback of this network; many may wait there, so that nobody's attempt to connect is lost."""
+    """Listen on loopback, with a backlog large enough that no connection attempt is lost."""
     return socket.create_server(("127.0.0.1", port), backlog=4096)
 
 
@@ -59,42 +59,42 @@ def serve(folder: str, sockets: list[socket.socket]) -> subprocess.Popen[bytes]:
     return subprocess.Popen([program, str(len(sockets))], close_fds=False, preexec_fn=in_order)
 
 
-def ours(folder: str, nodes: int) -> None:
-    """The agent's load, to so many nodes in namespaces of their own."""
+def measure_seatrial(folder: str, nodes: int) -> None:
+    """Measure the agent's workload against this many nodes, each in its own namespace."""
     lab = Lab(nodes)
     sockets = [lab.inside(i, lambda: listening(PORT)) for i in range(nodes)]
     server = serve(folder, sockets)
-    eye = MonitorClient(lab)
+    monitor = MonitorClient(lab)
     try:
         ask = {"port": PORT, "path": "/put", "post": {"key": "$key", "value": "some words"}}
         streams = [{"node": f"n{i}", "stream": i, "phase": i / RATE, **ask} for i in range(nodes)]
         how = {"prefix": PREFIX, "seed": 1, "every": nodes / RATE, "timeout": 5}
-        eye.ask("load", load="it", at=time.monotonic() + 0.2, streams=streams, **how)
-        children = Path(f"/proc/{eye.pid}/task/{eye.pid}/children").read_text().split()
+        monitor.ask("load", load="it", at=time.monotonic() + 0.2, streams=streams, **how)
+        children = Path(f"/proc/{monitor.pid}/task/{monitor.pid}/children").read_text().split()
         time.sleep(1)
-        began, before, beside = time.monotonic(), cpu_s(int(children[0])), cpu_s(eye.pid)
+        began, before, other_cpu_s = time.monotonic(), cpu_s(int(children[0])), cpu_s(monitor.pid)
         time.sleep(LONG_S)
         lasted = time.monotonic() - began
-        used, eyes = cpu_s(int(children[0])) - before, cpu_s(eye.pid) - beside
-        eye.ask("unload", load="it")
-        told = WorkloadEvents(eye.events)
-        late = max(e["late_s"] for e in eye.events if e["event"] == "load")
-        ms = sorted(ms for acked in told.acked.values() for ms in acked.values())
-        others = sum(map(len, (*told.refused.values(), *told.unknown.values())))
+        used, eyes = cpu_s(int(children[0])) - before, cpu_s(monitor.pid) - other_cpu_s
+        monitor.ask("unload", load="it")
+        recorded = WorkloadEvents(monitor.events)
+        late = max(e["late_s"] for e in monitor.events if e["event"] == "load")
+        ms = sorted(ms for acked in recorded.acked.values() for ms in acked.values())
+        others = sum(map(len, (*recorded.refused.values(), *recorded.unknown.values())))
         print(
             f"{nodes} nodes: {len(ms) / (lasted + 1):.0f} requests/s for {used / lasted:.1%} of a core "
             f"(the eye {eyes / lasted:.1%}); median {ms[len(ms) // 2]} ms, p99 {ms[len(ms) * 99 // 100]} ms; "
             f"{others} without success; at most {late * 1000:.1f} ms late ourselves"
         )
     finally:
-        eye.close()
+        monitor.close()
         server.kill()
         server.wait()
         lab.close()
 
 
 def measured(words: list[str], stdin: str = "") -> tuple[float, str]:
-    """Processor time of a program, and what it said."""
+    """Return a program's CPU time and output."""
     with tempfile.TemporaryFile("w+") as out:
         child = subprocess.Popen(
             words, stdin=subprocess.PIPE, stdout=out, text=True, preexec_fn=raise_priority
@@ -119,18 +119,18 @@ def tools(folder: str, connections: int) -> None:
     try:
         if vegeta:
             how = [f"-rate={RATE}", f"-duration={LONG_S}s", f"-body={body}", "-format=http"]
-            used, said = measured([vegeta, "attack", *how, f"-output={folder}/results"], f"POST {url}\n")
-            said = subprocess.run(
+            used, output = measured([vegeta, "attack", *how, f"-output={folder}/results"], f"POST {url}\n")
+            output = subprocess.run(
                 [vegeta, "report", f"{folder}/results"], capture_output=True, text=True
             ).stdout
-            latency = re.search(r"Latencies.*", said)
+            latency = re.search(r"Latencies.*", output)
             print(f"vegeta: {RATE} requests/s for {used / LONG_S:.1%} of a core; {latency and latency[0]}")
         if shutil.which("wrk"):
             script = Path(folder) / "post.lua"
             script.write_text(f"wrk.method, wrk.body = 'POST', [[{body.read_text()}]]\n")
             how = ["-t1", f"-c{connections}", f"-d{LONG_S}s", "-s", str(script)]
-            used, said = measured(["wrk", *how, url])
-            count = int(re.search(r"(\d+) requests in", said)[1])  # type: ignore[index]
+            used, output = measured(["wrk", *how, url])
+            count = int(re.search(r"(\d+) requests in", output)[1])  # type: ignore[index]
             print(
                 f"wrk: {count / LONG_S:.0f} requests/s as fast as it gets answers; {RATE} of them take "
                 f"{used / count * RATE:.1%} of a core"
@@ -144,7 +144,7 @@ def main() -> None:
     """Ours for the usual and ten times the usual number of nodes, and the tools."""
     with tempfile.TemporaryDirectory() as folder:
         for nodes in NODES:
-            ours(folder, nodes)
+            measure_seatrial(folder, nodes)
         tools(folder, NODES[0])
 
 

@@ -61,13 +61,13 @@ def connects(lab: Lab, listening: list[socket.socket]) -> set[tuple[int, int]]:
     return missing
 
 
-def sweeps(eye: MonitorClient, names: list[str], cut: set[tuple[int, int]], **more: float) -> float:
+def sweeps(monitor: MonitorClient, names: list[str], cut: set[tuple[int, int]], **more: float) -> float:
     """Median seconds from request to reply; every one must be exact."""
     took = []
     expected = {(names[a], names[b]) for a, b in cut}
     for _ in range(REPEATS):
         began = time.perf_counter()
-        reach = eye.ask("sweep", **more)["reach"]
+        reach = monitor.ask("sweep", **more)["reach"]
         took.append(time.perf_counter() - began)
         blocks = reach["blocks"]
         seen = {(a, b) for i, j in reach["cut"] for a in blocks[i] for b in blocks[j] if a != b}
@@ -78,19 +78,19 @@ def sweeps(eye: MonitorClient, names: list[str], cut: set[tuple[int, int]], **mo
 def main() -> None:
     n = int(sys.argv[1]) if len(sys.argv) > 1 else 100
     lab = Lab(n)
-    eye = MonitorClient(lab)
+    monitor = MonitorClient(lab)
     listening = [lab.inside(i, lambda: socket.create_server(("", 4000), backlog=4096)) for i in range(n)]
     for sock in listening:
         sock.setblocking(False)
-    healthy = sweeps(eye, lab.names, set())
+    healthy = sweeps(monitor, lab.names, set())
     began = time.perf_counter()
     assert not connects(lab, listening)
     tcp = time.perf_counter() - began
     pairs = [(a, b) for a in range(n) for b in range(n) if a != b]
     cut = set(random.Random(1).sample(pairs, min(50, len(pairs))))
     lab.cut(*cut)
-    with_cuts = sweeps(eye, lab.names, cut)
-    shorter = sweeps(eye, lab.names, cut, wait=0.1)
+    with_cuts = sweeps(monitor, lab.names, cut)
+    shorter = sweeps(monitor, lab.names, cut, wait=0.1)
     began = time.perf_counter()
     blamed = connects(lab, listening)
     tcp_with_cuts = time.perf_counter() - began
@@ -105,7 +105,7 @@ def main() -> None:
     )
     for sock in listening:
         sock.close()
-    eye.close()
+    monitor.close()
     lab.close()
 
 

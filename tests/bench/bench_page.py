@@ -66,12 +66,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--nodes", type=int, default=1000)
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as made:
-        run = Path(made) / "run"
+    with tempfile.TemporaryDirectory() as temporary:
+        run = Path(temporary) / "run"
         write_run(run, options.nodes)
         judged, _ = cost("-m", "runner.cli.main", "judge", str(run), "--json")
         add_logs_and_violation(run, options.nodes)
-        with (Path(made) / "verdict.json").open("w") as verdict:
+        with (Path(temporary) / "verdict.json").open("w") as verdict:
             judge = [sys.executable, "-m", "runner.cli.main", "judge", str(run), "--json"]
             if subprocess.call(judge, stdout=verdict, cwd=ROOT) != 1:
                 raise SystemExit("the run is not violated")

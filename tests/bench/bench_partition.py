@@ -28,20 +28,20 @@ ROUNDS = 15
 
 
 def sockets(lab: Lab, places: list[LabLocation]) -> list[socket.socket]:
-    """A UDP socket in each of these places."""
-    made = []
+    """Open a UDP socket in each namespace."""
+    instance = []
     for place in places:
         setns(place.namespace)
         one = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         one.bind((place.address, 5))
         one.setblocking(False)
-        made.append(one)
+        instance.append(one)
     setns(lab.switch)
-    return made
+    return instance
 
 
 def mixed_packets(lab: Lab, cut, heal) -> int:
-    """Send in turn across the border while it closes; count what passes after the first was dropped."""
+    """Send across the partition while it is applied. Count the packets that pass after the first drop."""
     half = len(lab.places) // 2
     count = min(half, 20)
     left, right = lab.places[:count], lab.places[half : half + count]
@@ -77,7 +77,7 @@ def mixed_packets(lab: Lab, cut, heal) -> int:
     return sum(1 for n in arrived if missing and n > missing[0])
 
 
-def ours(lab: Lab) -> tuple[float, float, int]:
+def measure_seatrial(lab: Lab) -> tuple[float, float, int]:
     """Median milliseconds to apply and to revert, and mixed packets in all rounds."""
     places = {f"n{p.index}": p for p in lab.places}
     listed = list(places)
@@ -122,7 +122,7 @@ def per_node(lab: Lab) -> tuple[float, float]:
 
 
 def nft(lab: Lab, place: LabLocation, text: str) -> None:
-    """One run of ``nft -f`` in a place."""
+    """Run ``nft -f`` once in a namespace."""
     setns(place.namespace)
     try:
         subprocess.run(["nft", "-f", "-"], input=text.encode(), check=True)
@@ -140,12 +140,13 @@ def main() -> None:
         unshare(CLONE_NEWNET)
         lab = Lab()
         lab.add(count)
-        apply, revert, mixed = ours(lab)
+        apply, revert, mixed = measure_seatrial(lab)
         line = f"half/half of {count}: apply {apply:.2f} ms, revert {revert:.2f} ms, mixed packets {mixed}"
         if shutil.which("nft"):
-            theirs = per_node(lab)
+            baseline = per_node(lab)
             line += (
-                f"; nft -f in every node {theirs[0]:.0f}/{theirs[1]:.0f} ms, ratio {apply / theirs[0]:.4f}"
+                f"; nft -f in every node {baseline[0]:.0f}/{baseline[1]:.0f} ms, ratio "
+                f"{apply / baseline[0]:.4f}"
             )
         else:
             line += "; no nft here to compare with"

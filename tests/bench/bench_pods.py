@@ -51,8 +51,8 @@ WITHIN_S = 600.0
 
 def timed(what: Callable[[], Any]) -> tuple[float, Any]:
     began = time.perf_counter()
-    made = what()
-    return time.perf_counter() - began, made
+    result = what()
+    return time.perf_counter() - began, result
 
 
 def until(true: Callable[[], object], what: str) -> None:
@@ -64,7 +64,7 @@ def until(true: Callable[[], object], what: str) -> None:
 
 @contextmanager
 def kwok() -> Iterator[None]:
-    """It says of our made-up hosts and of their pods that they run."""
+    """Run kwok, which reports the fake hosts and their pods as running."""
     program = shutil.which("kwok") or sys.exit(f"no kwok on the PATH: go install {KWOK}/cmd/kwok@v0.7.0")
     version = subprocess.run(["go", "version", "-m", program], capture_output=True, text=True, check=True)
     module = next(w[2] for w in map(str.split, version.stdout.splitlines()) if w[:2] == ["mod", KWOK])
@@ -88,8 +88,8 @@ def kwok() -> Iterator[None]:
 
 
 @contextmanager
-def made_up(count: int) -> Iterator[str]:
-    """A namespace with a StatefulSet of so many pods, on hosts that nobody else's pods are sent to."""
+def fake_namespace(count: int) -> Iterator[str]:
+    """Create a namespace with a StatefulSet of this many pods, on fake hosts reserved for it."""
     config.load_kube_config(str(layout.KUBECONFIG))
     core, apps = client.CoreV1Api(), client.AppsV1Api()
     about = {"generateName": "bench-pods-", "annotations": {ALLOW: "true"}}
@@ -140,7 +140,7 @@ def scenario_of(namespace: str) -> dict[str, Any]:
 
 
 def compare(cluster: api.Cluster, namespace: str, count: int) -> None:
-    """Survey and plan beside what else one might do, in turns."""
+    """Time discovery and planning against their baselines, alternately."""
     core = client.CoreV1Api()
     network = load(scenario_of(namespace)).scenario.network
 
@@ -152,13 +152,13 @@ def compare(cluster: api.Cluster, namespace: str, count: int) -> None:
         make(asking.scenario, nodes_of(asking.scenario.network), 1)
 
     surveys, plans, lists = [], [], []
-    asked = cluster.requests
+    requests_before = cluster.requests
     for _ in range(TURNS):
         took_s, found = timed(lambda: discover(cluster, network))
         surveys.append(took_s)
         plans.append(timed(plan)[0])
         lists.append(timed(lambda: core.list_namespaced_pod(namespace))[0])
-    requests = (cluster.requests - asked) // (2 * TURNS)
+    requests = (cluster.requests - requests_before) // (2 * TURNS)
     assert len([n for n in found.groups["all"] if n.zone]) == count
     each_s, _ = timed(lambda: [cluster.get(api.PODS, p.name, namespace) for p in found.pods.values()])
     survey_s, plan_s, list_s = map(statistics.median, (surveys, plans, lists))
@@ -168,13 +168,13 @@ def compare(cluster: api.Cluster, namespace: str, count: int) -> None:
 
 
 def watch(cluster: api.Cluster, namespace: str) -> None:
-    """How soon it is told that pods are gone, and replaced."""
+    """Measure how soon the deletion and replacement of pods is reported."""
     network = load(scenario_of(namespace)).scenario.network
-    told: queue.SimpleQueue[tuple[float, str, Pod | None]] = queue.SimpleQueue()
+    updates: queue.SimpleQueue[tuple[float, str, Pod | None]] = queue.SimpleQueue()
     found = discover(cluster, network)
-    asked = cluster.requests
+    requests_before = cluster.requests
     follower = PodWatcher(
-        cluster, namespace, found, lambda name, pod: told.put((time.perf_counter(), name, pod))
+        cluster, namespace, found, lambda name, pod: updates.put((time.perf_counter(), name, pod))
     )
     gone_ms, new_ms = [], []
     core = client.CoreV1Api()
@@ -182,19 +182,20 @@ def watch(cluster: api.Cluster, namespace: str) -> None:
         began = time.perf_counter()
         core.delete_namespaced_pod(name, namespace)
         for what in (gone_ms, new_ms):
-            at, whose, pod = told.get(timeout=60)
+            at, whose, pod = updates.get(timeout=60)
             assert (whose, pod is None) == (name, what is gone_ms)
             what.append((at - began) * 1000)
     follower.end()
     print(
         f"a pod that is deleted: told after {statistics.median(gone_ms):.0f} ms, its replacement after "
-        f"{statistics.median(new_ms):.0f} ms; {cluster.requests - asked} request(s) for {REPLACED} of them"
+        f"{statistics.median(new_ms):.0f} ms; {cluster.requests - requests_before} request(s) "
+        f"for {REPLACED} of them"
     )
 
 
 def main(count: int) -> None:
     os.environ["KUBECONFIG"] = str(layout.KUBECONFIG)
-    with lifecycle.used(), kwok(), made_up(count) as namespace:
+    with lifecycle.used(), kwok(), fake_namespace(count) as namespace:
         cluster = api.Cluster("seatrial-test")
         print(f"load {os.getloadavg()[0]:.0f} on {os.cpu_count()} cores")
         compare(cluster, namespace, count)

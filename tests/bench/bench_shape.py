@@ -30,7 +30,7 @@ CASES: dict[str, dict[str, float]] = {
 
 
 def lateness(lab: Lab, delay_s: float, seconds: float) -> tuple[float, float]:
-    """Median and 99th percentile of what a datagram is late beyond its delay, in ms; a thousand a second."""
+    """Return the median and p99 delay error in milliseconds, at 1,000 datagrams per second."""
     with lab.socket("n1", socket.SOCK_DGRAM) as a, lab.socket("n2", socket.SOCK_DGRAM, PORT) as b:
         seen = stream(a, b, (lab.addresses["n2"], PORT), count=int(seconds * 1000))
     late = [(d - delay_s) * 1000 for d in seen.delays]

@@ -17,7 +17,7 @@ REPEATS = 11
 
 
 def ss_graph(lab: Lab) -> set[tuple[str, str]]:
-    """Edges as one ``ss`` in every namespace tells them."""
+    """Read the edges with one ``ss`` call per namespace."""
     number = {address(i): i for i in range(len(lab.names))}
     found = set()
     for i in range(len(lab.names)):
@@ -37,7 +37,7 @@ def ss_graph(lab: Lab) -> set[tuple[str, str]]:
 def main() -> None:
     n = int(sys.argv[1]) if len(sys.argv) > 1 else 100
     lab = Lab(n)
-    eye = MonitorClient(lab)
+    monitor = MonitorClient(lab)
     listening = [lab.inside(i, lambda: socket.create_server(("", 4000), backlog=64)) for i in range(n)]
     kept = []
     for i in range(n):
@@ -53,21 +53,24 @@ def main() -> None:
     took = []
     for _ in range(REPEATS):
         began = time.perf_counter()
-        seen = eye.ask("sockets")
+        seen = monitor.ask("sockets")
         took.append(time.perf_counter() - began)
         assert {(a, b) for a, b, _, _ in seen["edges"]} == truth
         assert not seen["half"]
     began = time.perf_counter()
     assert ss_graph(lab) == truth
     ss = time.perf_counter() - began
-    ours = statistics.median(took)
+    seatrial_result = statistics.median(took)
     print(f"{n} nodes, 8 peers each, {len(truth)} edges, both exact")
-    print(f"eye, request to reply   {1000 * ours:8.1f} ms (median of {REPEATS}, aim 10 ms at 100 nodes)")
+    print(
+        f"eye, request to reply   {1000 * seatrial_result:8.1f} ms (median of {REPEATS}, aim 10 "
+        "ms at 100 nodes)"
+    )
     print(f"ss, one per namespace   {1000 * ss:8.1f} ms")
-    print(f"ratio                   {ss / ours:8.1f}")
+    print(f"ratio                   {ss / seatrial_result:8.1f}")
     for sock in kept + listening:
         sock.close()
-    eye.close()
+    monitor.close()
     lab.close()
 
 

@@ -32,7 +32,7 @@ def busy(stop: threading.Event) -> None:
 
 
 def ahead(agent: Agent) -> list[float]:
-    """All changes sent at once."""
+    """Send all changes in advance."""
     start = agent.ask("hello")["now"] + 0.5
     moments = [start + SPAN_S * i / COUNT for i in range(COUNT)]
     changes = [{"at": at, "key": str(i), "state": state(i)} for i, at in enumerate(moments)]
@@ -43,7 +43,7 @@ def ahead(agent: Agent) -> list[float]:
 
 
 def when_due(agent: Agent) -> list[float]:
-    """Each change sent by the runner at its moment."""
+    """Send each change at its scheduled time."""
     offset = agent.ask("hello")["now"] - time.monotonic()
     start = time.monotonic() + 0.5
     late = []
@@ -55,7 +55,7 @@ def when_due(agent: Agent) -> list[float]:
     return late
 
 
-def told(late: list[float]) -> tuple[float, str]:
+def lateness_summary(late: list[float]) -> tuple[float, str]:
     """p99 in ms, and a line of figures."""
     ms = sorted(x * 1e3 for x in late)
     p99 = ms[int(len(ms) * 0.99) - 1]
@@ -76,10 +76,10 @@ def main() -> None:
         for thread in threads:
             thread.start()
         try:
-            ours, line = told(ahead(agent))
+            seatrial_result, line = lateness_summary(ahead(agent))
             print(f"sent ahead: {line}")
-            theirs, line = told(when_due(agent))
-            print(f"sent when due: {line}; ratio of p99 {ours / theirs:.3f}")
+            baseline, line = lateness_summary(when_due(agent))
+            print(f"sent when due: {line}; ratio of p99 {seatrial_result / baseline:.3f}")
         finally:
             stop.set()
             for thread in threads:

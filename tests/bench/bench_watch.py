@@ -56,7 +56,7 @@ def pss_mb(pid: int) -> float:
 
 
 def wait_for_steady_state(runs: Path) -> None:
-    """Until the timeline has begun, and what comes with that is over."""
+    """Wait until the timeline has started and the start-up work is over."""
     while not any('"event":"steady"' in p.read_text() for p in runs.glob("*/journal.jsonl")):
         time.sleep(0.5)
     time.sleep(2)
@@ -82,22 +82,23 @@ def main() -> None:
         trial = subprocess.Popen(words, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         try:
             wait_for_steady_state(Path(folder))
-            everyone = below(trial.pid)
-            nodes = {p for p in everyone if b"devnet.spawner" in Path(f"/proc/{p}/cmdline").read_bytes()}
-            ours = {p: pss_mb(p) for p in everyone if p not in nodes}
-            began, before = time.monotonic(), {p: cpu_s(p) for p in everyone}
+            all_pids = below(trial.pid)
+            nodes = {p for p in all_pids if b"devnet.spawner" in Path(f"/proc/{p}/cmdline").read_bytes()}
+            seatrial_result = {p: pss_mb(p) for p in all_pids if p not in nodes}
+            began, before = time.monotonic(), {p: cpu_s(p) for p in all_pids}
             time.sleep(WATCH_S)
             lasted = time.monotonic() - began
-            used = {p: (cpu_s(p) - before[p]) / lasted for p in everyone}
-            watchers, watched = sum(used[p] for p in ours), sum(used[p] for p in nodes)
-            memory = sum(ours.values())
+            used = {p: (cpu_s(p) - before[p]) / lasted for p in all_pids}
+            watchers, watched = sum(used[p] for p in seatrial_result), sum(used[p] for p in nodes)
+            memory = sum(seatrial_result.values())
             print(
                 f"{NODES} nodes at 2 Hz: runner and agent {watchers:.1%} of a core, {memory:.0f} MB in "
-                f"{len(ours)} processes; the nodes themselves {watched:.1%}, ratio {watchers / watched:.2f}"
+                f"{len(seatrial_result)} processes; the nodes themselves {watched:.1%}, ratio "
+                f"{watchers / watched:.2f}"
             )
-            for pid in sorted(ours, key=lambda p: -used[p])[:4]:
+            for pid in sorted(seatrial_result, key=lambda p: -used[p])[:4]:
                 command = Path(f"/proc/{pid}/cmdline").read_bytes()[-60:]
-                print(f"  {used[pid]:6.2%}  {ours[pid]:5.0f} MB  {command!r}")
+                print(f"  {used[pid]:6.2%}  {seatrial_result[pid]:5.0f} MB  {command!r}")
         finally:
             trial.terminate()
             trial.wait(30)

@@ -44,7 +44,7 @@ expect:
 
 
 def main() -> None:
-    """Compare, and say which verdicts differ."""
+    """Compare the verdicts, and print those that differ."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("other", type=Path)
     parser.add_argument("--seeds", type=int, default=300)
@@ -53,8 +53,8 @@ def main() -> None:
     if options.judge:
         judge_all(options.judge, options.other)
         return
-    with tempfile.TemporaryDirectory() as made:
-        runs = Path(made)
+    with tempfile.TemporaryDirectory() as temporary:
+        runs = Path(temporary)
         for archive in STORED:
             with tarfile.open(archive) as tar:
                 tar.extractall(runs / archive.parent.name, filter="data")
@@ -70,14 +70,14 @@ def main() -> None:
 
 def verdicts(source: Path, runs: Path) -> dict[str, str]:
     """Run → its verdict by the source in a folder, or why there is none."""
-    told = runs / "verdicts.json"
-    command = [sys.executable, str(Path(__file__).resolve()), str(told), "--judge", str(runs)]
+    verdicts_file = runs / "verdicts.json"
+    command = [sys.executable, str(Path(__file__).resolve()), str(verdicts_file), "--judge", str(runs)]
     subprocess.run(command, check=True, cwd=source, env={**os.environ, "PYTHONPATH": str(source)})
-    found: dict[str, str] = json.loads(told.read_text())
+    found: dict[str, str] = json.loads(verdicts_file.read_text())
     return found
 
 
-def judge_all(runs: Path, told: Path) -> None:
+def judge_all(runs: Path, verdicts_file: Path) -> None:
     """Judge all runs below a folder, each by the scenario that lies in it."""
     from runner.judge.judge import judge
     from runner.records.journal import JournalError, Reader
@@ -92,7 +92,7 @@ def judge_all(runs: Path, told: Path) -> None:
         except JournalError as error:
             verdict = str(error)
         found[str(journal.parent.relative_to(runs))] = verdict
-    told.write_text(json.dumps(found))
+    verdicts_file.write_text(json.dumps(found))
 
 
 def write_random(folder: Path, chance: random.Random) -> None:
@@ -148,7 +148,7 @@ def events(names: list[str], chance: random.Random) -> Iterator[dict[str, Any]]:
 def step(
     name: str, kind: str, targets: list[str], claim: str, start: float, end: float, **more: Any
 ) -> Iterator[dict[str, Any]]:
-    """A trial as it was decided."""
+    """Build the event of a planned occurrence."""
     about = {"step": name, "trial": name, "kind": kind, "targets": targets, "claims": [claim], **more}
     yield {"t": 5.02, "event": "step", **about, "start": start, "end": end, "spans": [[start, end, None]]}
 
@@ -156,9 +156,9 @@ def step(
 def samples(
     names: list[str], sides: list[list[str]], hit: list[str], chance: random.Random
 ) -> Iterator[dict[str, Any]]:
-    """What nodes say: mostly the same, with all the ways in which they part."""
+    """Generate samples in which nodes mostly agree, with every kind of divergence."""
     odd = chance.choice((0.0, 0.0, 0.01, 0.1))
-    told: dict[str, dict[str, Any]] = {name: {} for name in names}
+    reported: dict[str, dict[str, Any]] = {name: {} for name in names}
     for number in range(1, 90):
         t, key = number * 0.5, number % 30 == 1
         if chance.random() < odd / 2:
@@ -176,11 +176,11 @@ def samples(
                 entry |= {"why": "refused"} if silent else {}
             if not silent:
                 fork = "b" if 15 < t < 25 and name in sides[1] else "a"
-                facts = said(t, fork, odd, chance)
-                before = told[name]
+                facts = facts_at(t, fork, odd, chance)
+                before = reported[name]
                 changed = {k: v for k, v in facts.items() if key or before.get(k) != v}
                 changed |= dict.fromkeys(before.keys() - facts.keys())
-                told[name] = facts
+                reported[name] = facts
                 if changed:
                     entry["facts"] = changed
                 if "finalized" in changed and chance.random() < 0.8 and changed["finalized"]:
@@ -202,8 +202,8 @@ def samples(
         yield event
 
 
-def said(t: float, fork: str, odd: float, chance: random.Random) -> dict[str, Any]:
-    """All facts of a node at an instant."""
+def facts_at(t: float, fork: str, odd: float, chance: random.Random) -> dict[str, Any]:
+    """Return all facts of a node at one time."""
     height = int(t) - (chance.random() < 0.3) - (chance.randrange(4) if chance.random() < odd else 0)
     height, other = max(0, height), "c" if chance.random() < odd / 2 else fork
     final = max(0, height - 2)

@@ -61,7 +61,7 @@ def opened(browser, tmp_path):
     assert [e["message"] for e in browser.get_log("browser") if e["level"] == "SEVERE"] == []
 
 
-def said(page, place):
+def element_text(page, place):
     return page.find_element("id", place).text
 
 
@@ -77,24 +77,24 @@ def test_report_opens_at_the_violation_and_keys_move_the_time_slider(opened):
     from selenium.webdriver.common.keys import Keys
 
     page = opened("devnet-halves-forgets-peers")
-    assert said(page, "moment") == "+20.0 s"
-    assert "2 components · 2 chains" in said(page, "summary")
+    assert element_text(page, "moment") == "+20.0 s"
+    assert "2 components · 2 chains" in element_text(page, "summary")
     slider = page.find_element("id", "slider")
     slider.send_keys(Keys.HOME)
-    assert "all connected" in said(page, "summary")
-    before = said(page, "moment")
+    assert "all connected" in element_text(page, "summary")
+    before = element_text(page, "moment")
     slider.send_keys(Keys.ARROW_RIGHT)
-    assert said(page, "moment") != before
+    assert element_text(page, "moment") != before
 
 
 def test_clicking_a_row_selects_its_time_and_the_node_table_matches_the_summary(opened):
     page = opened("devnet-kill-f")
     page.find_element("css selector", ".name button").click()
-    assert "down" in said(page, "summary")
+    assert "down" in element_text(page, "summary")
     rows = open_node_table(page)
     assert len(rows) == 8
     down = [row.text for row in rows if " down" in row.text]
-    assert f"{len(down)} down" in said(page, "summary")
+    assert f"{len(down)} down" in element_text(page, "summary")
 
 
 def test_nodes_are_grouped_by_participant_and_helpers_are_not_counted(opened):
@@ -105,7 +105,7 @@ def test_nodes_are_grouped_by_participant_and_helpers_are_not_counted(opened):
 
     page = opened("devnet-kill-f", declare)
     page.find_element("id", "slider").send_keys("\ue011")  # the Home key
-    assert said(page, "summary") == "3 participants · 6 up · all connected"
+    assert element_text(page, "summary") == "3 participants · 6 up · all connected"
     assert [row.text.split()[0] for row in open_node_table(page)[1:]] == list("112233–")
 
 
@@ -152,7 +152,7 @@ def test_logs_are_ranked_filtered_escaped_and_follow_the_cursor(opened, tmp_path
     assert not page.find_elements("css selector", "img")
     assert texts(page, before_cursor) == ["tick 2"]
     page.find_element("css selector", "#log-kinds button").click()
-    assert said(page, "moment") == "+12.0 s"
+    assert element_text(page, "moment") == "+12.0 s"
     assert texts(page, before_cursor) == [f"ERROR {HOSTILE}"]
     page.find_element("id", "log-text").send_keys("TICK")
     assert texts(page, "#logs .text") == ["tick 1", "tick 2"]

@@ -107,7 +107,7 @@ class Agent:
         return list(self.ask("members", nodes=[node])[node])
 
     def listen(self, seconds: float) -> None:
-        """Read what comes for a while."""
+        """Collect events for a while."""
         deadline = time.monotonic() + seconds
         while (left := deadline - time.monotonic()) > 0 and self._read(left):
             pass

@@ -40,7 +40,7 @@ def _above(path: str) -> Iterable[str]:
 
 
 def started_as(who: str) -> Agent:
-    """An agent started by ``root`` or by ``nobody`` (whoever runs the tests, where that is not root)."""
+    """Start an agent as ``root`` or as ``nobody`` (the current user, unless that is root)."""
     if who == "root" and os.geteuid() != 0:
         pytest.skip("needs root")
     if who == "nobody" and os.geteuid() == 0:
@@ -65,10 +65,10 @@ def inside(namespace: int, call: Callable[[], Any]) -> Any:
 
 def host_pid(agent: Agent, pid: int) -> int:
     """The host's pid of a process that the agent calls ``pid``."""
-    theirs = {os.stat(f"/proc/{p}/ns/pid").st_ino for p in _children(agent.process.pid)}
+    namespaces = {os.stat(f"/proc/{p}/ns/pid").st_ino for p in _children(agent.process.pid)}
     for name in os.listdir("/proc"):
         with contextlib.suppress(OSError):
-            if name.isdecimal() and os.stat(f"/proc/{name}/ns/pid").st_ino in theirs:
+            if name.isdecimal() and os.stat(f"/proc/{name}/ns/pid").st_ino in namespaces:
                 status = dict(x.split(":", 1) for x in Path(f"/proc/{name}/status").read_text().splitlines())
                 if int(status["NSpid"].split()[-1]) == pid:
                     return int(name)
@@ -87,7 +87,7 @@ def _children(pid: int) -> list[int]:
 
 
 def process_tree(agent: Agent) -> set[int]:
-    """All live processes of the agent (host's pids): those of its pid namespace, and the outer one."""
+    """Return the host PIDs of the agent's live processes, inside and outside its PID namespace."""
     spaces = {os.stat(f"/proc/{p}/ns/pid").st_ino for p in _children(agent.process.pid)}
     found = {agent.process.pid}
     for name in os.listdir("/proc"):
@@ -116,7 +116,7 @@ def wait_for(what: Callable[[], bool], within: float = 10.0) -> bool:
 
 
 class Lab:
-    """An agent with n running nodes (``n1``…), and a witness in each of their namespaces."""
+    """An agent with n running nodes (``n1``…), and a probe socket in each of their namespaces."""
 
     def __init__(self, agent: Agent, count: int) -> None:
         if os.geteuid() != 0:
@@ -148,8 +148,8 @@ class Lab:
             one.bind((self.addresses[name], port))
             return one
 
-        made: socket.socket = self.inside(name, make)
-        return made
+        sock: socket.socket = self.inside(name, make)
+        return sock
 
     def reach(self, expected: set[tuple[str, str]] | None = None) -> set[tuple[str, str]]:
         """The ordered pairs whose datagrams arrive; ends early once all expected have and it was quiet."""
@@ -177,11 +177,11 @@ class Lab:
         return seen
 
     def everything(self) -> set[tuple[str, str]]:
-        """All ordered pairs."""
+        """Return all ordered pairs of nodes."""
         return {(a, b) for a in self.names for b in self.names if a != b}
 
     def close(self) -> None:
-        """Let go of sockets and namespaces."""
+        """Close the sockets and namespaces."""
         for one in self._udp.values():
             one.close()
         for fd in self._spaces.values():
@@ -197,9 +197,9 @@ except ConnectionRefusedError:
 
 
 def answers(agent: Agent, node: str, address: str) -> bool:
-    """Whether a program in the node's namespace gets an answer (a refusal) from that address."""
-    said = agent.ask("command", argv=[unprivileged_python(), "-I", "-S", "-c", _TRY, address], node=node)
-    return bool(said["out"].strip() == "there")
+    """Return whether a connection attempt from the node's namespace gets a response (a refusal)."""
+    output = agent.ask("command", argv=[unprivileged_python(), "-I", "-S", "-c", _TRY, address], node=node)
+    return bool(output["out"].strip() == "there")
 
 
 def cuts(blocks: Sequence[Sequence[str]], *pairs: tuple[int, int]) -> dict[str, Any]:

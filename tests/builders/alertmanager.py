@@ -41,14 +41,14 @@ class Receiver(ThreadingHTTPServer):
             pass
 
         def do_POST(self):
-            told = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-            self.server.woken += [a["labels"]["alertname"] for a in told["alerts"] if a["status"] == "firing"]
+            body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            self.server.woken += [a["labels"]["alertname"] for a in body["alerts"] if a["status"] == "firing"]
             self.send_response(200)
             self.end_headers()
 
 
 class Alertmanager:
-    """A client for the tests, beside the one that they try."""
+    """An Alertmanager client that is independent of the one under test."""
 
     def __init__(self, port, receiver, headers):
         self.url, self.receiver, self.headers = f"http://127.0.0.1:{port}", receiver, headers
@@ -76,7 +76,7 @@ class Alertmanager:
         return sorted(a["alertname"] for a in silent if labels.items() <= a.items())
 
     def wakes(self, name):
-        """Wait until the alert wakes somebody once more."""
+        """Wait for the alert's next notification."""
         before = self.receiver.woken.count(name)
         while self.receiver.woken.count(name) == before:
             PAUSE.wait(0.1)
@@ -84,7 +84,7 @@ class Alertmanager:
 
 @contextmanager
 def alertmanager(folder, *, port=None, web="", headers=None):
-    """One that runs; skips the test where there is none. It keeps silences in ``folder``."""
+    """Start an Alertmanager that stores silences in ``folder``. Skip the test if it is not installed."""
     if not shutil.which(PROGRAM):
         pytest.skip(f"{PROGRAM} is missing (Debian: {PROGRAM})")
     port = port or free_port()

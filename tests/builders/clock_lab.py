@@ -66,12 +66,12 @@ class Node:
         return self.process.stdout.readline().decode().strip()
 
     def ask(self, text: str = "t") -> list[int]:
-        """Send a command of ``shows`` and read the numbers of its answer."""
+        """Send a command to ``shows`` and return the numbers in its response."""
         self.say(text)
         return [int(word) for word in self.line().split()]
 
     def finish(self) -> str:
-        """End of input; the last line that the program prints."""
+        """Close the program's input and return its last line of output."""
         assert self.process.stdin
         assert self.process.stdout
         self.process.stdin.close()
@@ -105,7 +105,7 @@ def settled(process: subprocess.Popen[bytes]) -> int:
 
 
 def end(node: Node) -> None:
-    """Kill what still runs and close the pipes."""
+    """Kill the remaining processes and close the pipes."""
     if node.process.poll() is None:
         node.process.kill()
     node.process.wait()
@@ -139,7 +139,7 @@ def untouched(pid: int) -> bool:
 
 
 def waited(until: Iterator[bool], seconds: float = 10.0) -> None:
-    """Wait for the condition to say True."""
+    """Wait until the condition is true."""
     limit = time.monotonic() + seconds
     while not next(until):
         assert time.monotonic() < limit, "waited in vain"

@@ -26,15 +26,15 @@ def service(enclave: str, name: str, index: int | None = None, ports: str = "") 
 
 def participants(enclave: str, beacons: list[str]) -> list[tuple[str, dict[str, str]]]:
     """Return the services of one participant per beacon client. Teku has no separate validator client."""
-    made, validators = [], 0
+    result, validators = [], 0
     for number, beacon in enumerate(beacons, 1):
         padded = str(number).zfill(len(str(len(beacons))))
         api = "http:3500/TCP/http,rpc:4000/TCP" if beacon == "prysm" else "http:4000/TCP/http"
-        made += [
+        result += [
             service(enclave, f"el-{padded}-geth-{beacon}", number, "rpc:8545/TCP,engine-rpc:8551/TCP"),
             service(enclave, f"cl-{padded}-{beacon}-geth", number, f"{api},udp-discovery:9000/UDP"),
         ]
         if beacon != "teku":
             validators += 1
-            made.append(service(enclave, f"vc-{padded}-geth-{beacon}", validators, "metrics:8080/TCP/http"))
-    return made
+            result.append(service(enclave, f"vc-{padded}-geth-{beacon}", validators, "metrics:8080/TCP/http"))
+    return result

@@ -120,20 +120,20 @@ class Devnet:
         return sorted(pair for pair in peers | inside if set(pair) <= set(names))
 
     def _sample(self, number: int) -> dict[str, Any]:
-        asked, self._heights = self._heights, {}
+        requested, self._heights = self._heights, {}
         due = [
             query
             for query in self._queries
             if (
-                query["key"] in asked
+                query["key"] in requested
                 if "$height" in str(query)
                 else number % (query.get("every", EVERY) / EVERY) == 0
             )
         ]
-        got = self.fetch([at_height(query, asked.get(query["key"], 0)) for query in due])
+        got = self.fetch([at_height(query, requested.get(query["key"], 0)) for query in due])
         answers = {key: r["status"] == 200 or r.get("why", f"status {r['status']}") for key, r in got.items()}
         bodies = {key: response.get("body", "") for key, response in got.items()}
-        return {"at": self.t, "answers": answers, "bodies": bodies, "asked": asked}
+        return {"at": self.t, "answers": answers, "bodies": bodies, "asked": requested}
 
     # -- the driver's link
 

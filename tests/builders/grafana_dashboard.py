@@ -22,13 +22,13 @@ VARIABLES = {
 
 
 def queries(dashboard: Mapping[str, Any]) -> Iterator[str]:
-    """All that it asks."""
+    """Return all queries of the dashboard."""
     yield from (mark["expr"] for mark in dashboard["annotations"]["list"])
     yield from (target["expr"] for panel in PANELS for target in panel["targets"])
 
 
 def panel_values(ask: Ask, title: str) -> dict[str, float]:
-    """What a panel shows: names as its legend has them, each with its highest value."""
+    """Return the highest value of each series in a panel, by legend name."""
     panel = next(panel for panel in PANELS if panel["title"] == title)
     found = {}
     for target in panel["targets"]:
@@ -41,7 +41,7 @@ def panel_values(ask: Ask, title: str) -> dict[str, float]:
 
 
 def annotation_values(ask: Ask, name: str) -> dict[str, list[float]]:
-    """What an annotation marks: titles with their times."""
+    """Return the titles and times that an annotation marks."""
     mark = next(mark for mark in DASHBOARD["annotations"]["list"] if mark["name"] == name)
     found = ask(_filled(mark["expr"]), past_s=PAST_S, step_s=STEP_S)
     return {

@@ -32,7 +32,7 @@ Block = message_factory.GetMessageClass(POOL.FindMessageTypeByName("test.Block")
 
 
 def _misbehave(request, context):
-    """Hang, or fail with a status code, if the request's ``block_hash`` says so."""
+    """Hang, or fail with a status code, as the request's ``block_hash`` specifies."""
     while request.block_hash == "hang" and context.is_active():
         time.sleep(0.05)
     if request.block_hash.isupper():

@@ -41,8 +41,9 @@ def chain(t: float, fork: str = "b", since: int = 0) -> Facts:
 
 @dataclass
 class World:
-    """What the eye sees. ``facts(t, node)`` is a mapping, a text (why it does not answer) or None (not
-    asked).
+    """The network that the monitor observes.
+
+    ``facts(t, node)`` returns a mapping, a failure reason, or None if the node is not polled.
     """
 
     nodes: list[str]
@@ -115,7 +116,7 @@ class Journal:
         output: Any = None,
         why: str = "",
     ) -> "Journal":
-        """An answer at ``t`` to what a probe was asked at ``asked``."""
+        """Add a probe response at ``t`` to a request sent at ``asked``."""
         key = Probe.model_validate(written).key
         return self.add("probe", t, key=key, **{"from": asked}, met=met, output=output, why=why)
 
@@ -138,7 +139,7 @@ class Journal:
         *,
         watched: bool = True,
     ) -> "Journal":
-        """A partition that works: commanded, proved by heartbeats of one pair each way, healed."""
+        """Add a partition that is applied, verified by one pair's heartbeats each way, and healed."""
         a, b = sides
         self.step(name, "partition", start, end, sides={"a": a, "b": b})
         self.model(start, {"cuts": {"blocks": sides, "cut": [[0, 1], [1, 0]]}})
@@ -206,17 +207,20 @@ class Journal:
                 continue
             entries = {}
             for node in self.world.nodes:
-                said = self.world.facts(t, node)
-                if said is None:
+                facts = self.world.facts(t, node)
+                if facts is None:
                     continue
-                entry = {"answers": not isinstance(said, str), "why": said if isinstance(said, str) else ""}
+                entry = {
+                    "answers": not isinstance(facts, str),
+                    "why": facts if isinstance(facts, str) else "",
+                }
                 if entry["why"].startswith(("status ", "its response")) and entry["why"] != "status 429":
-                    entry["response"] = "error" if said.startswith("status") else "invalid"
-                if isinstance(said, dict):
+                    entry["response"] = "error" if facts.startswith("status") else "invalid"
+                if isinstance(facts, dict):
                     old = before.get(node, {})
-                    gone = {k: None for k in old if k not in said}
-                    entry["facts"] = {k: v for k, v in {**said, **gone}.items() if old.get(k) != v}
-                    before[node] = said
+                    gone = {k: None for k in old if k not in facts}
+                    entry["facts"] = {k: v for k, v in {**facts, **gone}.items() if old.get(k) != v}
+                    before[node] = facts
                 entries[node] = entry
             event: dict[str, Any] = {"t": t, "event": "sample", "n": n, "key": False, "nodes": entries}
             event["processes"] = {
@@ -233,8 +237,10 @@ class Journal:
         return out
 
     def _born(self, t: float, node: str) -> float:
-        told = [e["t"] for e in self.extra if e["event"] == "started" and e["node"] == node and e["t"] <= t]
-        return max(told, default=0.0)
+        start_times = [
+            e["t"] for e in self.extra if e["event"] == "started" and e["node"] == node and e["t"] <= t
+        ]
+        return max(start_times, default=0.0)
 
     def _wanted(self, t: float, node: str) -> str:
         models = sorted(
@@ -266,11 +272,11 @@ def expect(phase: str, *texts: Any, of: str = "", name: str = "", **rest: Any) -
 
 
 def scenario(*expectations: Expectation, steps: tuple[str, ...] = ()) -> Scenario:
-    made = tuple(
+    parsed_steps = tuple(
         Step(name=s, kind="partition", fault=Fault.model_construct(), at=Moment("steady")) for s in steps
     )
     network = Network("local", (Group("nodes", ()),), units={"layer": 2.0})
-    return Scenario("s", network, made, expectations)
+    return Scenario("s", network, parsed_steps, expectations)
 
 
 def found(
@@ -282,7 +288,7 @@ def found(
     since: float = ZERO,
     begun: float = ZERO,
 ) -> Finding:
-    """The answer to an expression on the last sample not later than ``at``."""
+    """Evaluate an expression on the last sample at or before ``at``."""
     history = History()
     for event in journal.events():
         if at is not None and event["t"] > at:

@@ -117,7 +117,7 @@ class Lab:
         return in_thread(run)
 
     def cut(self, *pairs: tuple[int, int]) -> None:
-        """Drop what node a sends to node b, for each (a, b)."""
+        """Drop the packets from a to b, for each (a, b)."""
         self._batch(-1, [f"rule add iif v{a} to {address(b)} blackhole" for a, b in pairs])
 
     def heal(self, *pairs: tuple[int, int]) -> None:
@@ -140,7 +140,7 @@ class Lab:
         self._batch(-1, [f"route replace {address(i)}/32 dev v{i}"])
 
     def fork(self, i: int, program: Callable[[], None]) -> int:
-        """Run ``program`` as a process of its own in node i's namespace; returns its pid."""
+        """Run ``program`` in a new process in node i's namespace, and return its PID."""
         pid = os.fork()
         if pid == 0:
             code = 1
@@ -181,14 +181,14 @@ class Lab:
 
 
 class MonitorClient:
-    """An eye of one's own and the other end of its stream."""
+    """A dedicated monitor process, and the client end of its stream."""
 
     def __init__(self, lab: Lab | None = None) -> None:
-        ours, its = socket.socketpair()
+        client_end, its = socket.socketpair()
         self.pid = start(its)
-        self._sock = ours
+        self._sock = client_end
         self._sock.settimeout(20)
-        self._stream = ours.makefile("rb")
+        self._stream = client_end.makefile("rb")
         self._number = 0
         self.events: list[dict[str, Any]] = []
         if lab is not None:
@@ -222,24 +222,26 @@ class MonitorClient:
         message: dict[str, Any] = json.loads(line)
         return message
 
-    def event(self, name: str, wanted: Callable[[dict[str, Any]], bool] = lambda _: True) -> dict[str, Any]:
-        """The next event of the name for which ``wanted`` holds; earlier ones of that name are dropped."""
+    def event(
+        self, name: str, condition: Callable[[dict[str, Any]], bool] = lambda _: True
+    ) -> dict[str, Any]:
+        """The next event of the name for which ``condition`` holds; earlier ones of that name are dropped."""
         for i, message in enumerate(self.events):
-            if message.get("event") == name and wanted(message):
+            if message.get("event") == name and condition(message):
                 self.events = [e for j, e in enumerate(self.events) if j > i or e.get("event") != name]
                 return message
         self.events = [e for e in self.events if e.get("event") != name]
         end = time.monotonic() + 15
         while time.monotonic() < end:
             message = self._next()
-            if message.get("event") == name and wanted(message):
+            if message.get("event") == name and condition(message):
                 return message
             if message.get("event") != name:
                 self.events.append(message)
         raise AssertionError(f"no {name} event")
 
     def listen(self, seconds: float) -> list[dict[str, Any]]:
-        """All events of the next seconds, with those that have come before."""
+        """Return the earlier events and those of the next seconds."""
         end = time.monotonic() + seconds
         while (left := end - time.monotonic()) > 0:
             number = self.send("tail", files={}, patterns={})
@@ -249,7 +251,7 @@ class MonitorClient:
         return events
 
     def close(self) -> int:
-        """End the stream; returns the exit status of the eye."""
+        """Close the stream and return the monitor's exit status."""
         self._stream.close()
         self._sock.close()
         return os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])

@@ -29,13 +29,13 @@ OPTIONS = """
 
 
 class OpenSearch:
-    """Where it is, and what one asks it."""
+    """The address of an OpenSearch server, and a client for it."""
 
     def __init__(self, port):
         self.url = f"http://127.0.0.1:{port}"
 
     def ask(self, method, path, body=None):
-        """The answer of its API."""
+        """Call the API and return the response."""
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(
             self.url + path, data, {"Content-Type": "application/json"}, method=method

@@ -106,17 +106,17 @@ def scenario(
 
 
 def nodes(count: int = 9, stakes: Sequence[float] | None = None, waits: Sequence[str] = ()) -> list[NodeInfo]:
-    made = [
+    infos = [
         NodeInfo(f"n{i + 1}", "miners", i + 1, zone=("eu", "us")[i % 2], stake=stakes[i] if stakes else 1.0)
         for i in range(count)
     ]
-    return made + [NodeInfo(name, "joiners", count + i + 1) for i, name in enumerate(waits)]
+    return infos + [NodeInfo(name, "joiners", count + i + 1) for i, name in enumerate(waits)]
 
 
 def plan(
     *steps: Step, count: int = 9, seed: int = 7, choices: Any = None, stakes: Any = None, **rest: Any
 ) -> Plan:
-    """A plan of these steps on so many nodes."""
+    """Plan these steps on ``count`` nodes."""
     infos = nodes(count, stakes, rest.get("waits", ()))
     return make(scenario(*steps, **rest), infos, seed, choices)
 

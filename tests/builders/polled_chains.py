@@ -80,12 +80,12 @@ class PolledChains:
         """Take samples up to a time."""
         while self.t < until:
             self.t += EVERY_S
-            asked, self._heights = self._heights, {}
-            due = [q for q in self._queries if q["path"] == "/tip" or q["key"] in asked]
-            got = self.fetch([at_height(query, asked.get(query["key"], 0)) for query in due])
+            requested, self._heights = self._heights, {}
+            due = [q for q in self._queries if q["path"] == "/tip" or q["key"] in requested]
+            got = self.fetch([at_height(query, requested.get(query["key"], 0)) for query in due])
             answers = {k: r["status"] == 200 or r.get("why", f"status {r['status']}") for k, r in got.items()}
             bodies = {key: response.get("body", "") for key, response in got.items()}
-            sample = {"at": self.t, "answers": answers, "bodies": bodies, "asked": asked}
+            sample = {"at": self.t, "answers": answers, "bodies": bodies, "asked": requested}
             self.write("sample", **self.observation.convert_sample(sample, self.t, self, None, {}))
             self.observation.update_queries(self, swept=False)
         return self

@@ -24,8 +24,9 @@ Ask = Callable[..., list[dict[str, Any]]]
 
 @contextmanager
 def prometheus(folder: Path, target: int) -> Iterator[Ask]:
-    """Reads the page at a port each second; yields a function that asks for what is now, or with ``past_s``
-    and ``step_s`` for what was.
+    """Start a Prometheus that scrapes a port every second.
+
+    Yield a function for instant queries or, with ``past_s`` and ``step_s``, range queries.
     """
     if not shutil.which("prometheus"):
         pytest.skip("prometheus is missing (Debian: prometheus)")

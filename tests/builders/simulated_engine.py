@@ -26,7 +26,7 @@ CAN = ("nft", "netem", "htb", "vdso", "keep_down", "dns", "diag_destroy")
 
 
 class Clock(RunClock):
-    """Stands still until somebody waits; then what was put on its agenda happens."""
+    """A virtual clock that advances only during waits, and then runs its scheduled callbacks."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -38,7 +38,7 @@ class Clock(RunClock):
         return self.t
 
     def at(self, t: float, do: Callable[[], None]) -> None:
-        """Have something happen once the run is so old."""
+        """Schedule a callback at this run time."""
         heapq.heappush(self._agenda, (t, next(self._number), do))
 
     def pass_time(self, seconds: float) -> None:
@@ -63,7 +63,7 @@ class Clock(RunClock):
 
 
 class Hosts:
-    """All agents of a network as one, like a ``Fleet``. ``state`` is what the kernel was made to do."""
+    """A fake ``Fleet`` for all agents of a network. ``state`` is the applied kernel state."""
 
     several, reachable, unlisted = False, True, frozenset()
     unreachable = awaited = unhealed = frozenset()
@@ -100,7 +100,7 @@ class Hosts:
 
     def of(self, do: str) -> list[Mapping[str, Any]]:
         """The fields of every request of a kind."""
-        return [fields for _, asked, fields in self.asked if asked == do]
+        return [fields for _, action, fields in self.asked if action == do]
 
     def tell(self, event: str, **fields: Any) -> None:
         """Report something that happens now."""
@@ -134,8 +134,8 @@ class Hosts:
     def _beat(self) -> None:
         cuts = self.state.get("cuts") or {"blocks": [], "cut": []}
         cut = {(a, b) for i, j in cuts["cut"] for a in cuts["blocks"][i] for b in cuts["blocks"][j]}
-        for pair, told in self._pairs.items():
-            if told is not (through := pair not in cut):
+        for pair, reported in self._pairs.items():
+            if reported is not (through := pair not in cut):
                 self._pairs[pair] = through
                 self.tell(
                     "beat", pair=list(pair), through=through, since=self.clock.to_monotonic(self.clock.t)
@@ -152,14 +152,14 @@ class Hosts:
             return
         now, height = self.clock.to_monotonic(self.clock.t), int(self.clock.t)
         point = [height, f"block {height}"]
-        told = json.dumps(
+        body = json.dumps(
             {"height": height, "head": point, "finalized": point, "recent": [point], "clock": now}
         )
         answers = {n: "refused" if n in self.silent else True for n in self.names}
         self.tell(
             "sample",
             answers=answers,
-            bodies={n: told for n in self.names if n not in self.silent},
+            bodies={n: body for n in self.names if n not in self.silent},
             stamps=dict.fromkeys(self.names, now),
             sockets={"edges": [[a, b, 1, 1] for a in self.names for b in self.names if a < b]},
             reach=self.state.get("cuts") or {"blocks": [list(self.names)], "cut": []},
@@ -183,7 +183,7 @@ class Hosts:
 
 
 class Driver:
-    """Has the nodes on these hosts; see ``runner.networks.base``."""
+    """A fake driver whose nodes are on these hosts; see ``runner.networks.base``."""
 
     lease_s, agent_pid, genesis_at = 20.0, 0, None
 
@@ -207,17 +207,17 @@ class Driver:
 
 
 class SimulatedRun:
-    """A run that is up, with all that its test needs to look at."""
+    """A live run on simulated hosts, with accessors for tests."""
 
     def __init__(self, live: LiveRun, hosts: Hosts, clock: Clock, written: list[Mapping[str, Any]]) -> None:
         self.live, self.hosts, self.clock, self.written = live, hosts, clock, written
 
     def events(self, name: str) -> list[Mapping[str, Any]]:
-        """What was journalled under a name."""
+        """Return the journalled events of one kind."""
         return [e for e in self.written if e["event"] == name]
 
     def when(self, name: str) -> list[float]:
-        """At which moments."""
+        """Return the times of those events."""
         return [round(e["t"], 3) for e in self.events(name)]
 
     def end(self) -> tuple[str, str]:
@@ -228,11 +228,12 @@ class SimulatedRun:
         return end["why"], end["detail"]
 
     def ask(self, at: float, do: str, **message: Any) -> list[tuple[float, Mapping[str, Any]]]:
-        """Have a request come as if by the control socket once the run is so old; when it is answered, and
-        what.
+        """Schedule a control request at this run time.
+
+        Return the list that receives the reply and its time.
         """
         replies: list[tuple[float, Mapping[str, Any]]] = []
-        reply = {"reply": lambda said: replies.append((self.clock.t, said))}
+        reply = {"reply": lambda reply_data: replies.append((self.clock.t, reply_data))}
         self.clock.at(
             at, lambda: self.hosts.put({"event": "control", "message": {"do": do, **message}, **reply})
         )

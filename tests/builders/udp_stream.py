@@ -15,7 +15,7 @@ _RECEIVE_FORCE = 33
 
 @dataclass(frozen=True)
 class Arrivals:
-    """What arrived of ``sent`` datagrams, as (number, seconds since it was sent, whether it is whole)."""
+    """The arrivals among ``sent`` datagrams, as (number, latency in seconds, whether intact)."""
 
     sent: int
     arrived: tuple[tuple[int, float, bool], ...]

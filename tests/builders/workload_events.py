@@ -26,10 +26,11 @@ def runs(numbers: Iterable[int]) -> str:
 
 @dataclass
 class Load:
-    """Sent to ``nodes`` in turn from ``at`` to ``until``, and looked for afterwards at ``readers``.
+    """A workload sent round-robin to ``nodes`` from ``at`` to ``until``, and read back from ``readers``.
 
-    ``answer(node, due)`` is what comes of a request, ``stored(reader, node, number, due)`` how often it is
-    there; with ``walks`` when it is read there (None: never), and ``height(t)`` how far.
+    ``answer(node, due)`` gives a request's outcome, and ``stored(reader, node, number, due)`` its number of
+    copies. With ``walks``, ``stored`` gives the time at which it is read (None: never), and ``height(t)`` the
+    reader's progress.
     """
 
     nodes: list[str]
@@ -88,7 +89,7 @@ class Load:
         return journal
 
     def _answers(self, journal: Journal) -> list[tuple[str, int, int, float]]:
-        told: dict[int, dict[str, dict[str, Any]]] = defaultdict(dict)
+        streams_data: dict[int, dict[str, dict[str, Any]]] = defaultdict(dict)
         sent: dict[int, dict[str, int]] = defaultdict(dict)
         acked = []
         for stream, node in enumerate(self.nodes):
@@ -97,7 +98,7 @@ class Load:
                 what, more = self.answer(node, due)
                 ends = due + (more / 1000 if what == "ok" else self.timeout if what == "unknown" else 0.001)
                 second = ceil(ends - self.at)
-                entry = told[second].setdefault(node, {"ok": [], "refused": {}, "unknown": {}})
+                entry = streams_data[second].setdefault(node, {"ok": [], "refused": {}, "unknown": {}})
                 if what == "ok":
                     entry["ok"].append((number, more))
                     acked.append((node, stream, number, due))
@@ -106,11 +107,11 @@ class Load:
                 sent[ceil(due + 1e-9 - self.at)][node] = number + 1
                 number += 1
         done = dict.fromkeys(self.nodes, 0)
-        for second in range(1, max([*told, *sent], default=0) + 1):
+        for second in range(1, max([*streams_data, *sent], default=0) + 1):
             done |= sent.get(second, {})
             nodes = {}
             for node in self.nodes:
-                entry = told[second].get(node, {"ok": [], "refused": {}, "unknown": {}})
+                entry = streams_data[second].get(node, {"ok": [], "refused": {}, "unknown": {}})
                 nodes[node] = {
                     "sent": done[node],
                     "acked": runs(n for n, _ in entry["ok"]),
@@ -130,8 +131,8 @@ class Load:
                 of[str(stream)].append(number)
             if times and times > 1:
                 twice[str(stream)].append(number)
-        told = {k: {s: runs(n) for s, n in v.items()} for k, v in (("of", of), ("twice", twice))}
-        journal.add("found", t, load=self.name, node=reader, **told, **more)
+        streams_data = {k: {s: runs(n) for s, n in v.items()} for k, v in (("of", of), ("twice", twice))}
+        journal.add("found", t, load=self.name, node=reader, **streams_data, **more)
 
     def _walk(self, journal: Journal, acked: list[Any], readers: list[str]) -> None:
         for reader in readers:

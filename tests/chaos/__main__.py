@@ -31,30 +31,30 @@ def main(argv: list[str]) -> int:
     parser.add_argument("--ground", choices=sorted(GROUNDS), action="append", help="only this one")
     parser.add_argument("--injury", choices=sorted(INJURIES), action="append", help="only this one")
     parser.add_argument("--jobs", type=int, default=4, help="tries at the same time")
-    asked = parser.parse_args(argv)
+    args = parser.parse_args(argv)
     bad: list[Result] = []
     tried = 0
-    for ground in asked.ground or sorted(GROUNDS):
-        for injury in asked.injury or sorted(INJURIES):
+    for ground in args.ground or sorted(GROUNDS):
+        for injury in args.injury or sorted(INJURIES):
             if ground not in INJURIES[injury].grounds:
                 continue
             began = time.monotonic()
-            numbers = range(asked.first, asked.first + asked.count)
-            results = run_many(ground, injury, asked.seed, numbers, asked.jobs)
+            numbers = range(args.first, args.first + args.count)
+            results = run_many(ground, injury, args.seed, numbers, args.jobs)
             bad += [r for r in results if r.problems]
             tried += len(results)
             phases = collections.Counter(r.phase for r in results)
             codes = collections.Counter(r.code for r in results)
-            said = ", ".join(f"{n} {what}" for what, n in phases.most_common())
+            summary = ", ".join(f"{n} {what}" for what, n in phases.most_common())
             ended = ", ".join(f"{n}× {code}" for code, n in codes.most_common())
             wrong = sum(bool(r.problems) for r in results)
             outcome = f"{wrong} WRONG" if wrong else "nothing left"
             took = f"{len(results)} tried in {time.monotonic() - began:.0f} s"
-            print(f"{ground}/{injury}: {took} ({said}; exit {ended}): {outcome}", flush=True)
+            print(f"{ground}/{injury}: {took} ({summary}; exit {ended}): {outcome}", flush=True)
             for result in results:
                 for problem in result.problems:
                     print(f"  {result}: {problem}", flush=True)
-    print(f"{tried} tried with seed {asked.seed}, {len(bad)} wrong", flush=True)
+    print(f"{tried} tried with seed {args.seed}, {len(bad)} wrong", flush=True)
     return 1 if bad else 0
 
 

@@ -22,7 +22,7 @@ ENDED = frozenset({HELD, VIOLATED, INCONCLUSIVE, ABORTED})
 
 @dataclass
 class Victim:
-    """A run that is to be hurt. ``mark`` is in the environment of every process of ours."""
+    """A run to be disrupted. ``mark`` is in the environment of every Seatrial process."""
 
     ground: str
     process: subprocess.Popen[str]
@@ -38,17 +38,17 @@ class Victim:
         return self.process.poll() is None
 
     def ours(self) -> dict[int, str]:
-        """Every process of ours but the runner."""
+        """Return every Seatrial process except the runner."""
         return {p: c for p, c in marked(self.mark).items() if p != self.process.pid}
 
     def journal(self) -> str:
-        """What was journalled so far."""
+        """Return the events journalled so far."""
         with contextlib.suppress(OSError, StopIteration):
             return next(self.out.glob("*/journal.jsonl")).read_text(errors="replace")
         return ""
 
     def phase(self) -> str:
-        """How far the run has come."""
+        """Return the run's current phase."""
         text = self.journal()
         if not self.runs:
             return "over"
@@ -61,7 +61,10 @@ class Victim:
         return "starting" if text else "before the journal"
 
     def wait(self, most_s: float) -> None:
-        """Let a random time pass, mostly counted from the journal's begin; the runner may end meanwhile."""
+        """Wait for a random time, usually counted from the start of the journal.
+
+        The runner may exit meanwhile.
+        """
         if self.rng.random() < 0.85:
             deadline = time.monotonic() + 20
             while self.runs and not self.journal() and time.monotonic() < deadline:
@@ -70,22 +73,22 @@ class Victim:
         self.struck()
 
     def sleep(self, seconds: float) -> None:
-        """Let time pass, or the runner end."""
+        """Sleep, or return early if the runner exits."""
         with contextlib.suppress(subprocess.TimeoutExpired):
             self.process.wait(seconds)
 
     def kill(self, pid: int, number: int = signal.SIGKILL) -> None:
-        """Send a signal to a process of ours."""
+        """Send a signal to a Seatrial process."""
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, number)
 
 
 @dataclass(frozen=True)
 class FailureMode:
-    """``strike`` returns the exit codes that are right; ``heals``: ``seatrial heal`` follows.
+    """``strike`` returns the acceptable exit codes.
 
-    Where the trial must hold (``undisturbed``), tries beside it and a lease of few seconds would do it harm
-    too: it is tried alone, with the usual lease.
+    With ``heals``, ``seatrial heal`` runs afterwards. A trial that must hold (``undisturbed``) runs alone and
+    with the default lease, since parallel attempts and a short lease would disturb it.
     """
 
     strike: Callable[[Victim], frozenset[int]]
@@ -107,10 +110,10 @@ def runner(victim: Victim) -> frozenset[int]:
 
 
 def agent(victim: Victim) -> frozenset[int]:
-    """SIGKILL of the agent, of what watches it, or of some of all that is ours."""
+    """Send SIGKILL to the agent, its watcher, or a subset of Seatrial's processes."""
     victim.wait(SPAN_S)
-    ours = victim.ours()
-    agents = [p for p, c in ours.items() if c in ("seatrial-agent", "seatrial-watch")] or list(ours)
+    pids = victim.ours()
+    agents = [p for p, c in pids.items() if c in ("seatrial-agent", "seatrial-watch")] or list(pids)
     many = victim.rng.choice([1, 1, 2, len(agents)])
     for pid in victim.rng.sample(sorted(agents), min(many, len(agents))):
         victim.kill(pid)
@@ -118,16 +121,16 @@ def agent(victim: Victim) -> frozenset[int]:
 
 
 def anything(victim: Victim) -> frozenset[int]:
-    """SIGKILL of any one of our processes: the eye, the keeper, the delay engine, pid 1, the relay."""
+    """Send SIGKILL to one process: the monitor, the clock tracer, the delay engine, PID 1 or the relay."""
     victim.wait(SPAN_S)
-    ours = sorted(victim.ours())
-    if ours:
-        victim.kill(victim.rng.choice(ours))
+    pids = sorted(victim.ours())
+    if pids:
+        victim.kill(victim.rng.choice(pids))
     return ENDED | {NOT_HEALED}
 
 
 def everything(victim: Victim) -> frozenset[int]:
-    """SIGKILL of the runner and of all that is ours, at once."""
+    """Send SIGKILL to the runner and all other Seatrial processes at once."""
     victim.wait(SPAN_S)
     for pid in [victim.process.pid, *victim.ours()]:
         victim.kill(pid)
@@ -155,27 +158,27 @@ def disk(victim: Victim) -> frozenset[int]:
 
 
 def clock(victim: Victim) -> frozenset[int]:
-    """The runner's own clock is bent: no lease, moment or verdict may hang on it."""
+    """Skew the runner's wall clock. No lease, schedule or verdict may depend on it."""
     from faults.agent.clock import Keeper
 
     while victim.runs and not victim.journal():
         victim.sleep(0.02)  # whoever it starts while it is bent is followed, and would be bent too
     victim.wait(3.0)
-    keeper = Keeper()
+    tracer = Keeper()
     try:
         hour_ns = victim.rng.choice([-1, 1]) * 3_600_000_000_000
         still = {"rate_q32": 0, "ref_ns": 0, "strobe_half_ns": 0, "strobe_ns": 0}
         line = {"offset_ns": hour_ns, **still}
         if victim.runs:
-            keeper.set("runner", 0, line, pids=[victim.process.pid])
+            tracer.set("runner", 0, line, pids=[victim.process.pid])
         victim.sleep(30)
     finally:
-        keeper.close()
+        tracer.close()
     return frozenset({HELD})
 
 
 def pipe_short(victim: Victim) -> frozenset[int]:
-    """The relay is killed: the way is made again within the lease."""
+    """Kill the relay. The connection is restored within the lease."""
     victim.wait(SPAN_S)
     for pid in _relays(victim):
         victim.kill(pid)
@@ -195,7 +198,7 @@ def pipe_long(victim: Victim) -> frozenset[int]:
 
 
 def _relays(victim: Victim) -> list[int]:
-    """The runner's own children among our processes."""
+    """Return the Seatrial processes that are direct children of the runner."""
     found = []
     for pid in victim.ours():
         with contextlib.suppress(OSError):

@@ -32,7 +32,7 @@ _count = itertools.count(1)
 
 @dataclass
 class Result:
-    """A try: when it struck, how the runner ended, and what was wrong afterwards."""
+    """One attempt: when it struck, how the runner exited, and the problems found afterwards."""
 
     ground: str
     injury: str
@@ -50,7 +50,7 @@ class Result:
 
 
 def run_many(ground: str, injury: str, seed: int, numbers: Iterable[int], jobs: int = 4) -> list[Result]:
-    """All tries of one kind; what the whole host holds is compared before and after all of them."""
+    """Run all attempts of one kind, and compare the host's state before and after them."""
     todo: queue.SimpleQueue[int] = queue.SimpleQueue()
     for number in numbers:
         todo.put(number)
@@ -71,7 +71,10 @@ def run_many(ground: str, injury: str, seed: int, numbers: Iterable[int], jobs: 
 
 
 def _left_on_host(before: Snapshot) -> list[str]:
-    """What the host as a whole has now, waited for; what belongs to a process that lives is not ours."""
+    """Wait for the host's leftovers to disappear, and return the rest.
+
+    Objects of live processes are ignored.
+    """
     deadline = time.monotonic() + AFTER_S
     while True:
         left = [
@@ -117,10 +120,10 @@ def _try(place: TargetNetwork, result: Result, out: Path) -> None:
         if not injury.undisturbed:
             words += ["--lease", f"{LEASE_S[place.kind]:g}s"]
         environment = {**os.environ, "SEATRIAL_CHAOS": mark, "NO_COLOR": "1"}
-        with open(out.with_suffix(".said"), "w+") as said:
+        with open(out.with_suffix(".said"), "w+") as log:
             process = subprocess.Popen(
                 [*COMMAND, *words], cwd=ROOT, env=environment, text=True, stdin=subprocess.DEVNULL,
-                stdout=said, stderr=subprocess.STDOUT,
+                stdout=log, stderr=subprocess.STDOUT,
             )  # fmt: skip
             victim = Victim(place.kind, process, mark, out, rng)
             victim.struck = lambda: setattr(result, "phase", victim.phase())
@@ -132,15 +135,15 @@ def _try(place: TargetNetwork, result: Result, out: Path) -> None:
                 result.problems.append(f"the runner did not end within {END_WITHIN_S:g} s")
                 process.kill()
                 process.wait()
-            said.seek(0)
-            text = said.read()
+            log.seek(0)
+            text = log.read()
         if result.code is not None and result.code not in allowed:
             result.problems.append(f"exit code {result.code}; it said: {text[-600:]!r}")
         if "Traceback" in text:
             result.problems.append(f"a traceback: {text[-1500:]!r}")
         if injury.heals:
             _heal(result)
-        _look_after(place, result, before, mark)
+        _check_cleanup(place, result, before, mark)
         _read_journal(out, result)
 
 
@@ -148,16 +151,16 @@ def _heal(result: Result) -> None:
     done = subprocess.run(
         [*COMMAND, "heal", "--json"], cwd=ROOT, capture_output=True, text=True, timeout=90, check=False
     )
-    said = done.stdout + done.stderr
+    output = done.stdout + done.stderr
     with contextlib.suppress(ValueError):
-        told = json.loads(done.stdout)
-        folders = {k: v for k, v in told.get("folders", {}).items() if v.get("left")}
-        said = json.dumps({**told, "folders": folders})
+        report = json.loads(done.stdout)
+        folders = {k: v for k, v in report.get("folders", {}).items() if v.get("left")}
+        output = json.dumps({**report, "folders": folders})
     if done.returncode or "Traceback" in done.stderr:
-        result.problems.append(f"heal ended with {done.returncode}: {said[-1500:]}")
+        result.problems.append(f"heal ended with {done.returncode}: {output[-1500:]}")
 
 
-def _look_after(place: TargetNetwork, result: Result, before: object, mark: str) -> None:
+def _check_cleanup(place: TargetNetwork, result: Result, before: object, mark: str) -> None:
     deadline = time.monotonic() + LEASE_S[place.kind] + AFTER_S
     while (left := marked(mark)) and time.monotonic() < deadline:
         time.sleep(0.1)

@@ -38,7 +38,7 @@ limits: {lose_quorum: true, hit: 100%}
 
 @dataclass
 class TargetNetwork:
-    """A network for tries one after another: the scenario file, and what must be as before."""
+    """A network for consecutive attempts: its scenario file, and the state that must be restored."""
 
     kind: str
     scenario: Path
@@ -57,11 +57,14 @@ class TargetNetwork:
         return path
 
     def look(self) -> Mapping[str, Any]:
-        """What must be the same afterwards."""
+        """Return the state that must be unchanged afterwards."""
         return self.net.snapshot() if self.net else {}
 
     def changed(self, before: Mapping[str, Any], within_s: float) -> list[str]:
-        """What is not as before, waited for; a node that was killed has another process now."""
+        """Wait for the initial state, and return the remaining differences.
+
+        A killed node may have a new process.
+        """
         deadline = time.monotonic() + within_s
         while (found := differences(_settled(before), _settled(self.look()))) and time.monotonic() < deadline:
             time.sleep(0.1)
@@ -69,7 +72,7 @@ class TargetNetwork:
 
 
 def _settled(snapshot: Mapping[str, Any]) -> dict[str, Any]:
-    """A snapshot without the numbers of processes: whoever runs, it must run true and free."""
+    """Take a snapshot without PIDs. Every process must be unpaused and have a correct clock."""
     if not snapshot:
         return {}
     processes = {
@@ -105,7 +108,7 @@ def local(folder: Path) -> Iterator[TargetNetwork]:
 
 @contextlib.contextmanager
 def attach(folder: Path) -> Iterator[TargetNetwork]:
-    """Nodes that others started, in namespaces with rules of their own."""
+    """Provide externally started nodes, in namespaces with their own nftables rules."""
     node = Path(external_network.__file__)
     with ExternalNetwork(4) as net:
         prefix = net.netns["n1"].removesuffix("n1")
@@ -131,7 +134,7 @@ GROUNDS = {"local": local, "attach": attach}
 
 
 def marked(mark: str) -> dict[int, str]:
-    """The processes that bear the mark in their environment or command: pid → what it is called."""
+    """Return PID → name for the processes with the mark in their environment or command line."""
     found = {}
     for name in filter(str.isdecimal, os.listdir("/proc")):
         with contextlib.suppress(OSError):

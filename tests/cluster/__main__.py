@@ -18,7 +18,7 @@ from tests.cluster import build, layout, lifecycle
 
 
 def main(words: list[str]) -> int:
-    """Do one thing; the exit code."""
+    """Run one command and return its exit code."""
     nodes = {machine.name: machine for machine in layout.MACHINES}
     match words:
         case ["build", *ready] if len(ready) < 2:

@@ -26,29 +26,30 @@ int main(void) { signal(SIGCHLD, SIG_IGN); for (;;) pause(); }
 
 
 class CannotBuild(Exception):
-    """Says in a line what is missing."""
+    """A prerequisite of the build is missing."""
 
 
 def build(ready: Path | None = None) -> None:
-    """Make what is not in the cache. A ``ready`` program, packed with xz, is taken if there is one. Raises
-    CannotBuild.
+    """Build the programs that are not cached, or unpack an xz-compressed ``ready`` one.
+
+    Raises CannotBuild.
     """
     CACHE.mkdir(parents=True, exist_ok=True)
     if ready is not None and ready.exists() and not PROGRAM.exists():
-        made = CACHE / "kubernetes.new"
-        with lzma.open(ready) as packed, open(made, "wb") as out:
+        staging = CACHE / "kubernetes.new"
+        with lzma.open(ready) as packed, open(staging, "wb") as out:
             shutil.copyfileobj(packed, out, 1 << 20)
-        made.chmod(0o755)
-        made.rename(PROGRAM)
+        staging.chmod(0o755)
+        staging.rename(PROGRAM)
     if not PROGRAM.exists():
         _build_program()
     if not PAUSE.exists():
         if shutil.which("gcc") is None:
             raise CannotBuild("gcc is not installed (Debian's packages gcc and libc6-dev)")
-        made = CACHE / "pause.new"
-        argv = ["gcc", "-x", "c", "-Os", "-static", "-s", "-o", str(made), "-"]
+        staging = CACHE / "pause.new"
+        argv = ["gcc", "-x", "c", "-Os", "-static", "-s", "-o", str(staging), "-"]
         subprocess.run(argv, input=_PAUSE, check=True)
-        made.rename(PAUSE)
+        staging.rename(PAUSE)
 
 
 def _build_program() -> None:
@@ -59,13 +60,13 @@ def _build_program() -> None:
         f" downloads and built packages in Go's own caches, 140 MB in {CACHE}",
         file=sys.stderr,
     )
-    began, made = time.monotonic(), CACHE / "kubernetes.new"
+    began, staging = time.monotonic(), CACHE / "kubernetes.new"
     version = "k8s.io/component-base/version"
     number = VERSION.removeprefix("v").split(".")
     stamps = {"gitVersion": VERSION, "gitMajor": number[0], "gitMinor": number[1], "gitTreeState": "clean"}
     flags = " ".join(["-s -w", *(f"-X {version}.{key}={value}" for key, value in stamps.items())])
-    argv = ["go", "build", "-trimpath", "-tags=grpcnotrace", f"-ldflags={flags}", "-o", str(made), "."]
+    argv = ["go", "build", "-trimpath", "-tags=grpcnotrace", f"-ldflags={flags}", "-o", str(staging), "."]
     if subprocess.run(argv, cwd=SOURCES, env={**os.environ, "CGO_ENABLED": "0"}, check=False).returncode:
         raise CannotBuild("Kubernetes could not be built: see above")
-    made.rename(PROGRAM)
+    staging.rename(PROGRAM)
     print(f"built in {time.monotonic() - began:.0f} s", file=sys.stderr)

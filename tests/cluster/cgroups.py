@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 TOP = Path("/sys/fs/cgroup")
-PATIENCE_S = 10.0
+TIMEOUT_S = 10.0
 PROCESSES = 16
 
 
 def make(path: str) -> None:
-    """Make a group, and those above it, in every hierarchy, ready for groups below it."""
+    """Create a cgroup and its ancestors in every hierarchy, ready for child cgroups."""
     for folder in _hierarchies():
         for part in Path(path).parts[1:]:
             controllers = folder / "cgroup.subtree_control"
@@ -29,7 +29,7 @@ def make(path: str) -> None:
 
 
 def favour(path: str) -> None:
-    """Let a group have as much processor time as many processes: a busy machine would give it that of one."""
+    """Raise a cgroup's CPU weight. On a busy machine it would otherwise get the share of one process."""
     for folder in _hierarchies():
         for name, one in (("cpu.shares", 1024), ("cpu.weight", 100)):
             if (value := folder / path.lstrip("/") / name).exists():
@@ -38,7 +38,7 @@ def favour(path: str) -> None:
 
 def remove(path: str) -> None:
     """Remove a group and all below it, once the processes that were killed in it are gone."""
-    end = time.monotonic() + PATIENCE_S
+    end = time.monotonic() + TIMEOUT_S
     left = [folder / path.lstrip("/") for folder in _hierarchies()]
     while left and time.monotonic() < end:
         for top in left:

@@ -17,24 +17,24 @@ WITHIN_S = 120.0
 
 @dataclass(frozen=True)
 class Cluster:
-    """A cluster that tests may use; in one of our ``own`` nodes may lose their power or their cable, too."""
+    """A cluster for tests. If it is Seatrial's ``own``, tests may also power off or disconnect its hosts."""
 
     kubeconfig: Path
     own: bool
 
     @cached_property
     def api(self) -> client.ApiClient:
-        """For whatever else of the official client is needed."""
+        """Return the official API client."""
         return config.new_client_from_config(str(self.kubeconfig))
 
     @property
     def context(self) -> str:
-        """Its name in the kubeconfig."""
+        """Return the cluster's kubeconfig context."""
         return str(config.list_kube_config_contexts(str(self.kubeconfig))[1]["name"])
 
     @contextlib.contextmanager
     def namespace(self, name: str, annotations: Mapping[str, str] | None = None) -> Iterator[str]:
-        """A new namespace for as long as this lasts; ``name`` is the beginning of its own."""
+        """Create a temporary namespace whose name starts with ``name``."""
         core = client.CoreV1Api(self.api)
         about = {"generateName": f"{name}-", "annotations": dict(annotations or {})}
         made = core.create_namespace({"metadata": about}).metadata.name
@@ -44,13 +44,13 @@ class Cluster:
             core.delete_namespace(made)
 
     def apply(self, manifests: str, namespace: str) -> None:
-        """Create or change what a YAML text describes."""
+        """Apply YAML manifests."""
         utils.create_from_yaml(
             self.api, yaml_objects=yaml.safe_load_all(manifests), namespace=namespace, apply=True
         )
 
     def delete(self, namespace: str, pod: str) -> None:
-        """Delete a pod; its workload makes another one."""
+        """Delete a pod; its controller replaces it."""
         client.CoreV1Api(self.api).delete_namespaced_pod(pod, namespace, grace_period_seconds=0)
 
     def pods(self, namespace: str, labels: str = "") -> list[client.V1Pod]:
@@ -61,7 +61,7 @@ class Cluster:
     def ready(
         self, namespace: str, count: int, labels: str = "", within_s: float = WITHIN_S
     ) -> list[client.V1Pod]:
-        """So many pods, as soon as all of them are ready. Raises AssertionError, and says how they are."""
+        """Wait for this many ready pods and return them. Raises AssertionError with their status."""
         end = time.monotonic() + within_s
         while True:
             pods = self.pods(namespace, labels)

@@ -23,7 +23,7 @@ USERS = {
 
 
 def write(folder: Path) -> None:
-    """Make ``ca``, ``server`` and ``accounts`` keys, ``tokens.csv``, and a kubeconfig for everybody."""
+    """Write the ``ca``, ``server`` and ``accounts`` keys, ``tokens.csv``, and a kubeconfig for each user."""
     folder.mkdir(mode=0o700)
     _openssl(folder, "ca", "/CN=seatrial", "basicConstraints=critical,CA:TRUE")
     names = ["localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc"]

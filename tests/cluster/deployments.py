@@ -113,10 +113,10 @@ def project(cluster: Cluster, folder: Path) -> Iterator[Project]:
         config = yaml.safe_load(cluster.kubeconfig.read_text())
         config["users"][0]["user"] = {"token": token.status.token}
         (folder / "kubeconfig").write_text(yaml.safe_dump(config))
-        made = Project(folder, agents, admin)
-        made.edit(NETWORK, context=cluster.context, agent={"image": images.NODE, "namespace": agents})
+        instance = Project(folder, agents, admin)
+        instance.edit(NETWORK, context=cluster.context, agent={"image": images.NODE, "namespace": agents})
         try:
-            yield made
+            yield instance
         finally:
             for left in admin.list(api.NAMESPACES, labels=LABEL)[0]:
                 admin.delete(api.NAMESPACES, left["metadata"]["name"])

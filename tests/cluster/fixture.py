@@ -41,7 +41,7 @@ def found() -> Iterator[Cluster]:
 
 @pytest.fixture
 def cluster(running_cluster: Cluster) -> Iterator[Cluster]:
-    """A cluster whose nodes stay as they are: others use it at the same time, in namespaces of their own."""
+    """A shared cluster whose hosts stay up. Other tests use it concurrently, in their own namespaces."""
     if not running_cluster.own:
         yield running_cluster
         return
@@ -51,7 +51,7 @@ def cluster(running_cluster: Cluster) -> Iterator[Cluster]:
 
 @pytest.fixture
 def lone_cluster(running_cluster: Cluster) -> Iterator[Cluster]:
-    """A cluster that nobody else uses now: its nodes may lose their power or their cables."""
+    """A cluster for exclusive use, whose hosts may be powered off or disconnected."""
     if not running_cluster.own:
         pytest.skip("nodes of somebody else's cluster are left alone")
     with lifecycle.locked(lifecycle.CALM, fcntl.LOCK_EX):

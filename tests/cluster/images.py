@@ -22,7 +22,7 @@ def _add_pause(layer: IO[bytes]) -> None:
 
 
 def write_pause(out: Path) -> None:
-    """What holds the namespaces of every pod."""
+    """Write the pause image, which holds the namespaces of each pod."""
     with open(out, "wb") as file:
         image.write_image(file, SANDBOX, fill=_add_pause, command=["/pause"])
 

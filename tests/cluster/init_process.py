@@ -21,7 +21,7 @@ _OWN = ("unshare", "--mount", "--uts", "--ipc", "--pid", "--fork", "--kill-child
 
 
 def main() -> None:
-    """Run until nobody uses the cluster."""
+    """Run until the cluster has no users."""
     become_init()
     (layout.PIDS / "room").write_text(os.readlink("/proc/self"))
     _make_network()
@@ -45,7 +45,7 @@ def _machine(machine: Machine) -> list[str]:
 
 
 def _make_network() -> None:
-    """Network namespaces that only our own mounts hold, on a common switch; this machine is on it, too."""
+    """Create privately mounted network namespaces on a switch that this machine is also connected to."""
     layout.DISKS.mkdir(exist_ok=True)
     os.makedirs("/run/netns", exist_ok=True)
     for folder in (str(layout.DISKS), "/run/netns"):

@@ -41,12 +41,12 @@ class Machine:
 
     @property
     def name(self) -> str:
-        """As Kubernetes calls it."""
+        """The host's name in Kubernetes."""
         return f"node-{self.number}"
 
     @property
     def address(self) -> str:
-        """On the switch."""
+        """The host's address on the switch."""
         return f"{SWITCH}.{10 + self.number}"
 
     @property
@@ -56,7 +56,7 @@ class Machine:
 
     @property
     def disk(self) -> Path:
-        """What survives a loss of power."""
+        """The folder that survives a power loss."""
         return DISKS / self.name
 
     @property

@@ -48,11 +48,11 @@ WITHIN_S = 180.0
 
 
 class ClusterError(Exception):
-    """The cluster does not do what it was asked for; says in a few lines why."""
+    """A cluster operation failed."""
 
 
 def unavailable_reason() -> str | None:
-    """Why there can be no cluster here now, or None."""
+    """Return why no cluster can run here, or None."""
     if os.geteuid() != 0:
         return "a cluster of one's own needs root"
     for program, package in PROGRAMS.items():
@@ -90,11 +90,11 @@ def keep() -> None:
 
 
 def release() -> bool:
-    """The cluster need not stay: it ends now, and this machine is as before. False if others use it still."""
+    """Stop the cluster and restore this machine. Return False if the cluster is still in use."""
     KEPT.unlink(missing_ok=True)
     if not layout.FOLDER.exists():
         return True
-    end = time.monotonic() + 2 * cgroups.PATIENCE_S
+    end = time.monotonic() + 2 * cgroups.TIMEOUT_S
     with locked(START, fcntl.LOCK_EX):
         while time.monotonic() < end:
             if (free := _take(ROOM)) is not None:
@@ -106,7 +106,7 @@ def release() -> bool:
 
 
 def sweep() -> None:
-    """Remove what a killed cluster leaves: files and control groups. The kernel has removed all else."""
+    """Remove the files and cgroups that a killed cluster left. The kernel has removed everything else."""
     cgroups.remove(layout.GROUP)
     for path in layout.FOLDER.iterdir():
         if path.suffix != ".lock" and path != layout.DISKS:
@@ -114,7 +114,7 @@ def sweep() -> None:
 
 
 def close() -> IO[str] | None:
-    """Let nobody in any more; None if somebody uses the cluster."""
+    """Block new users; None if the cluster is in use."""
     return None if KEPT.exists() else _take(USERS)
 
 
@@ -161,7 +161,7 @@ def _off(machine: Machine) -> Path:
 
 
 def cut_power(machine: Machine) -> None:
-    """All that runs on a node is gone at once."""
+    """Kill all processes of a host at once."""
     _off(machine).touch()
     pid = layout.PIDS / machine.name
     while pid.exists() and Path("/proc", pid.read_text()).exists():
@@ -201,7 +201,10 @@ def image_for_running_nodes() -> Iterator[IO[bytes]]:
 
 
 def enter(where: str, argv: Sequence[str]) -> str:
-    """What a command says that runs in a node, or in the ``room`` where they all are. Raises ClusterError."""
+    """Run a command in a host, or in the ``room`` that contains all hosts, and return its output.
+
+    Raises ClusterError.
+    """
     pid = (layout.PIDS / where).read_text()
     done = subprocess.run(["nsenter", "-t", pid, "--all", *argv], capture_output=True, text=True, check=False)
     if done.returncode:
@@ -213,7 +216,7 @@ def enter(where: str, argv: Sequence[str]) -> str:
 
 
 def wait_for(*machines: Machine) -> None:
-    """Wait until nodes are ready and really answer. Raises ClusterError, with what the cluster said last."""
+    """Wait until the hosts are ready and respond. Raises ClusterError with the cluster's latest log lines."""
     end = time.monotonic() + WITHIN_S
     while not all(_is_ready(machine) for machine in machines):
         if (free := _take(ROOM)) is not None:
@@ -225,7 +228,7 @@ def wait_for(*machines: Machine) -> None:
 
 
 def _is_ready(machine: Machine) -> bool:
-    """The server may take a dead node for a living one for some time: the node itself is asked, too."""
+    """Query the host itself too, since the API server may report a dead host as ready for a while."""
     path = f"/api/v1/nodes/{machine.name}"
     try:
         conditions = json.loads(_ask(path))["status"]["conditions"]
@@ -266,7 +269,7 @@ def locked(path: Path, how: int) -> Iterator[None]:
 
 
 def _take(path: Path) -> IO[str] | None:
-    """A lock of one's own, held until the file is closed; None if others have it."""
+    """Take an exclusive lock, held until the file is closed; None if it is taken."""
     file = open(path, "a")  # noqa: SIM115 - the caller closes it
     try:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)

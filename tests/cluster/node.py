@@ -42,13 +42,13 @@ def main() -> None:
     logs = layout.LOGS / machine.name
     logs.mkdir(exist_ok=True)
     services = Services(logs)
-    wanted = {"containerd": node_config.containerd(machine)}
-    services.keep(wanted)
+    desired = {"containerd": node_config.containerd(machine)}
+    services.keep(desired)
     for archive in sorted(layout.IMAGES.glob("*.tar")):
         _take_in(archive, logs)
-    wanted |= {"kubelet": node_config.kubelet(machine), "kube-proxy": node_config.proxy(machine)}
+    desired |= {"kubelet": node_config.kubelet(machine), "kube-proxy": node_config.proxy(machine)}
     while True:
-        services.keep(wanted)
+        services.keep(desired)
         time.sleep(0.1)
 
 
@@ -77,7 +77,7 @@ def _mount(*words: str) -> None:
 
 
 def _take_in(archive: Path, logs: Path) -> None:
-    """Import an image, as soon as the runtime answers."""
+    """Import an image as soon as the runtime responds."""
     with open(logs / "images.log", "ab") as log:
         argv = ["ctr", "--namespace", "k8s.io", "images", "import", str(archive)]
         while subprocess.run(argv, stdout=log, stderr=log, check=False).returncode:

@@ -82,7 +82,7 @@ def kubelet(machine: Machine) -> list[str]:
 
 
 def proxy(machine: Machine) -> list[str]:
-    """What makes services work."""
+    """Return the kube-proxy configuration."""
     given = _write(
         machine.disk / "proxy.json",
         {

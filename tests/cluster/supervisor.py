@@ -14,25 +14,25 @@ AGAIN_S = 1.0
 
 
 def become_init() -> None:
-    """End where this is not the first process of a namespace: what follows would change the whole machine."""
+    """Exit unless this is PID 1 of a namespace, since the following steps would change the whole machine."""
     if os.getpid() != 1:
         sys.exit("this is a part of the cluster; start it by: python -m tests.cluster up")
 
 
 class Services:
-    """Keeps programs running and reaps whatever else ends here. ``logs`` gets a file for each."""
+    """Keeps programs running and reaps orphans. ``logs`` gets a file for each program."""
 
     def __init__(self, logs: Path) -> None:
         self._logs = logs
         self._running: dict[str, int] = {}
         self._ended: dict[str, float] = {}
 
-    def keep(self, wanted: Mapping[str, Sequence[str]]) -> None:
-        """Make these the programs that run: kill others, start what is missing."""
+    def keep(self, desired: Mapping[str, Sequence[str]]) -> None:
+        """Reconcile the running programs: kill extra ones and start missing ones."""
         self._reap()
-        for name in self._running.keys() - wanted.keys():
+        for name in self._running.keys() - desired.keys():
             os.kill(self._running[name], signal.SIGKILL)
-        for name, argv in wanted.items():
+        for name, argv in desired.items():
             if name not in self._running and time.monotonic() - self._ended.get(name, -AGAIN_S) >= AGAIN_S:
                 self._start(name, argv)
 

@@ -87,13 +87,13 @@ expect:
 
 
 class Meshed:
-    """A namespace that allows trials, in a cluster where nobody else tries Chaos Mesh now."""
+    """A namespace that allows trials, in a cluster where no other test uses Chaos Mesh."""
 
     def __init__(self, cluster: Cluster, namespace: str, folder: Path) -> None:
         self.cluster, self.namespace, self._folder = api.Cluster(cluster.context), namespace, folder
 
     def run(self, lasts: str = "10s") -> tuple[int, dict[str, Any], str]:
-        """A trial as users run it: exit code, verdict, and what was complained of."""
+        """Run a trial through the CLI. Return the exit code, the verdict and stderr."""
         file = self._folder / "meshed.yaml"
         place = {"context": self.cluster.context, "namespace": self.namespace, "image": IMAGE}
         file.write_text(TRIAL.format(lasts=lasts, **place))
@@ -104,17 +104,17 @@ class Meshed:
         return done.returncode, json.loads(done.stdout or "{}"), done.stderr
 
     def ask(self, spec: dict[str, Any], run: str) -> dict[str, Any]:
-        """Make a resource as a run does; what the cluster understood of it."""
-        made = {**TYPE, "metadata": {"generateName": "left-", "labels": {RUN: run}}, "spec": spec}
-        understood: dict[str, Any] = self.cluster.create(NETWORK_CHAOS, made, self.namespace)["spec"]
+        """Create a resource as a run does, and return the stored object."""
+        manifest = {**TYPE, "metadata": {"generateName": "left-", "labels": {RUN: run}}, "spec": spec}
+        understood: dict[str, Any] = self.cluster.create(NETWORK_CHAOS, manifest, self.namespace)["spec"]
         return understood
 
     def resources(self) -> list[dict[str, Any]]:
-        """All that Chaos Mesh is asked for."""
+        """Return all Chaos Mesh resources."""
         return self.cluster.list(NETWORK_CHAOS, self.namespace)[0]
 
     def remove_definition(self) -> None:
-        """Have the cluster know nothing of Chaos Mesh."""
+        """Remove Chaos Mesh's resource definition from the cluster."""
         for one in self.cluster.list(NETWORK_CHAOS)[0] if self._is_defined() else ():
             freed = {**one, "metadata": {**one["metadata"], "finalizers": []}}  # else it would stay for ever
             self.cluster.update(NETWORK_CHAOS, freed, one["metadata"]["namespace"])
@@ -143,9 +143,9 @@ def meshed(cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setenv("KUBECONFIG", str(cluster.kubeconfig))
     lock = lifecycle.locked(layout.FOLDER / "chaos-mesh.lock", fcntl.LOCK_EX)
     with lock, cluster.namespace("meshed", {ALLOW: "true"}) as namespace:
-        made = Meshed(cluster, namespace, tmp_path)
-        made.remove_definition()
-        yield made
+        instance = Meshed(cluster, namespace, tmp_path)
+        instance.remove_definition()
+        yield instance
 
 
 @pytest.fixture
@@ -165,7 +165,7 @@ def _definition() -> str:
 
 
 class StandIn:
-    """Cuts pods from each other at both ends, and says so, as Chaos Mesh's controller and daemon do."""
+    """Partitions pods at both ends and reports its status, like Chaos Mesh's controller and daemon."""
 
     def __init__(self, meshed: Meshed, pods: Iterable[client.V1Pod]) -> None:
         self._meshed = meshed
@@ -219,31 +219,31 @@ class StandIn:
 
 
 def test_run_is_refused_with_a_fix_if_chaos_mesh_is_not_installed(meshed):
-    code, _, said = meshed.run()
+    code, _, output = meshed.run()
     assert code == 4
-    assert "has no Chaos Mesh" in said
-    assert "remove 'mechanism: chaos-mesh'" in said
+    assert "has no Chaos Mesh" in output
+    assert "remove 'mechanism: chaos-mesh'" in output
 
 
 def test_unresponsive_chaos_mesh_makes_the_run_inconclusive_without_leftovers(defined):
     bad = LinkCondition(delay_s=0.05, jitter_s=0.01, loss=0.1, duplicate=0.01, corrupt=0.001)
     model = NetworkModel(("v-0", "v-1")).with_link(["v-0"], ["v-1"], bad).with_cut(["v-1"], ["v-0"])
-    asked = chaos_mesh_specs.specs(model.describe(), lambda nodes: {"pods": {defined.namespace: list(nodes)}})
-    assert len(asked) == 2
-    for spec in asked:
+    specs = chaos_mesh_specs.specs(model.describe(), lambda nodes: {"pods": {defined.namespace: list(nodes)}})
+    assert len(specs) == 2
+    for spec in specs:
         understood = defined.ask(spec, run="a-dead-one")
         assert {key: understood.get(key) for key in spec} == spec
-    code, verdict, said = defined.run("6s")
-    assert said.count("NetworkChaos (left-") == 2
-    assert "healed leftovers of an earlier run: " in said
+    code, verdict, output = defined.run("6s")
+    assert output.count("NetworkChaos (left-") == 2
+    assert "healed leftovers of an earlier run: " in output
     (fault,) = verdict["faults"]
-    assert (code, fault["effective"]) == (3, False), (verdict, said)
+    assert (code, fault["effective"]) == (3, False), (verdict, output)
     assert "Chaos Mesh did not report the injection of NetworkChaos" in fault["reason"]
     assert defined.resources() == []
 
 
 def test_chaos_mesh_partition_is_verified_by_the_monitor_process(defined, cluster):
     with StandIn(defined, cluster.pods(defined.namespace)):
-        code, verdict, said = defined.run()
-    assert (code, verdict["faults"][0]["effective"]) == (0, True), (verdict, said)
+        code, verdict, output = defined.run()
+    assert (code, verdict["faults"][0]["effective"]) == (0, True), (verdict, output)
     assert defined.resources() == []

@@ -32,7 +32,7 @@ def wait_until(true: Callable[[], object], within_s: float = 60) -> None:
 
 
 def reachable(machine: layout.Machine) -> bool:
-    """Whether a node answers anybody on the switch."""
+    """Return whether a host responds on the switch."""
     ask = f"import socket; socket.create_connection(('{machine.address}', 10250), 1)"
     return subprocess.run([sys.executable, "-c", ask], capture_output=True, check=False).returncode == 0
 
@@ -54,7 +54,7 @@ def test_cluster_machine_recovers_from_network_loss_and_power_loss(lone_cluster:
 
 
 class Other:
-    """A cluster of its own number, which somebody begins to use."""
+    """A second cluster with its own number, started by a separate process."""
 
     def __init__(self) -> None:
         self.env = {**os.environ, "SEATRIAL_CLUSTER_NUMBER": "9"}
@@ -65,7 +65,7 @@ class Other:
         wait_until(lambda: self.left() == {"link", "groups", "room", "node-1", "node-2"})
 
     def left(self) -> set[str]:
-        """What of it there is on this machine."""
+        """Return the cluster's leftovers on this machine."""
         found = {"link"} if Path("/sys/class/net/seatrial-k8s-9").exists() else set()
         groups = Path("/sys/fs/cgroup")
         if [*groups.glob("seatrial-kubernetes-9"), *groups.glob("*/seatrial-kubernetes-9")]:
@@ -91,8 +91,8 @@ def test_cluster_is_torn_down_when_its_only_user_is_killed(other: Other) -> None
 
 def test_down_command_removes_the_leftovers_of_a_killed_cluster(other: Other) -> None:
     os.kill(int((other.folder / "pids/room").read_text()), signal.SIGKILL)
-    _, said = other.user.communicate(timeout=60)
-    assert b"the cluster ended" in said
+    _, output = other.user.communicate(timeout=60)
+    assert b"the cluster ended" in output
     wait_until(lambda: other.left() == {"groups"})
     subprocess.run([sys.executable, "-m", "tests.cluster", "down"], cwd=ROOT, env=other.env, check=True)
     assert not other.left()

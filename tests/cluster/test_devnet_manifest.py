@@ -28,7 +28,7 @@ def network(cluster: Cluster) -> Iterator[str]:
 
 
 def status(cluster: Cluster, namespace: str, pod: str) -> dict[str, Any]:
-    """What a node says of itself; empty while it does not answer."""
+    """Return a node's status; empty while it does not respond."""
     from kubernetes import client
 
     ask = client.CoreV1Api(cluster.api).connect_get_namespaced_pod_proxy_with_path
@@ -47,11 +47,11 @@ def test_pods_finalize_and_a_replaced_pod_rejoins_at_its_new_address(cluster: Cl
         """The lowest finalized height, once all four are one mesh and above a height."""
         end = time.monotonic() + 90
         while True:
-            said = [status(cluster, network, f"validator-{n}") for n in range(4)]
-            heights = [one["finalized"][0] for one in said if one and one["peers"] == 3]
+            statuses = [status(cluster, network, f"validator-{n}") for n in range(4)]
+            heights = [one["finalized"][0] for one in statuses if one and one["peers"] == 3]
             if len(heights) == 4 and min(heights) > above:
                 return min(heights)
-            assert time.monotonic() < end, said
+            assert time.monotonic() < end, statuses
             time.sleep(0.2)
 
     reached = together(2)

@@ -43,9 +43,9 @@ while True:
 
 @pytest.fixture
 def bench() -> Iterator[KubernetesBench]:
-    made = KubernetesBench()
-    yield made
-    made.close()
+    instance = KubernetesBench()
+    yield instance
+    instance.close()
 
 
 def until(true: Callable[[], object], what: str) -> None:
@@ -55,15 +55,15 @@ def until(true: Callable[[], object], what: str) -> None:
         time.sleep(0.2)
 
 
-def made(bench: KubernetesBench) -> list[str]:
-    """What of ours there is in the cluster."""
+def seatrial_objects(bench: KubernetesBench) -> list[str]:
+    """List Seatrial's objects in the cluster."""
     pods = bench.pods
     client = api.Cluster(pods.context)
     found = [*client.list(api.JOBS, pods.agents)[0], *client.list(api.PODS, pods.agents)[0]]
     return [item["metadata"]["name"] for item in (*found, *client.list(api.LEASES, pods.namespace)[0])]
 
 
-def account(bench: KubernetesBench, folder: Path, name: str) -> str:
+def service_account_kubeconfig(bench: KubernetesBench, folder: Path, name: str) -> str:
     """A kubeconfig with which one is a service account of the agents' namespace."""
     from kubernetes import client
 
@@ -82,13 +82,13 @@ def test_printed_rbac_rules_are_required_and_sufficient_for_a_run(bench, tmp_pat
     for one in (o for o in given if "namespace" in o["metadata"]):
         pods.cluster.apply(yaml.safe_dump(one), one["metadata"]["namespace"])
 
-    monkeypatch.setenv("KUBECONFIG", account(bench, tmp_path, "default"))
+    monkeypatch.setenv("KUBECONFIG", service_account_kubeconfig(bench, tmp_path, "default"))
     with pytest.raises(NetworkError, match=r"no permission to get namespaces in namespace .*plan-rights"):
         Session(bench, tmp_path / "refused")
     monkeypatch.undo()
-    assert made(bench) == []
+    assert seatrial_objects(bench) == []
 
-    monkeypatch.setenv("KUBECONFIG", account(bench, tmp_path, rbac.ACCOUNT))
+    monkeypatch.setenv("KUBECONFIG", service_account_kubeconfig(bench, tmp_path, rbac.ACCOUNT))
     session = Session(bench, tmp_path / "run", lease_s=30)
     try:
         session.start()
@@ -104,13 +104,13 @@ def test_printed_rbac_rules_are_required_and_sufficient_for_a_run(bench, tmp_pat
         session.until(lambda: not {b for a, b in bench.reach() if a == one}, "it is cut again", WITHIN_S)
 
         session.change(session.healthy)
-        everybody = {(a, b) for a in bench.names for b in bench.names if a != b}
-        session.until(lambda: bench.reach() == everybody, "all is healed", WITHIN_S)
+        all_pairs = {(a, b) for a in bench.names for b in bench.names if a != b}
+        session.until(lambda: bench.reach() == all_pairs, "all is healed", WITHIN_S)
     finally:
         left = session.close()
     assert left == []
     monkeypatch.undo()
-    until(lambda: not made(bench), "nothing of ours is in the cluster")
+    until(lambda: not seatrial_objects(bench), "nothing of ours is in the cluster")
 
 
 def test_agent_pod_starts_on_a_host_without_spare_cpu(bench, tmp_path, monkeypatch):
@@ -130,4 +130,4 @@ def test_cluster_is_restored_after_the_runner_is_killed(bench, tmp_path):
         assert bench.footprint() != before
         os.kill(runner.pid, signal.SIGKILL)
     until(lambda: bench.footprint() == before, "all is healed")
-    until(lambda: made(bench) in ([], ["seatrial"]), "the agents are gone")
+    until(lambda: seatrial_objects(bench) in ([], ["seatrial"]), "the agents are gone")

@@ -107,7 +107,7 @@ def test_a_failed_delete_hook_prevents_held(
     chart.call("judge", str(verdict.parent), code=code)
 
 
-def await_admission_policy(account: api.Cluster, namespace: str, agents: str) -> None:
+def await_admission_policy(service_account: api.Cluster, namespace: str, agents: str) -> None:
     """Wait until the API server has loaded the account's new policy, which it does in the background."""
     binding = {
         "metadata": {"name": "trial"},
@@ -115,7 +115,7 @@ def await_admission_policy(account: api.Cluster, namespace: str, agents: str) ->
     }
     for _ in range(120):
         try:
-            account.create(trial_access.BINDINGS, binding, namespace, dry=True)
+            service_account.create(trial_access.BINDINGS, binding, namespace, dry=True)
         except api.ApiError as error:
             if "ValidatingAdmissionPolicy" in str(error):
                 return
@@ -125,14 +125,14 @@ def await_admission_policy(account: api.Cluster, namespace: str, agents: str) ->
 
 def test_the_account_has_no_access_outside_of_trials(chart: Project, cluster: Cluster) -> None:
     with kubeconfig.preferring(str(chart.folder / "kubeconfig")):
-        account = api.Cluster(cluster.context)
+        service_account = api.Cluster(cluster.context)
     with cluster.namespace("other") as other:
-        await_admission_policy(account, other, chart.agents)
+        await_admission_policy(service_account, other, chart.agents)
         for request in (
-            lambda: account.list(api.SECRETS, other),
-            lambda: account.create(api.PODS, {"metadata": {"name": "p"}}, other, dry=True),
-            lambda: trial_access.bind(account, other, rbac.ACCOUNT, chart.agents),
-            lambda: account.delete(api.NAMESPACES, other),
+            lambda: service_account.list(api.SECRETS, other),
+            lambda: service_account.create(api.PODS, {"metadata": {"name": "p"}}, other, dry=True),
+            lambda: trial_access.bind(service_account, other, rbac.ACCOUNT, chart.agents),
+            lambda: service_account.delete(api.NAMESPACES, other),
         ):
             with pytest.raises(api.ApiError) as refusal:
                 request()

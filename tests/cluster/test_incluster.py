@@ -89,15 +89,15 @@ def test_in_cluster_trial_continues_after_its_client_exits(
         ]
         here = subprocess.Popen([*SEATRIAL, "run", *words], cwd=tmp_path, stderr=subprocess.PIPE, text=True)
         assert here.stderr is not None
-        said = ""
-        while "split: partition" not in said:
+        output = ""
+        while "split: partition" not in output:
             line = here.stderr.readline()
-            assert line, said
-            said += line
+            assert line, output
+            output += line
         here.kill()
         here.communicate()
-        found = re.search(r"seatrial (kube follow .*)", said)
-        assert found, said
+        found = re.search(r"seatrial (kube follow .*)", output)
+        assert found, output
         out = ["--out", str(tmp_path / "runs"), "--json"]
         back = subprocess.run(
             [*SEATRIAL, *found[1].split(), *out], capture_output=True, text=True, check=False
@@ -117,22 +117,22 @@ def test_gate_runs_in_several_pods_and_resumes_after_an_interruption(
         (tmp_path / "there.yaml").write_text(TRIAL.replace("away", "there") + f"network: {network}\n")
         own = "network: {driver: local, nodes: {count: 4, use: devnet}}\n"
         (tmp_path / "own.yaml").write_text(TRIAL.replace("away", "own") + own)
-        asked = {"seatrial": 1, "gate": "many", "brief": True}
-        asked["scenarios"] = [{"file": "there.yaml", "times": 2}, {"file": "own.yaml", "times": 2}]
-        (tmp_path / "gate.yaml").write_text(yaml.safe_dump(asked))
+        gate_file = {"seatrial": 1, "gate": "many", "brief": True}
+        gate_file["scenarios"] = [{"file": "there.yaml", "times": 2}, {"file": "own.yaml", "times": 2}]
+        (tmp_path / "gate.yaml").write_text(yaml.safe_dump(gate_file))
         how = ["--in-cluster", "--jobs", "2", "--image", image.NAME]
         begun = subprocess.Popen(
             [*SEATRIAL, "gate", "gate.yaml", *how], cwd=tmp_path, stderr=subprocess.PIPE, text=True
         )
         assert begun.stderr is not None
-        said = ""
-        while ": held" not in said:
+        output = ""
+        while ": held" not in output:
             line = begun.stderr.readline()
-            assert line, said
-            said += line
+            assert line, output
+            output += line
         begun.send_signal(signal.SIGINT)
         _, rest = begun.communicate()
-        assert begun.returncode == 4, said + rest
+        assert begun.returncode == 4, output + rest
         nothing_is_left(cluster, agents)
         (folder,) = (tmp_path / "runs").iterdir()
         done = subprocess.run(
@@ -155,9 +155,9 @@ def test_trial_of_a_lost_pod_is_repeated_and_a_violation_fails_the_gate(
         (tmp_path / "there.yaml").write_text(TRIAL.replace("away", "there") + f"network: {network}\n")
         own = "network: {driver: local, nodes: {count: 4, use: devnet, bugs: [forgets-peers]}}\n"
         (tmp_path / "forgets.yaml").write_text(TRIAL.replace("away", "forgets") + own)
-        asked = {"seatrial": 1, "gate": "lost", "brief": True, "pass": {"inconclusive": 1}}
-        asked["scenarios"] = [{"file": "there.yaml", "times": 1}, {"file": "forgets.yaml", "times": 1}]
-        (tmp_path / "gate.yaml").write_text(yaml.safe_dump(asked))
+        gate_file = {"seatrial": 1, "gate": "lost", "brief": True, "pass": {"inconclusive": 1}}
+        gate_file["scenarios"] = [{"file": "there.yaml", "times": 1}, {"file": "forgets.yaml", "times": 1}]
+        (tmp_path / "gate.yaml").write_text(yaml.safe_dump(gate_file))
         words = ["gate.yaml", "--all", "--json", "--in-cluster", "--jobs", "2", "--image", image.NAME]
         begun = subprocess.Popen([*SEATRIAL, "gate", *words], cwd=tmp_path, stdout=subprocess.PIPE, text=True)
         namespace = yaml.safe_load(network.read_text())["namespace"]
@@ -167,9 +167,9 @@ def test_trial_of_a_lost_pod_is_repeated_and_a_violation_fails_the_gate(
             assert begun.poll() is None, "no trial cut the running network"
             time.sleep(0.2)
         kill_trial_on(cluster, namespace, agents)
-        said, _ = begun.communicate()
+        output, _ = begun.communicate()
         nothing_is_left(cluster, agents)
-    found = json.loads(said)
+    found = json.loads(output)
     assert (begun.returncode, found["answer"]) == (1, "do not launch"), found["reasons"]
     trials = sorted((t["series"], t["verdict"]) for t in found["trials"])
     assert trials == [("forgets", "violated"), ("there", "held"), ("there", "inconclusive")]

@@ -54,12 +54,12 @@ def seatrial(*words: object) -> subprocess.CompletedProcess[str]:
 
 
 def gate(network: Path, scenario: str, times: int, **how: Any) -> list[dict[str, Any]]:
-    """The trials of a gate that says 'launch'."""
+    """Run a gate that must launch, and return its trials."""
     folder = network.parent
     (folder / "trial.yaml").write_text(scenario)
-    asked = {"seatrial": 1, "gate": "pods", "brief": True, "network": network.name, **how}
-    asked["scenarios"] = [{"file": "trial.yaml", "times": times}]
-    (folder / "gate.yaml").write_text(yaml.safe_dump(asked))
+    gate_file = {"seatrial": 1, "gate": "pods", "brief": True, "network": network.name, **how}
+    gate_file["scenarios"] = [{"file": "trial.yaml", "times": times}]
+    (folder / "gate.yaml").write_text(yaml.safe_dump(gate_file))
     done = seatrial("gate", folder / "gate.yaml", "--out", folder / "gates", "--json")
     assert done.returncode == 0, done.stdout + done.stderr
     trials: list[dict[str, Any]] = json.loads(done.stdout)["trials"]

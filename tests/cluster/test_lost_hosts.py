@@ -58,8 +58,8 @@ def test_lost_host_makes_the_run_inconclusive_and_is_named_in_the_reason(
         lifecycle.cut_power(lost)
     else:
         lifecycle.plug(lost, into=False)
-    said, _ = trial.communicate(timeout=300)
-    verdict = json.loads(said)
+    output, _ = trial.communicate(timeout=300)
+    verdict = json.loads(output)
     assert (verdict["verdict"], trial.returncode) == ("inconclusive", 3), verdict["reasons"]
     assert f"host {lost.name} was unreachable from" in verdict["reasons"][0]
     assert "the cluster cannot reach the host either" in verdict["reasons"][0]

@@ -49,7 +49,7 @@ spec:
 
 
 @pytest.fixture(scope="module")
-def there(running_cluster: Cluster) -> Iterator[tuple[api.Cluster, str]]:
+def prepared_cluster(running_cluster: Cluster) -> Iterator[tuple[api.Cluster, str]]:
     """A cluster as a run sees it, and a namespace that allows trials: two pods, and one that never runs."""
     with pytest.MonkeyPatch.context() as patch, running_cluster.namespace("asking", {ALLOW: "true"}) as name:
         patch.setenv("KUBECONFIG", str(running_cluster.kubeconfig))
@@ -62,9 +62,9 @@ def network(namespace: str, find: dict[str, object], **fields) -> Network:
     return Network("kubernetes", (Group("nodes", (), find=find, **fields),), place={"namespace": namespace})
 
 
-def test_discovery_reads_zone_stake_and_host_in_three_api_requests(there):
-    cluster, namespace = there
-    asked = cluster.requests
+def test_discovery_reads_zone_stake_and_host_in_three_api_requests(prepared_cluster):
+    cluster, namespace = prepared_cluster
+    requests_before = cluster.requests
     marks = {"zone_from": {"label": "kubernetes.io/hostname"}, "stake_from": {"annotation": "stake"}}
     found = discover(cluster, network(namespace, {"statefulset": "v"}, **marks))
     nodes = found.groups["nodes"]
@@ -72,11 +72,11 @@ def test_discovery_reads_zone_stake_and_host_in_three_api_requests(there):
         ("v-0", 3.0, nodes[0].host),
         ("v-1", 3.0, nodes[1].host),
     ]
-    assert cluster.requests - asked == 3, "one for the namespace, one list of pods, one of hosts"
+    assert cluster.requests - requests_before == 3, "one for the namespace, one list of pods, one of hosts"
 
 
 @pytest.mark.parametrize(
-    ("where", "find", "said"),
+    ("where", "find", "message"),
     [
         ("", {"statefulset": "w"}, "no pod matches statefulset 'w' .*; available: StatefulSet v, stuck"),
         ("", {"labels": {"app": "w"}}, "no pod matches label app=w"),
@@ -86,21 +86,23 @@ def test_discovery_reads_zone_stake_and_host_in_three_api_requests(there):
         ("nowhere", {"pod": "*"}, "no namespace 'nowhere'"),
     ],
 )
-def test_discovery_rejects_forbidden_missing_or_unusable_targets(there, where, find, said):
-    cluster, namespace = there
-    with pytest.raises(NetworkError, match=said) as refused:
+def test_discovery_rejects_forbidden_missing_or_unusable_targets(prepared_cluster, where, find, message):
+    cluster, namespace = prepared_cluster
+    with pytest.raises(NetworkError, match=message) as refused:
         discover(cluster, network(where or namespace, find))
-    assert isinstance(refused.value, Missing) == said.startswith("no pod matches")
+    assert isinstance(refused.value, Missing) == message.startswith("no pod matches")
 
 
-def test_unknown_context_error_lists_the_available_contexts(there):
+def test_unknown_context_error_lists_the_available_contexts(prepared_cluster):
     for wrong in ("", "elsewhere"):
-        with pytest.raises(NetworkError, match=rf"context.*kubeconfig defines .*{there[0].context}"):
+        with pytest.raises(
+            NetworkError, match=rf"context.*kubeconfig defines .*{prepared_cluster[0].context}"
+        ):
             api.Cluster(wrong)
 
 
-def test_namespace_lock_is_exclusive_until_its_lease_expires(there):
-    cluster, namespace = there
+def test_namespace_lock_is_exclusive_until_its_lease_expires(prepared_cluster):
+    cluster, namespace = prepared_cluster
     first = NamespaceLock(cluster, namespace, run="one", owner="ann", lease_s=3)
     time.sleep(4)  # renewed meanwhile
     with pytest.raises(Held, match=r"locked by run one; .*started by ann at 20"):
@@ -121,8 +123,8 @@ def test_namespace_lock_is_exclusive_until_its_lease_expires(there):
     assert not cluster.list(api.LEASES, namespace)[0]
 
 
-def test_exec_stream_carries_binary_data_both_ways_and_ends_with_its_command(there):
-    cluster, namespace = there
+def test_exec_stream_carries_binary_data_both_ways_and_ends_with_its_command(prepared_cluster):
+    cluster, namespace = prepared_cluster
     copy = "import shutil,sys; shutil.copyfileobj(sys.stdin.buffer, sys.stdout.buffer); sys.exit('done')"
     stream = ExecStream(cluster.execute(namespace, "v-0", ["python3", "-c", copy]))
     data = os.urandom(1 << 20) * 8
@@ -141,8 +143,8 @@ def test_exec_stream_carries_binary_data_both_ways_and_ends_with_its_command(the
     assert stream.status["reason"] == "NonZeroExitCode"
 
 
-def test_aborted_exec_stream_gives_eof_and_terminates(there):
-    cluster, namespace = there
+def test_aborted_exec_stream_gives_eof_and_terminates(prepared_cluster):
+    cluster, namespace = prepared_cluster
     stream = ExecStream(cluster.execute(namespace, "v-0", ["python3", "-c", "input()"]))
     stream.end()
     stream.end()

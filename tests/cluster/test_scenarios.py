@@ -64,14 +64,14 @@ def begin(cluster: Cluster, network: Path, *files: Path) -> subprocess.Popen[str
 
 
 def run(cluster: Cluster, network: Path, *files: Path) -> tuple[int, str]:
-    """Exit code and what it said."""
+    """Run Seatrial, and return its exit code and output."""
     trial = begin(cluster, network, *files)
-    said, _ = trial.communicate()
-    return trial.returncode, said
+    output, _ = trial.communicate()
+    return trial.returncode, output
 
 
 def events(runs: Path, name: str) -> list[dict[str, Any]]:
-    """What the journal tells so far."""
+    """Return the events journalled so far."""
     lines = [line for file in runs.glob("*/journal.jsonl") for line in file.read_text().splitlines(True)]
     return [e for e in map(json.loads, (x for x in lines if x.endswith("\n"))) if e["event"] == name]
 
@@ -79,17 +79,17 @@ def events(runs: Path, name: str) -> list[dict[str, Any]]:
 def test_shipped_kubernetes_scenarios_hold(cluster: Cluster, tmp_path: Path) -> None:
     assert len(OWN) >= 4
     with network(cluster, tmp_path) as file:
-        code, said = run(cluster, file, SCENARIOS / "gossip.yaml", *OWN)
-    assert code == 0, said
+        code, output = run(cluster, file, SCENARIOS / "gossip.yaml", *OWN)
+    assert code == 0, output
 
 
 def test_network_that_does_not_reconnect_violates_the_halves_scenario(
     cluster: Cluster, tmp_path: Path
 ) -> None:
     with network(cluster, tmp_path, options=", --bug, forgets-peers") as file:
-        code, said = run(cluster, file, SCENARIOS / "halves.yaml")
-    assert code == 1, said
-    assert "after split" in said
+        code, output = run(cluster, file, SCENARIOS / "halves.yaml")
+    assert code == 1, output
+    assert "after split" in output
 
 
 def test_restart_mode_pod_replaces_only_the_target_pod(cluster: Cluster, tmp_path: Path) -> None:
@@ -99,9 +99,9 @@ def test_restart_mode_pod_replaces_only_the_target_pod(cluster: Cluster, tmp_pat
         file.write_text(f"{file.read_text()}\nrestart: pod\n")
         trial = tmp_path / "restart.yaml"
         trial.write_text(RESTART)
-        code, said = run(cluster, file, trial)
+        code, output = run(cluster, file, trial)
         after = {pod.metadata.name: pod.metadata.uid for pod in cluster.pods(namespace)}
-    assert code == 0, said
+    assert code == 0, output
     assert {name for name in before if before[name] != after.get(name)} == {"validator-1"}
 
 
@@ -119,9 +119,9 @@ def test_partition_removed_externally_in_one_pod_makes_the_run_inconclusive(
         subprocess.run(
             ["nsenter", f"--net={space}", "nft", "delete", "table", "inet", "seatrial"], check=True
         )
-        said, _ = trial.communicate()
-    assert trial.returncode == 3, said
-    assert "split" in said
+        output, _ = trial.communicate()
+    assert trial.returncode == 3, output
+    assert "split" in output
 
 
 def test_heal_does_not_disturb_a_running_trial(cluster: Cluster, tmp_path: Path) -> None:
@@ -137,12 +137,12 @@ def test_heal_does_not_disturb_a_running_trial(cluster: Cluster, tmp_path: Path)
             check=False,
         )
         went_on, text = trial.poll() is None, file.read_text()
-        said, _ = trial.communicate()
-    assert went_on, said
+        output, _ = trial.communicate()
+    assert went_on, output
     [run] = [path.name for path in (tmp_path / "runs").iterdir()]
     namespace = yaml.safe_load(text)["namespace"]
     assert f"namespace {namespace} is held by run {run}" in healed.stdout, healed
-    assert (healed.returncode, trial.returncode) == (0, 0), said
+    assert (healed.returncode, trial.returncode) == (0, 0), output
 
 
 def test_heal_of_one_dead_run_leaves_the_namespace_of_another(cluster: Cluster, tmp_path: Path) -> None:

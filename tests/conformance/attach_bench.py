@@ -19,7 +19,7 @@ from tests.conformance.tcp_probes import PORTS, Streams
 
 
 class AttachBench(Pipes):
-    """Five nodes that somebody else started, found by the names of their namespaces."""
+    """Five externally started nodes, discovered by namespace name."""
 
     can = ("pause", "kill", "clock", "ports", "daemon", "held")
 
@@ -47,10 +47,10 @@ class AttachBench(Pipes):
         return _Attached(self, self._network)
 
     def opened(self, driver: Driver) -> None:
-        """Where nodes are is known."""
+        """Do nothing: the nodes' locations are already known."""
 
     def reach(self) -> set[tuple[str, str]]:
-        """By datagrams."""
+        """Measure reachability with datagrams."""
         return reach(self._spots())
 
     def streams(self, port: str) -> Streams:
@@ -75,11 +75,11 @@ class AttachBench(Pipes):
         return found
 
     def state(self, node: str) -> Any:
-        """By /proc."""
+        """Read the process state from /proc."""
         return state_of(self._pids(node))
 
     def clock_error(self, node: str) -> float:
-        """As its program tells."""
+        """Query the node's program for its clock offset."""
         return clock_error(self._space(node), external_network.PORT)
 
     def footprint(self) -> Any:
@@ -87,7 +87,7 @@ class AttachBench(Pipes):
         return self._made.snapshot()
 
     def close(self) -> None:
-        """Take the network away."""
+        """Remove the network."""
         self._made.close()
 
 

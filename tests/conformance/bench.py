@@ -31,7 +31,7 @@ KEPT = ExitStack()
 
 
 class Bench(Protocol):
-    """A network and its witness."""
+    """A network, with probes that are independent of Seatrial."""
 
     can: Collection[Can]
     names: tuple[str, ...]
@@ -50,19 +50,19 @@ class Bench(Protocol):
         """Connections between all nodes at such a port; nodes declare both."""
 
     def state(self, node: str) -> Literal["running", "stopped", "gone"]:
-        """How the node's processes are now."""
+        """Return the state of the node's processes."""
 
     def clock_error(self, node: str) -> float:
-        """By how many seconds the wall clock that the node's processes see is off the true one."""
+        """Return the wall-clock offset that the node's processes see, in seconds."""
 
     def footprint(self) -> Any:
-        """All that must be as before once a driver has let go; compared by ``==``."""
+        """Return the state that a closed driver must have restored; compared with ``==``."""
 
     def cut(self) -> None:
         """Cut every pipe between drivers and agents at once, as a network between them would."""
 
     def hinder(self, hindered: bool) -> None:
-        """Let no new pipe be made, or let it again."""
+        """Block or unblock new connections to the agent."""
 
     def close(self) -> None:
-        """Take the network away."""
+        """Remove the network."""

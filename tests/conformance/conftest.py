@@ -12,7 +12,7 @@ from tests.conformance.bench import Bench
 from tests.conformance.driver_session import Session
 
 CLUSTER = (pytest.mark.cluster, pytest.mark.root, pytest.mark.timeout(400))
-OURS = {
+BUILT_IN = {
     "local": ("tests.conformance.local_bench:LocalBench", [pytest.mark.lab, pytest.mark.root]),
     "attach": ("tests.conformance.attach_bench:AttachBench", [pytest.mark.root]),
     "docker": ("tests.conformance.docker_bench:DockerBench", [pytest.mark.root]),
@@ -34,7 +34,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "bench" not in metafunc.fixturenames or "bench" in chosen:
         return
     named = metafunc.config.getoption("--bench", None)
-    benches = {named: (named, [])} if named else OURS
+    benches = {named: (named, [])} if named else BUILT_IN
     params = [pytest.param(where, id=name, marks=marks) for name, (where, marks) in benches.items()]
     metafunc.parametrize("bench", params, indirect=True)
 
@@ -43,20 +43,20 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 def bench(request: pytest.FixtureRequest) -> Iterator[Bench]:
     """A fresh network; a test marked ``can`` is skipped where it cannot do that."""
     module, _, name = request.param.partition(":")
-    made: Bench = getattr(importlib.import_module(module), name)()
+    instance: Bench = getattr(importlib.import_module(module), name)()
     try:
         for mark in request.node.iter_markers("can"):
-            lacking = [what for what in mark.args if what not in made.can]
+            lacking = [what for what in mark.args if what not in instance.can]
             if lacking:
                 pytest.skip(f"this driver does not claim: {', '.join(lacking)}")
-        yield made
+        yield instance
     finally:
-        made.close()
+        instance.close()
 
 
 @pytest.fixture
 def sessions(bench: Bench, tmp_path: Path) -> Iterator[Callable[..., Session]]:
-    """Open (and start) a driver of the bench's network; whatever a test leaves open is closed."""
+    """Provide a function that opens and starts a driver. Drivers left open are closed afterwards."""
     opened: list[Session] = []
 
     def make(*, start: bool = True, **how: object) -> Session:

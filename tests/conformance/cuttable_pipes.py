@@ -27,7 +27,7 @@ class Pipes:
             pipe.end()
 
     def hinder(self, hindered: bool) -> None:
-        """Let no pipe be made, or let it again."""
+        """Block or unblock new connections to the agent."""
         self.hindered = hindered
 
 

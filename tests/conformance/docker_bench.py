@@ -25,7 +25,7 @@ PORT = 7000
 
 @cache
 def project() -> str:
-    """Containers that are there for all tests of this process: making them takes seconds."""
+    """Return the containers that all tests of this process share, since creating them takes seconds."""
     docker, name = engine().docker, f"bench{os.getpid()}"
     KEPT.callback(docker, "network", "rm", name)
     docker("network", "create", name)
@@ -36,7 +36,7 @@ def project() -> str:
 
 
 def start(name: str, node: str) -> None:
-    """Make and start the container of a node in the project of this name."""
+    """Create and start a node's container in the named project."""
     labels = [f"com.docker.compose.{key}" for key in (f"project={name}", "service=node")]
     about = ["--name", f"{name}-{node}", "--network", name, *(f"--label={label}" for label in labels)]
     code = f"--volume={Path(node_program.__file__)}:/program.py:ro"
@@ -61,13 +61,13 @@ class DockerBench(Pipes):
         return _Attached(self, self._network)
 
     def opened(self, driver: Driver) -> None:
-        """Where containers are is asked each time."""
+        """Do nothing: the containers' locations are queried on each use."""
 
     def _spots(self) -> dict[str, Spot]:
         return self._engine.spots({n: f"{self._project}-{n}" for n in NAMES})
 
     def reach(self) -> set[tuple[str, str]]:
-        """By datagrams."""
+        """Measure reachability with datagrams."""
         return reach(self._spots())
 
     def streams(self, port: str) -> Streams:
@@ -80,15 +80,15 @@ class DockerBench(Pipes):
         return [pid] if pid else []
 
     def state(self, node: str) -> Any:
-        """By /proc."""
+        """Read the process state from /proc."""
         return state_of(self._pids(node))
 
     def clock_error(self, node: str) -> float:
-        """As its program tells."""
+        """Query the node's program for its clock offset."""
         return clock_error(self._spots()[node].namespace, PORT)
 
     def footprint(self) -> Any:
-        """What the kernel holds of the containers' namespaces and processes."""
+        """Return the kernel state of the containers' namespaces and processes."""
         seen = snapshot({n: spot.namespace for n, spot in self._spots().items()}, marked=self._project)
         return seen, [of_process(pid) for n in NAMES for pid in self._pids(n)]
 

@@ -55,10 +55,13 @@ class Session:
             self.renew()
 
     def change(self, model: NetworkModel, *, ahead_s: float = AHEAD_S) -> dict[str, Any]:
-        """Have this model from a moment on, and wait until it is in force; the event, with ``wanted``."""
-        wanted = time.monotonic() + ahead_s
-        self.send(model, wanted)
-        return {**self.event("began", key=f"c{self._generation}"), "wanted": wanted}
+        """Schedule a model and wait until it is active.
+
+        Return the event, with the scheduled time as ``wanted``.
+        """
+        due = time.monotonic() + ahead_s
+        self.send(model, due)
+        return {**self.event("began", key=f"c{self._generation}"), "wanted": due}
 
     def send(self, model: NetworkModel, at: float) -> None:
         """Send it ahead."""
@@ -82,14 +85,14 @@ class Session:
             self.pump()
 
     def pump(self, wait_s: float = 0.05) -> None:
-        """Take what comes for a moment."""
+        """Process events briefly."""
         try:
             self.events.append(self._queue.get(timeout=wait_s))
         except queue.Empty:
             self.renew_in_time()
 
     def until(self, met: Callable[[], bool], what: str, within_s: float = 20.0) -> None:
-        """Go on until something is so."""
+        """Process events until a condition is true."""
         deadline = time.monotonic() + within_s
         while not met():
             if time.monotonic() > deadline:
@@ -97,5 +100,5 @@ class Session:
             self.pump()
 
     def close(self) -> list[str]:
-        """Let go."""
+        """Close the driver."""
         return self.driver.close()

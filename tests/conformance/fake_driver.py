@@ -29,20 +29,20 @@ TICK_S = 0.002
 
 @dataclass
 class Clock:
-    """A host's monotonic clock: ahead of ours, and drifting."""
+    """A host's monotonic clock, with an offset and a drift."""
 
     ahead_s: float
     ppm: float
 
     def now(self) -> float:
-        """What it shows now."""
+        """Return the clock's current time."""
         t = time.monotonic()
         return t + self.ahead_s + t * self.ppm * 1e-6
 
 
 @dataclass
 class World:
-    """What both hosts' kernels do. ``cuts`` are those that each receiver's host drops."""
+    """The kernel state of both hosts. ``cuts`` are enforced by the receiver's host."""
 
     cuts: dict[str, set[tuple[str, str]]] = field(default_factory=dict)
     status: dict[str, str] = field(default_factory=dict)
@@ -50,20 +50,20 @@ class World:
     lock: threading.Lock = field(default_factory=threading.Lock)
 
     def reach(self) -> set[tuple[str, str]]:
-        """Who reaches whom."""
+        """Return the reachable pairs."""
         with self.lock:
             dropped = {p for pairs in self.cuts.values() for p in pairs}
         return {(a, b) for a in NAMES for b in NAMES if a != b} - dropped
 
     def footprint(self) -> dict[str, Any]:
-        """All that is not as it was made."""
+        """Return the differences from the initial state."""
         with self.lock:
             cuts = {p for pairs in self.cuts.values() for p in pairs}
             return {"cuts": cuts, "status": dict(self.status), "clocks": dict(self.clock_errors)}
 
 
 class FakeAgent:
-    """The daemon of one host: a thread that keeps the moment and heals when its lease is over."""
+    """One host's daemon: a thread that applies changes on schedule and heals when its lease expires."""
 
     def __init__(self, world: World, host: str, clock: Clock) -> None:
         self.world, self.host, self.clock = world, host, clock
@@ -128,7 +128,7 @@ class FakeAgent:
             return b""
 
     def _welcome(self, request: Mapping[str, Any], write: int) -> bool:
-        """Whether whoever greets may go on; events that it has not seen come after the reply."""
+        """Return whether to accept a greeting. Missed events follow the reply."""
         if self.run and request.get("run") != self.run and (self.until or self.out is not None):
             text = f"this host is held by run {self.run}"
             os.write(write, json.dumps({"id": request["id"], "error": text, "kind": "held"}).encode() + b"\n")
@@ -165,9 +165,9 @@ class FakeAgent:
         """An event, numbered and kept."""
         with self.lock:
             self.seq += 1
-            told = {"event": event, "at": self.clock.now(), **fields, "seq": self.seq}
-            self.kept.append(told)
-            self._write(told)
+            message = {"event": event, "at": self.clock.now(), **fields, "seq": self.seq}
+            self.kept.append(message)
+            self._write(message)
 
     # -- requests
 
@@ -184,14 +184,14 @@ class FakeAgent:
         }
 
     def _do_attach(self, request: Mapping[str, Any]) -> dict[str, Any]:
-        wanted = [n["name"] for n in request["nodes"]]
-        missing = [n for n in wanted if n not in self.nodes]
+        names = [n["name"] for n in request["nodes"]]
+        missing = [n for n in names if n not in self.nodes]
         if missing:
             raise LinkError(f"no such node: {', '.join(missing)}", "missing")
         return {
             "nodes": {
                 n: {"addresses": [address_of(n)], "pids": [100 + NAMES.index(n)], "netns": 1, "shared": False}
-                for n in wanted
+                for n in names
             }
         }
 
@@ -204,8 +204,8 @@ class FakeAgent:
         return {"until": self.until}
 
     def _do_members(self, request: Mapping[str, Any]) -> dict[str, Any]:
-        wanted = request.get("nodes", self.nodes)
-        return {n: [{"pid": 100 + NAMES.index(n), "state": self._letter(n), "comm": "fake"}] for n in wanted}
+        names = request.get("nodes", self.nodes)
+        return {n: [{"pid": 100 + NAMES.index(n), "state": self._letter(n), "comm": "fake"}] for n in names}
 
     def _letter(self, node: str) -> str:
         return {"paused": "T", "down": "Z"}.get(self.world.status.get(node, ""), "S")
@@ -347,7 +347,7 @@ class FakeDriver:
         """Nothing is started."""
 
     def set_up_again(self, name: str) -> None:
-        """There was no set-up."""
+        """Do nothing: there is no set-up."""
 
     def close(self) -> list[str]:
         """Heal and let go."""
@@ -362,17 +362,17 @@ class FakeDriver:
         return left
 
     def log_of(self, name: str) -> Path | None:
-        """It has none."""
+        """Return no log: fake nodes have none."""
         return None
 
     @property
     def agent_pid(self) -> int:
-        """None of its own."""
+        """Return no PID: the fake agent is a thread."""
         return 0
 
     @property
     def genesis_at(self) -> float | None:
-        """It has no protocol time."""
+        """Return no genesis: there is no protocol time."""
         return None
 
 
@@ -381,7 +381,7 @@ def _relay(host: str, agent: FakeAgent, run: str, lease_s: float) -> Callable[[O
 
 
 class FakeBench:
-    """Two hosts: one half a minute ahead and slow, the other seconds behind and fast."""
+    """Two hosts: one clock is 30 s ahead and slow, the other some seconds behind and fast."""
 
     can = ("pause", "kill", "clock", "daemon", "held")
     names = NAMES
@@ -401,19 +401,19 @@ class FakeBench:
         """Nothing is to be learnt."""
 
     def reach(self) -> set[tuple[str, str]]:
-        """What the world lets pass."""
+        """Return the reachable pairs."""
         return self.world.reach()
 
     def state(self, node: str) -> Any:
-        """What the world has of a node."""
+        """Return a node's simulated state."""
         return {"paused": "stopped", "down": "gone"}.get(self.world.status.get(node, ""), "running")
 
     def clock_error(self, node: str) -> float:
-        """What the world has of a clock."""
+        """Return a node's simulated clock offset."""
         return self.world.clock_errors.get(node, 0.0)
 
     def footprint(self) -> Any:
-        """What is not as it was made."""
+        """Return the differences from the initial state."""
         return self.world.footprint()
 
     def cut(self) -> None:
@@ -422,7 +422,7 @@ class FakeBench:
             agent.cut()
 
     def hinder(self, hindered: bool) -> None:
-        """Let no pipe be made."""
+        """Block or unblock new connections to the agent."""
         for agent in self.agents.values():
             agent.hindered = hindered
 

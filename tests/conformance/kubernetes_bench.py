@@ -36,7 +36,7 @@ _POD = re.compile(r"pod([0-9a-f]{8}(?:[-_][0-9a-f]{4}){3}[-_][0-9a-f]{12})")
 
 @dataclass(frozen=True)
 class Sandbox:
-    """What keeps a pod's namespaces: a process, as this machine numbers them."""
+    """The process that holds a pod's namespaces, with its host PID."""
 
     uid: str
     pid: int
@@ -49,7 +49,7 @@ class Sandbox:
 
 
 def _processes() -> Iterator[tuple[int, str]]:
-    """All processes of pods, with the UIDs of these."""
+    """Return all pod processes, with their pod UIDs."""
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
         with suppress(OSError):
             if found := _POD.search(Path(f"/proc/{pid}/cgroup").read_text()):
@@ -64,7 +64,7 @@ def _name(pid: int) -> str:
 
 @dataclass(frozen=True)
 class Pods:
-    """Where they are; made once for all tests of a process. ``cluster`` is tests.cluster's."""
+    """The pods' locations, shared by all tests of a process. ``cluster`` comes from tests.cluster."""
 
     cluster: Any
     context: str
@@ -75,7 +75,7 @@ class Pods:
     _known: dict[str, Sandbox] = field(default_factory=dict)
 
     def sandboxes(self) -> dict[str, Sandbox]:
-        """Node → its pod's; looked for anew only where one is gone, so that a look at the pods is quick."""
+        """Return node → sandbox. For speed, the sandboxes are rediscovered only when one has exited."""
         until = time.monotonic() + WITHIN_S
         while len(self._known) < COUNT or not all(os.path.exists(s.namespace) for s in self._known.values()):
             assert time.monotonic() < until, f"not all pods have a sandbox: {self._known}"
@@ -132,8 +132,8 @@ def _workload() -> str:
         "selector": {"matchLabels": {"app": "n"}},
         "template": {"metadata": about, "spec": pod},
     }
-    made = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "n"}, "spec": spec}
-    return yaml.safe_dump(made)
+    manifest = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "n"}, "spec": spec}
+    return yaml.safe_dump(manifest)
 
 
 class KubernetesBench(Pipes):
@@ -164,7 +164,7 @@ class KubernetesBench(Pipes):
             self.pods.sandboxes()
 
     def reach(self) -> set[tuple[str, str]]:
-        """By datagrams."""
+        """Measure reachability with datagrams."""
         return reach(self._spots())
 
     def streams(self, port: str) -> Streams:
@@ -175,12 +175,12 @@ class KubernetesBench(Pipes):
         return {n: Spot(one.namespace, one.address) for n, one in self.pods.sandboxes().items()}
 
     def state(self, node: str) -> Any:
-        """By /proc."""
+        """Read the process state from /proc."""
         one = self.pods.sandboxes()[node]
         return state_of([pid for pid, uid in _processes() if uid == one.uid and pid != one.pid])
 
     def clock_error(self, node: str) -> float:
-        """As its program tells."""
+        """Query the node's program for its clock offset."""
         return clock_error(self.pods.sandboxes()[node].namespace, PORT)
 
     def footprint(self) -> Any:

@@ -54,7 +54,7 @@ class LocalBench:
         return sorted(pid for pid, words in marked(f"{self._mark}-{node}").items())
 
     def reach(self) -> set[tuple[str, str]]:
-        """By datagrams."""
+        """Measure reachability with datagrams."""
         return reach(self._spots)
 
     def streams(self, port: str) -> Streams:
@@ -62,15 +62,15 @@ class LocalBench:
         return Streams(self._spots, PORTS[port])
 
     def state(self, node: str) -> Any:
-        """By /proc."""
+        """Read the process state from /proc."""
         return state_of(self._pids(node))
 
     def clock_error(self, node: str) -> float:
-        """As its program tells."""
+        """Query the node's program for its clock offset."""
         return clock_error(f"/proc/{self._pids(node)[0]}/ns/net", PORT)
 
     def footprint(self) -> Any:
-        """Programs of ours, and the machine's own packet filter."""
+        """Return Seatrial's processes and the host's nftables rules."""
         rules = subprocess.run(["nft", "list", "ruleset"], capture_output=True, text=True, check=False)
         return sorted(marked(self._mark)), rules.stdout
 
@@ -78,7 +78,7 @@ class LocalBench:
         """Nothing outlives its pipe."""
 
     def hinder(self, hindered: bool) -> None:
-        """No pipe is made twice."""
+        """Do nothing: the local driver never reconnects."""
 
     def close(self) -> None:
         """The drivers took everything along."""

@@ -7,7 +7,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 
 class ClockHandler(BaseHTTPRequestHandler):
-    """Answers every question with the same."""
+    """Responds to every request with the same body."""
 
     def do_GET(self) -> None:
         """The wall clock, as this process sees it."""

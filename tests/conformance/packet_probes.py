@@ -15,12 +15,12 @@ from tests.external_network import inside
 
 PORT = 5
 """Where nobody listens."""
-PATIENCE_S = 0.4
+TIMEOUT_S = 0.4
 
 
 @dataclass(frozen=True)
 class Spot:
-    """Where a node is: the path of its network namespace, its address, and its address after NAT."""
+    """A node's location: the path of its network namespace, its address, and its address after NAT."""
 
     namespace: str
     address: str
@@ -44,7 +44,7 @@ def reach(spots: Mapping[str, Spot]) -> set[tuple[str, str]]:
                     if other != name:
                         with suppress(OSError):
                             sock.sendto(mark, (spot.public or spot.address, PORT))
-        until = time.monotonic() + PATIENCE_S
+        until = time.monotonic() + TIMEOUT_S
         while len(seen) < most and (left := until - time.monotonic()) > 0:
             ready, _, _ = select.select(list(socks), [], [], left)
             for sock in ready:
@@ -55,7 +55,7 @@ def reach(spots: Mapping[str, Spot]) -> set[tuple[str, str]]:
 
 
 def clock_error(namespace: str, port: int) -> float:
-    """By how much the clock that a node's program (tests/external_network.py) tells is off, in seconds."""
+    """Return the clock offset, in seconds, that a node's program (tests/external_network.py) reports."""
 
     def ask() -> bytes:
         with socket.create_connection(("127.0.0.1", port), 2) as stream:
@@ -77,7 +77,7 @@ def state_of(pids: list[int]) -> str:
 
 
 def marked(mark: str) -> dict[int, list[str]]:
-    """The processes whose command line has this word in it: pid → words."""
+    """Return PID → arguments for the processes whose command line contains this word."""
     found = {}
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
         with suppress(OSError), open(f"/proc/{pid}/cmdline", "rb") as file:

@@ -50,7 +50,7 @@ class SshBench(AttachBench):
         return _OverSsh(self, self._network)
 
     def close(self) -> None:
-        """Take the hosts away, and the network."""
+        """Remove the hosts and the network."""
         self.hosts.close()
         super().close()
 
@@ -74,7 +74,7 @@ class Csh(SshBench):
 
 
 class Behind(SshBench):
-    """One host is reached through the other."""
+    """One host is reached through the other as a jump host."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -133,15 +133,18 @@ class _OverSsh(Cuttable, SshDriver):
 
 
 class Containers(DockerBench):
-    """Containers of a host, by their names. The engine is told to the host's logins as its owner would."""
+    """Containers on one host, discovered by name.
+
+    The host's logins get DOCKER_HOST from the sshd configuration.
+    """
 
     def __init__(self) -> None:
         super().__init__()
         self._beside = ExternalNetwork(1)
         try:
             self._beside.__enter__()
-            told = f"SetEnv DOCKER_HOST={self._engine.host}\n"
-            self.hosts = Hosts(self._beside, NAMES[:1], more=told)
+            config = f"SetEnv DOCKER_HOST={self._engine.host}\n"
+            self.hosts = Hosts(self._beside, NAMES[:1], more=config)
         except BaseException:
             self._beside.close()
             raise
@@ -160,19 +163,19 @@ class Containers(DockerBench):
         return f"{self._project}-{node}"
 
     def docker(self, *words: str) -> str:
-        """What the host's engine says."""
+        """Run a command against the host's Docker engine and return its output."""
         return self._engine.docker(*words)
 
     def pids(self, node: str) -> list[int]:
-        """Its first process, while there is one."""
+        """Return the container's main PID, if it runs."""
         return self._pids(node)
 
     def renew(self, node: str) -> None:
-        """Have another container in its place, under the same name."""
+        """Replace the container by a new one with the same name."""
         self.docker("rm", "--force", self.container(node))
         start(self._project, node)
 
     def close(self) -> None:
-        """Take the host away; the containers are kept for the next test."""
+        """Remove the host. The containers are kept for the next test."""
         self.hosts.close()
         self._beside.close()

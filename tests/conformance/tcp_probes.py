@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
-from tests.conformance.packet_probes import PATIENCE_S, Spot
+from tests.conformance.packet_probes import TIMEOUT_S, Spot
 from tests.external_network import inside
 
 PORTS = {"p2p": 7100, "api": 7101}
@@ -29,7 +29,7 @@ class Streams:
             for a, b in self._pairs:
                 near = stack.enter_context(self._connect(a, b))
                 far = stack.enter_context(listening[b].accept()[0])
-                far.settimeout(PATIENCE_S)
+                far.settimeout(TIMEOUT_S)
                 self._kept[a, b] = {a: near, b: far}
             self._stack = stack.pop_all()
 
@@ -49,7 +49,7 @@ class Streams:
         return self._those(can)
 
     def heard(self) -> set[Pair]:
-        """The pairs (a, b) in which b gets what a sends now, on the old connections of both to the other."""
+        """Return the pairs (a, b) in which b receives from a on the existing connections."""
 
         def hears(pair: Pair) -> bool:
             a, b = pair
@@ -87,14 +87,14 @@ class Streams:
         return sock
 
     def _socket(self, name: str) -> socket.socket:
-        """One that belongs to the node's namespace."""
+        """Create a socket in the node's namespace."""
         sock: socket.socket = inside(self._spots[name].namespace, socket.socket)
-        sock.settimeout(PATIENCE_S)
+        sock.settimeout(TIMEOUT_S)
         return sock
 
 
 def _passes(here: socket.socket, there: socket.socket) -> bool:
-    """Whether what is sent now arrives; what was under way may come before it. Raises TimeoutError."""
+    """Return whether data sent now arrives, possibly after in-flight data. Raises TimeoutError."""
     mark, got = os.urandom(8), b""
     here.sendall(mark)
     while not got.endswith(mark):

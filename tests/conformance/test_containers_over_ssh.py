@@ -16,7 +16,7 @@ SAY = "open('/proc/1/fd/1', 'w').write('I am up\\n')"
 
 
 def ready(session, name):
-    """Whether its log says so."""
+    """Return whether the node's log reports readiness."""
     return not unready(session.driver, Ready(log="I am up"), [name], {})
 
 

@@ -34,13 +34,13 @@ def test_nodes_are_listed_before_the_driver_is_opened(bench):
 
 def test_node_names_and_addresses_are_stable_during_a_run(bench, sessions):
     session = sessions(start=False)
-    told = {n.name: n.address for n in session.driver.nodes}
-    assert tuple(told) == tuple(bench.names)
-    assert len({*told.values()} - {""}) == len(told)
+    addresses = {n.name: n.address for n in session.driver.nodes}
+    assert tuple(addresses) == tuple(bench.names)
+    assert len({*addresses.values()} - {""}) == len(addresses)
     session.start()
     session.change(cut(session, bench.names[:1], bench.names[1:]))
     session.change(session.healthy)
-    assert {n.name: n.address for n in session.driver.nodes} == told
+    assert {n.name: n.address for n in session.driver.nodes} == addresses
 
 
 def test_opening_a_driver_does_not_change_the_network(bench, sessions):
@@ -198,8 +198,8 @@ def test_began_event_spans_the_earliest_start_to_the_latest_finish_of_all_hosts(
 def test_events_include_their_host_and_raw_timestamp(session, bench):
     began = session.change(cut(session, bench.names[:1], bench.names[1:2]))
     for name, clock in session.driver.link.clocks().items():
-        told = began["hosts"][name]
-        assert abs(told["raw"] - clock["offset_s"] - told["at"]) <= 2 * clock["error_s"] + 1e-4
+        host_report = began["hosts"][name]
+        assert abs(host_report["raw"] - clock["offset_s"] - host_report["at"]) <= 2 * clock["error_s"] + 1e-4
 
 
 # --- the end

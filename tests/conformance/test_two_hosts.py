@@ -45,7 +45,7 @@ def test_cross_host_heartbeats_timestamp_a_partition_on_the_runners_clock(sessio
     assert not [e for e in session.events if e["event"] == "beat"]
 
 
-def eye_of(daemon):
+def monitor_pid(daemon):
     """The process with which an agent observes."""
     for pid in filter(str.isdigit, os.listdir("/proc")):
         with suppress(OSError):
@@ -60,12 +60,12 @@ def test_stalled_monitor_on_one_host_is_not_mistaken_for_a_cut(session):
     session.driver.link.request("watch", eye=True, pairs=pairs)
     for pair in pairs:
         session.event("beat", pair=pair, through=True)
-    eye = eye_of(session.driver.agent_pid)
-    os.kill(eye, signal.SIGSTOP)
+    monitor = monitor_pid(session.driver.agent_pid)
+    os.kill(monitor, signal.SIGSTOP)
     try:
         time.sleep(2.0)
     finally:
-        os.kill(eye, signal.SIGCONT)
+        os.kill(monitor, signal.SIGCONT)
     session.event("blind", host=EAST)
     until = time.monotonic() + 2.0
     while time.monotonic() < until:
@@ -74,7 +74,7 @@ def test_stalled_monitor_on_one_host_is_not_mistaken_for_a_cut(session):
 
 
 def swept(session):
-    """Who reaches whom, once both hosts had time to look at one moment."""
+    """Return the reachable pairs from a simultaneous scan on both hosts."""
     found = []
 
     def together():
@@ -113,11 +113,11 @@ def test_node_that_moves_to_another_host_stays_partitioned(sessions, bench):
         assert session.event("moved", node="n3")["host"] == EAST
         session.change(halves(session, bench).with_status(["n3"], NodeStatus(Status.PAUSED)))
         session.until(lambda: bench.state("n3") == "stopped", "it is paused by its new host")
-        everybody = {(a, b) for a in bench.names for b in bench.names if a != b}
+        all_pairs = {(a, b) for a in bench.names for b in bench.names if a != b}
         session.change(session.healthy.with_cut(["n3"], ["n4"]))
-        session.until(lambda: bench.reach() == everybody - {("n3", "n4")}, "its new address is known there")
+        session.until(lambda: bench.reach() == all_pairs - {("n3", "n4")}, "its new address is known there")
         session.change(session.healthy)
-        assert bench.reach() == everybody
+        assert bench.reach() == all_pairs
         assert session.close() == []
     finally:
         subprocess.run(["ip", "netns", "del", before], check=False)

@@ -9,7 +9,7 @@ from tests.two_hosts import TwoHosts
 
 
 class TwoHostsBench(AttachBench):
-    """Two nodes on the one host and three on the other."""
+    """Two nodes on one host and three on the other."""
 
     def driver(self) -> Driver:
         """A new driver of both."""

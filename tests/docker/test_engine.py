@@ -22,8 +22,8 @@ def test_devnet_containers_connect_and_finalize():
             command = ["python3", "-m", "runner.devnet.hosted", hosts, "--layer", "0.5"]
             docker("run", "--detach", "--name", name, "--network", "meeting", IMAGE, *command)
         until = time.monotonic() + 60
-        while not re.search(r" finalized [1-9]", said := docker("logs", "meeting-2")):
-            assert time.monotonic() < until, said
+        while not re.search(r" finalized [1-9]", output := docker("logs", "meeting-2")):
+            assert time.monotonic() < until, output
             time.sleep(0.2)
     finally:
         docker("rm", "--force", *(f"meeting-{i}" for i in (1, 2, 3)), check=False)

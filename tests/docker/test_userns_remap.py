@@ -18,13 +18,15 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 
 
 def test_agent_container_runs_as_host_root_despite_userns_remap():
-    there, key = engine(remapped=True), f"remapped{os.getpid()}"
-    whose = there.docker("run", "--rm", IMAGE, *UIDS).split()
+    docker_engine, key = engine(remapped=True), f"remapped{os.getpid()}"
+    whose = docker_engine.docker("run", "--rm", IMAGE, *UIDS).split()
     assert whose[:2] == ["0", "300000"], "it is not remapped: the test shows nothing"
-    helper = AgentContainer(DockerEngine(there.host), IMAGE, run=key, key=key)
+    helper = AgentContainer(DockerEngine(docker_engine.host), IMAGE, run=key, key=key)
     try:
-        healed = there.docker("exec", f"seatrial-{key}", *deployment.heal(f"{deployment.STATE}/{key}"))
+        healed = docker_engine.docker(
+            "exec", f"seatrial-{key}", *deployment.heal(f"{deployment.STATE}/{key}")
+        )
         assert json.loads(healed)["left"] == []
-        assert there.docker("exec", f"seatrial-{key}", *UIDS).split()[:2] == ["0", "0"]
+        assert docker_engine.docker("exec", f"seatrial-{key}", *UIDS).split()[:2] == ["0", "0"]
     finally:
         helper.remove()

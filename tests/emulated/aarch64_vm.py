@@ -57,7 +57,7 @@ export PATH=/bin:/usr/bin HOME=/tmp
 
 
 def why_not() -> str | None:
-    """Why there is no such machine here, or None."""
+    """Return why the virtual machine cannot run here, or None."""
     for program, package in ((EMULATOR, "qemu-system-arm"), (COMPILER, "gcc-aarch64-linux-gnu")):
         if not shutil.which(program):
             return f"{program} is not installed (Debian's package {package})"
@@ -67,7 +67,7 @@ def why_not() -> str | None:
 
 
 def boot_once(folder: Path) -> dict[str, Any]:
-    """The results of all checks, of the first process that asks for them in this folder."""
+    """Return the results of all checks. Only the first process to use this folder boots the machine."""
     folder.mkdir(exist_ok=True)
     with open(folder / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -79,8 +79,9 @@ def boot_once(folder: Path) -> dict[str, Any]:
 
 
 def boot(folder: Path, only: str = "") -> dict[str, Any]:
-    """Each check's result by name (``only`` these, with commas). Whatever the machine said else is under
-    ``console``.
+    """Return each check's result by name; ``only`` is a comma-separated filter.
+
+    Other output is under ``console``.
     """
     make(folder / "initrd")
     console = folder / "console"
@@ -94,8 +95,8 @@ def boot(folder: Path, only: str = "") -> dict[str, Any]:
         argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
     )
     try:
-        said, _ = machine.communicate(timeout=_WITHIN_S)
-        how = f"it ended with {machine.returncode}: {said.decode(errors='replace')}"
+        output, _ = machine.communicate(timeout=_WITHIN_S)
+        how = f"it ended with {machine.returncode}: {output.decode(errors='replace')}"
     except subprocess.TimeoutExpired:
         how = f"it did not end within {_WITHIN_S:g} s"
     finally:

@@ -66,12 +66,12 @@ class Node:
         return self.process.stdout.readline().decode().strip()
 
     def ask(self, text: str = "t") -> list[int]:
-        """The numbers that it answers with."""
+        """Send a command and return the numbers in the response."""
         self.say(text)
         return [int(word) for word in self.line().split()]
 
     def finish(self) -> list[int]:
-        """End of input; the numbers of the last line. Empty where it did not end well."""
+        """Close the input and return the numbers in the last line; empty if the program failed."""
         assert self.process.stdin
         assert self.process.stdout
         self.process.stdin.close()
@@ -82,32 +82,32 @@ class Node:
 @contextmanager
 def node(*argv: str) -> Iterator[Node]:
     """A node that ends with the block."""
-    made = Node(*argv)
+    process = Node(*argv)
     try:
-        yield made
+        yield process
     finally:
         with suppress(ProcessLookupError):
-            made.process.kill()
-        made.process.wait()
+            process.process.kill()
+        process.process.wait()
 
 
 @contextmanager
-def keeper() -> Iterator[Keeper]:
-    """A keeper that ends with the block."""
-    made = Keeper()
+def running_tracer() -> Iterator[Keeper]:
+    """Run a clock tracer for the duration of the block."""
+    tracer = Keeper()
     try:
-        yield made
+        yield tracer
     finally:
-        made.close()
+        tracer.close()
 
 
 def program(name: str, *rest: str) -> tuple[str, ...]:
-    """The words that start a program which came with this script."""
+    """Return the command line of a program that is shipped with this script."""
     return (str(HERE / name), *rest)
 
 
 def untouched(pid: int) -> bool:
-    """Whether its vDSO is byte for byte the kernel's and nobody traces it; or it has ended."""
+    """Return whether a process has exited, or is untraced and has the kernel's unmodified vDSO."""
     try:
         with Target(pid) as target:
             same = target.untouched()
@@ -135,7 +135,7 @@ def stopped(pid: int) -> bool:
 
 
 def machine() -> dict[str, Any]:
-    """What this machine is, and what is patched on it."""
+    """Describe this machine and its patched functions."""
     with open("/proc/cpuinfo") as rows:
         features = next(row for row in rows if row.startswith("Features")).split()
     recipe_ = patch_plan()
@@ -151,7 +151,7 @@ def machine() -> dict[str, Any]:
 
 
 def formula() -> dict[str, Any]:
-    """The blob in this process, behind it a function that answers a fixed time, against Python."""
+    """Compare the blob, run in this process over a fixed time source, with the Python formula."""
     memory = mmap.mmap(-1, mmap.PAGESIZE, prot=mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC)
     base = ctypes.addressof(ctypes.c_char.from_buffer(memory))
     memory[: len(CODE)] = CODE
@@ -208,13 +208,13 @@ def lines() -> dict[str, Any]:
         "strobe": Line(strobe_half_ns=SECOND * 1000, strobe_ns=HOUR, ref_ns=now - SECOND * 1500),
     }
     found: dict[str, Any] = {}
-    with keeper() as k:
+    with running_tracer() as k:
         for name, line in cases.items():
             for which in ("shows", "shows-static"):
                 with node(*program(which)) as n:
                     before = n.ask()
                     done = k.set("a", n.inode, line.describe())
-                    bent = [n.ask() for _ in range(3)]
+                    skewed = [n.ask() for _ in range(3)]
                     healed = k.set("a", n.inode, None)
                     clean = untouched(n.pid)
                     found[f"{name} {which}"] = {
@@ -222,7 +222,7 @@ def lines() -> dict[str, Any]:
                         "pid": n.pid,
                         "before": before,
                         "set": done,
-                        "bent": bent,
+                        "bent": skewed,
                         "healed": healed,
                         "untouched": clean,
                         "after": n.ask(),
@@ -232,7 +232,7 @@ def lines() -> dict[str, Any]:
 
 def updates() -> dict[str, Any]:
     """Eleven lines, one after the other: the ring goes round."""
-    with keeper() as k, node(*program("shows")) as n:
+    with running_tracer() as k, node(*program("shows")) as n:
         seen = []
         for i in range(11):
             k.set("a", n.inode, {"offset_ns": i * HOUR})
@@ -243,7 +243,7 @@ def updates() -> dict[str, Any]:
 def python() -> dict[str, Any]:
     """An interpreter."""
     code = "import sys,time\nfor l in sys.stdin: print(time.time_ns(), flush=True)"
-    with keeper() as k, node(PYTHON, "-ESsBc", code) as n:
+    with running_tracer() as k, node(PYTHON, "-ESsBc", code) as n:
         differences = [n.ask("\n")[0] - time.time_ns()]
         problems = k.set("a", n.inode, {"offset_ns": HOUR})["problems"]
         differences.append(n.ask("\n")[0] - time.time_ns())
@@ -254,7 +254,7 @@ def python() -> dict[str, Any]:
 
 def following() -> dict[str, Any]:
     """Forks and execs come under the line, and updates reach them."""
-    with keeper() as k, node(*program("shows")) as n:
+    with running_tracer() as k, node(*program("shows")) as n:
         seen: list[tuple[int, list[int]]] = []
         k.set("a", n.inode, {"offset_ns": HOUR})
         seen.append((HOUR, n.ask("f")))
@@ -283,7 +283,7 @@ def adopting() -> dict[str, Any]:
         os.execv("/bin/busybox", ["sh", "-c", f"echo t | {shows}; echo t | {shows}"])
     os.close(gate[0])
     os.close(out[1])
-    with keeper() as k:
+    with running_tracer() as k:
         done = k.adopt("a", pid, {"offset_ns": -HOUR})
         os.close(gate[1])
         with os.fdopen(out[0]) as text:
@@ -307,8 +307,8 @@ sys.stdin.read()
 
 
 def children() -> dict[str, Any]:
-    """Those that were forked twice are found and restored."""
-    with keeper() as k, node(PYTHON, "-ESsBc", DAEMON) as n:
+    """Check that double-forked processes are found and restored."""
+    with running_tracer() as k, node(PYTHON, "-ESsBc", DAEMON) as n:
         n.line()
         done = k.set("a", n.inode, {"offset_ns": HOUR})
         pids = done["pids"]
@@ -330,7 +330,7 @@ def hammering() -> dict[str, Any]:
     """Threads that only read the clock, left alone and pelted with signals, while lines come and go."""
     found: dict[str, Any] = {}
     for name, signals in (("quiet", "0"), ("pelted", "1")):
-        with keeper() as k, node(*program("hammer", "2", signals, "60", "50000")) as n:
+        with running_tracer() as k, node(*program("hammer", "2", signals, "60", "50000")) as n:
             n.line()
             start = time.monotonic()
             problems: list[str] = []
@@ -348,7 +348,7 @@ def hammering() -> dict[str, Any]:
 
 def sleeping() -> dict[str, Any]:
     """Threads in calls that a stop would interrupt."""
-    with keeper() as k, node(*program("sleepers")) as n:
+    with running_tracer() as k, node(*program("sleepers")) as n:
         n.line()
         problems = []
         for _ in range(30):
@@ -358,8 +358,8 @@ def sleeping() -> dict[str, Any]:
 
 
 def stopping() -> dict[str, Any]:
-    """A process that is stopped, most of its threads in the blob, is restored where it stands."""
-    with keeper() as k, node(*program("hammer", "2", "0", "60", "50000")) as n:
+    """Check that a stopped process is restored in place, with most of its threads inside the blob."""
+    with running_tracer() as k, node(*program("hammer", "2", "0", "60", "50000")) as n:
         n.line()
         problems, clean, still = [], [], []
         for _ in range(5):
@@ -377,7 +377,10 @@ def stopping() -> dict[str, Any]:
 
 
 def killed() -> dict[str, Any]:
-    """A keeper is killed: targets run on under the line, another measures, restores, and so does a record."""
+    """Kill a tracer.
+
+    Targets keep their skew; a new tracer measures and restores it, as does an undo record.
+    """
     found: dict[str, Any] = {}
     with node(*program("shows")) as n:
         first = Keeper()
@@ -386,7 +389,7 @@ def killed() -> dict[str, Any]:
         found["dead"] = wait_for(lambda: not first.alive())
         found["says"] = first.close()["restored"]
         found["bent"] = n.ask()
-        with keeper() as second:
+        with running_tracer() as second:
             found["measured"] = second.measure("a", n.inode)
             second.set("a", n.inode, {"offset_ns": 2 * HOUR})
             found["updated"] = n.ask("f")
@@ -419,7 +422,7 @@ while True:
 def abandoned() -> dict[str, Any]:
     """Keepers are killed in the act, while threads hammer and signals fall."""
     chance = random.Random(7)
-    with keeper() as k, node(*program("hammer", "2", "1", "60", "50000")) as n:
+    with running_tracer() as k, node(*program("hammer", "2", "1", "60", "50000")) as n:
         n.line()
         problems, clean = [], []
         for _ in range(3):
@@ -438,9 +441,9 @@ def abandoned() -> dict[str, Any]:
 
 
 def half_done() -> dict[str, Any]:
-    """The blob and some of the jumps stand there: completed, or taken out."""
+    """Check that a partial patch is completed or removed."""
     found: dict[str, Any] = {}
-    with keeper() as k:
+    with running_tracer() as k:
         for jumps in (0, 1):
             with node(*program("shows")) as n:
                 with Target(n.pid) as target:
@@ -448,19 +451,19 @@ def half_done() -> dict[str, Any]:
                     for patch in patch_plan().patches[:jumps]:
                         target.write(patch.at, patch.jumping)
                 k.set("a", n.inode, {"offset_ns": HOUR})
-                bent = n.ask()
+                skewed = n.ask()
                 with Target(n.pid) as target:
                     for patch in patch_plan().patches[jumps:]:
                         target.write(patch.at, patch.original)
                 restored = k.set("a", n.inode, None)["restored"]
-                found[str(jumps)] = {"bent": bent, "restored": restored, "untouched": untouched(n.pid)}
+                found[str(jumps)] = {"bent": skewed, "restored": restored, "untouched": untouched(n.pid)}
     return found
 
 
 def refusing() -> dict[str, Any]:
-    """What cannot be done is said: raw calls, foreign patches, debuggers."""
+    """Check that unsupported cases are reported: raw system calls, foreign patches and debuggers."""
     found: dict[str, Any] = {}
-    with keeper() as k:
+    with running_tracer() as k:
         with node(*program("rawly")) as n:
             found["raw"] = k.set("a", n.inode, {"offset_ns": HOUR})["problems"]
             found["raw_row"] = k.measure("a")
@@ -481,7 +484,7 @@ def refusing() -> dict[str, Any]:
 
 
 def two_nodes() -> dict[str, Any]:
-    """Each has a clock of its own; closing the keeper restores both."""
+    """Check that two nodes have independent clocks, and that closing the tracer restores both."""
     with node(*program("shows")) as a, node(*program("shows")) as b:
         k = Keeper()
         k.set("a", a.inode, {"offset_ns": HOUR})
@@ -500,7 +503,7 @@ CHECKS: Sequence[Callable[[], dict[str, Any]]] = (
 
 
 def main() -> None:
-    """All checks; what goes wrong is a result too."""
+    """Run all checks. An exception is recorded as a result."""
     only = os.environ.get("SEATRIAL_CHECKS", "").split(",")
     for check in [c for c in CHECKS if only == [""] or c.__name__ in only]:
         start = time.monotonic()

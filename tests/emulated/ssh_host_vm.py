@@ -63,7 +63,7 @@ Host chain
 
 
 def why_not() -> str | None:
-    """Why there is no such host here, or None."""
+    """Return why the emulated host cannot run here, or None."""
     if not shutil.which(EMULATOR):
         return f"{EMULATOR} is not installed (Debian's package qemu-system-x86)"
     if not (PARTS / "complete").exists():
@@ -92,11 +92,11 @@ class EmulatedHost:
             "-kernel", str(PARTS / "vmlinuz"), "-initrd", str(folder / "initrd"),
             "-append", f"{_LINE} {masked}",
         ]  # fmt: skip
-        with open(folder / "said", "wb") as said:
-            self._machine = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stderr=said)
+        with open(folder / "said", "wb") as log:
+            self._machine = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stderr=log)
 
     def _make(self) -> None:
-        """Its disk, and what mounts it."""
+        """Build the host's disk image and the initramfs that mounts it."""
         for key in ("key", "host_key"):
             _run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(self.folder / key))
         host_key = " ".join((self.folder / "host_key.pub").read_text().split()[:2])
@@ -113,12 +113,12 @@ class EmulatedHost:
         shutil.copytree(ROOT / "runner/devnet", root / "opt/chain/runner/devnet", ignore=code)
         (root / "opt/chain/runner/__init__.py").touch()
         _run("chroot", str(root), "python3", "-m", "compileall", "-q", "/opt/chain")
-        wanted = root / "etc/systemd/system/multi-user.target.wants"
-        wanted.mkdir()
-        (wanted / "ssh.service").symlink_to("/lib/systemd/system/ssh.service")
+        wants = root / "etc/systemd/system/multi-user.target.wants"
+        wants.mkdir()
+        (wants / "ssh.service").symlink_to("/lib/systemd/system/ssh.service")
         for name in self.names:
             (root / f"etc/chain/{name}.json").write_text(json.dumps(self._node(name)))
-            (wanted / f"chain@{name}.service").symlink_to("/etc/systemd/system/chain@.service")
+            (wants / f"chain@{name}.service").symlink_to("/etc/systemd/system/chain@.service")
         _run("/sbin/mke2fs", "-q", "-t", "ext4", "-d", str(root), str(self.folder / "disk"), "400M")
         shutil.rmtree(root)
         (modules,) = (PARTS / "root/lib/modules").iterdir()
@@ -140,7 +140,7 @@ class EmulatedHost:
         return config_of(name, addresses, genesis=self._genesis, layer_s=LAYER_S, data=data)
 
     def run(self, command: str, *, within_s: float = 60) -> str:
-        """What a command says there. Raises AssertionError where it fails."""
+        """Run a command on the host and return its output. Raises AssertionError on failure."""
         argv = ["ssh", "-F", str(self.config), "-oBatchMode=yes", "-oConnectTimeout=10", "chain", command]
         done = subprocess.run(
             argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=within_s, check=False
@@ -149,12 +149,14 @@ class EmulatedHost:
         return done.stdout
 
     def state(self) -> dict[str, Any]:
-        """Who reaches whom (``reached``: ``n1n2``), what there is of Seatrial (``ours``), and ``boot``."""
-        told: dict[str, Any] = json.loads(self.run("chain-state"))
-        return told
+        """Return the reachable pairs (``reached``, as ``n1n2``), Seatrial's leftovers (``ours``) and
+        ``boot``.
+        """
+        state: dict[str, Any] = json.loads(self.run("chain-state"))
+        return state
 
     def wait(self, within_s: float = 240) -> None:
-        """Until all nodes run and answer. Raises AssertionError."""
+        """Wait until all nodes run and respond. Raises AssertionError."""
         until = time.monotonic() + within_s
         while True:
             try:
@@ -166,21 +168,21 @@ class EmulatedHost:
             time.sleep(1)
 
     def reset(self) -> None:
-        """As if its power had failed for a moment."""
+        """Simulate a brief power failure."""
         with socket.socket(socket.AF_UNIX) as monitor:
             monitor.settimeout(60)
             monitor.connect(str(self.folder / "monitor"))
             for command in ("qmp_capabilities", "system_reset"):
                 monitor.sendall(json.dumps({"execute": command}).encode() + b"\n")
-            with monitor.makefile() as said:
-                assert any('"RESET"' in line for line in said)
+            with monitor.makefile() as stream:
+                assert any('"RESET"' in line for line in stream)
 
     def last(self) -> str:
-        """What it said last, for messages."""
+        """Return the latest console output, for error messages."""
         return self.console.read_text(errors="replace")[-3000:] if self.console.exists() else ""
 
     def close(self) -> None:
-        """Take it away."""
+        """Remove the host."""
         self._machine.kill()
         self._machine.wait()
 

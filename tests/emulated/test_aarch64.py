@@ -29,12 +29,12 @@ def everything(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
 
 
 @pytest.fixture(scope="module")
-def of(everything: dict[str, Any]) -> Callable[[str], dict[str, Any]]:
-    """The result of a check by its name; fails with what the machine said where there is none."""
+def result_of(everything: dict[str, Any]) -> Callable[[str], dict[str, Any]]:
+    """Look up a check's result by name. If it is missing, fail with the console output."""
 
     def result(check: str) -> dict[str, Any]:
-        said = "\n".join(everything["console"])
-        assert check in everything, f"the machine did not get to {check}:\n{said}"
+        console = "\n".join(everything["console"])
+        assert check in everything, f"the machine did not get to {check}:\n{console}"
         assert "error" not in everything[check], everything[check]["error"]
         return dict(everything[check])
 
@@ -45,7 +45,7 @@ Of = Callable[[str], dict[str, Any]]
 
 
 def assert_all_clocks(answer: list[int], line: Line) -> None:
-    """The answer of ``shows`` fits the line, in every way of asking."""
+    """Assert that every clock read by ``shows`` matches the skew parameters."""
     before, real, coarse, tai, mono, day, seconds, after, sane = answer
     low, high = sorted((line.fake(before), line.fake(after)))
     assert low <= real <= high
@@ -57,9 +57,9 @@ def assert_all_clocks(answer: list[int], line: Line) -> None:
     assert sane == 1
 
 
-def test_emulated_machine_supports_clock_skew_and_uses_pointer_authentication(of: Of) -> None:
+def test_emulated_machine_supports_clock_skew_and_uses_pointer_authentication(result_of: Of) -> None:
     """So the other tests exercise PAC landing pads, which are kept, undone and redone around the blob."""
-    seen = of("machine")
+    seen = result_of("machine")
     assert seen["available"] == [True, ""]
     assert seen["pac"]
     assert {"__kernel_clock_gettime", "__kernel_gettimeofday"} <= seen["functions"].keys()
@@ -69,14 +69,14 @@ def test_emulated_machine_supports_clock_skew_and_uses_pointer_authentication(of
     assert original[8:] != jumping[8:]
 
 
-def test_injected_code_matches_the_python_formula(of: Of) -> None:
-    assert of("formula")["wrong"] == []
+def test_injected_code_matches_the_python_formula(result_of: Of) -> None:
+    assert result_of("formula")["wrong"] == []
 
 
 @pytest.mark.parametrize("program", ["shows", "shows-static"])
 @pytest.mark.parametrize("name", LINES)
-def test_every_wall_clock_function_is_skewed_and_restored(of: Of, name: str, program: str) -> None:
-    seen = of("lines")[f"{name} {program}"]
+def test_every_wall_clock_function_is_skewed_and_restored(result_of: Of, name: str, program: str) -> None:
+    seen = result_of("lines")[f"{name} {program}"]
     line = Line.read(seen["line"])
     assert_all_clocks(seen["before"], Line())
     assert seen["set"]["pids"] == [seen["pid"]]
@@ -90,37 +90,37 @@ def test_every_wall_clock_function_is_skewed_and_restored(of: Of, name: str, pro
     assert_all_clocks(seen["after"], Line())
 
 
-def test_skew_updates_apply_immediately_even_when_the_ring_buffer_wraps(of: Of) -> None:
-    answers = of("updates")["seen"]
+def test_skew_updates_apply_immediately_even_when_the_ring_buffer_wraps(result_of: Of) -> None:
+    answers = result_of("updates")["seen"]
     assert len(answers) == 11
     for i, answer in enumerate(answers):
         assert_all_clocks(answer, Line(i * HOUR))
 
 
-def test_skew_applies_to_a_python_process(of: Of) -> None:
-    seen = of("python")
+def test_skew_applies_to_a_python_process(result_of: Of) -> None:
+    seen = result_of("python")
     assert [round(ns / HOUR, 3) for ns in seen["off"]] == [0, 1, 0]
     assert (seen["problems"], seen["restored"], seen["untouched"]) == ([], True, True)
 
 
-def test_skew_and_its_updates_carry_across_fork_and_exec(of: Of) -> None:
-    seen = of("following")
+def test_skew_and_its_updates_carry_across_fork_and_exec(result_of: Of) -> None:
+    seen = result_of("following")
     assert [offset // HOUR for offset, _ in seen["seen"]] == [1, 1, 2, 2, 2, 0, 0]
     for offset, answer in seen["seen"]:
         assert_all_clocks(answer, Line(offset))
     assert seen["restored"] is True
 
 
-def test_process_adopted_before_exec_starts_with_a_skewed_clock(of: Of) -> None:
-    seen = of("adopting")
+def test_process_adopted_before_exec_starts_with_a_skewed_clock(result_of: Of) -> None:
+    seen = result_of("adopting")
     assert (seen["pids"], seen["problems"], seen["ended"]) == (True, [], 0)
     assert len(seen["seen"]) == 2
     for answer in seen["seen"]:
         assert_all_clocks(answer, Line(-HOUR))
 
 
-def test_double_forked_children_are_found_measured_and_restored(of: Of) -> None:
-    seen = of("children")
+def test_double_forked_children_are_found_measured_and_restored(result_of: Of) -> None:
+    seen = result_of("children")
     pids = sorted(seen["set"]["pids"])
     assert len(pids) == 3
     assert {pid for pid, ns in seen["set"]["offset_ns"] if abs(ns - HOUR) < NEAR} == set(pids)
@@ -130,8 +130,8 @@ def test_double_forked_children_are_found_measured_and_restored(of: Of) -> None:
     assert seen["untouched"] == [True] * 3
 
 
-def test_two_nodes_are_skewed_independently_until_the_tracer_exits(of: Of) -> None:
-    seen = of("two_nodes")
+def test_two_nodes_are_skewed_independently_until_the_tracer_exits(result_of: Of) -> None:
+    seen = result_of("two_nodes")
     for answer, offset in zip(seen["both"], (HOUR, -HOUR), strict=True):
         assert_all_clocks(answer, Line(offset))
     for answer in seen["after"]:
@@ -140,37 +140,37 @@ def test_two_nodes_are_skewed_independently_until_the_tracer_exits(of: Of) -> No
 
 
 @pytest.mark.parametrize("how", ["quiet", "pelted"])
-def test_threads_that_hammer_the_clock_survive_and_never_see_a_torn_time(of: Of, how: str) -> None:
-    seen = of("hammering")[how]
+def test_threads_that_hammer_the_clock_survive_and_never_see_a_torn_time(result_of: Of, how: str) -> None:
+    seen = result_of("hammering")[how]
     assert seen["problems"] == []
     assert seen["untouched"] == [True] * 6
-    honest, bent, wrong = seen["said"]
+    honest, skewed, wrong = seen["said"]
     assert honest > 0
-    assert bent > 0
+    assert skewed > 0
     assert wrong == 0
 
 
-def test_patching_rarely_interrupts_sleeping_threads(of: Of) -> None:
+def test_patching_rarely_interrupts_sleeping_threads(result_of: Of) -> None:
     """Zero interruptions is impossible: the kernel hides the first argument of a system call awaiting
     restart.
     """
-    seen = of("sleeping")
+    seen = result_of("sleeping")
     assert seen["problems"] == []
     woken, interrupted = seen["said"]
     assert woken > 100
     assert interrupted < woken / 50
 
 
-def test_process_stopped_during_a_clock_read_is_restored_and_stays_stopped(of: Of) -> None:
-    seen = of("stopping")
+def test_process_stopped_during_a_clock_read_is_restored_and_stays_stopped(result_of: Of) -> None:
+    seen = result_of("stopping")
     assert seen["problems"] == []
     assert seen["untouched"] == seen["stopped"] == [True] * 5
     assert len(seen["said"]) == 3
     assert seen["said"][2] == 0
 
 
-def test_new_tracer_or_undo_record_restores_clocks_after_a_tracer_is_killed(of: Of) -> None:
-    seen = of("killed")
+def test_new_tracer_or_undo_record_restores_clocks_after_a_tracer_is_killed(result_of: Of) -> None:
+    seen = result_of("killed")
     assert (seen["dead"], seen["says"]) == (True, False)
     assert_all_clocks(seen["bent"], Line(HOUR))
     (row,) = seen["measured"]
@@ -182,8 +182,8 @@ def test_new_tracer_or_undo_record_restores_clocks_after_a_tracer_is_killed(of: 
     assert_all_clocks(seen["after"], Line())
 
 
-def test_target_survives_tracers_that_are_killed_while_patching(of: Of) -> None:
-    seen = of("abandoned")
+def test_target_survives_tracers_that_are_killed_while_patching(result_of: Of) -> None:
+    seen = result_of("abandoned")
     assert seen["problems"] == []
     assert seen["untouched"] == [True] * 3
     assert len(seen["said"]) == 3
@@ -191,14 +191,14 @@ def test_target_survives_tracers_that_are_killed_while_patching(of: Of) -> None:
 
 
 @pytest.mark.parametrize("jumps", ["0", "1"])
-def test_partial_patch_is_completed_or_removed(of: Of, jumps: str) -> None:
-    seen = of("half_done")[jumps]
+def test_partial_patch_is_completed_or_removed(result_of: Of, jumps: str) -> None:
+    seen = result_of("half_done")[jumps]
     assert_all_clocks(seen["bent"], Line(HOUR))
     assert (seen["restored"], seen["untouched"]) == (True, True)
 
 
-def test_raw_system_calls_foreign_patches_and_debuggers_are_reported(of: Of) -> None:
-    seen = of("refusing")
+def test_raw_system_calls_foreign_patches_and_debuggers_are_reported(result_of: Of) -> None:
+    seen = result_of("refusing")
     (raw,) = seen["raw"]
     assert "reads the clock by system call" in raw
     (row,) = seen["raw_row"]

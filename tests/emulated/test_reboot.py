@@ -46,12 +46,12 @@ def host(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmulatedHost]:
     """The machine, once all of its nodes run."""
     if why := emulated.why_not():
         pytest.skip(why)
-    made = EmulatedHost(tmp_path_factory.mktemp("host"))
+    vm = EmulatedHost(tmp_path_factory.mktemp("host"))
     try:
-        made.wait()
-        yield made
+        vm.wait()
+        yield vm
     finally:
-        made.close()
+        vm.close()
 
 
 def everything(host: EmulatedHost) -> set[str]:
@@ -83,11 +83,11 @@ def test_host_reboot_ends_the_trial_and_leaves_nothing_to_heal(
         host.run("systemctl reboot")
     ended = going.end(200)
     assert ended.verdict["verdict"] == "inconclusive", ended
-    said = (
+    messages = (
         "host chain was unreachable from",
         "chain rebooted",
     )  # which may take long
-    assert any(text in reason for reason in ended.verdict["reasons"] for text in said), ended
+    assert any(text in reason for reason in ended.verdict["reasons"] for text in messages), ended
     proved = [fault["effective"] for fault in ended.verdict["faults"]]
     # Where it ends in good order the agent is told to heal, and may still say so.
     assert all(proved) if how == "reset" else False not in proved, ended

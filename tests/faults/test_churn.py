@@ -18,13 +18,16 @@ NAMES = ["n1", "n2", "n3"]
 
 
 def history(chosen: Chosen) -> list[tuple[float, str, str]]:
-    """What happens, in order: (when, leave or join, node)."""
+    """Return the changes in order, as (time, leave or join, node)."""
     found = [(at, name.split()[0], node) for name, of in chosen.draws.items() for node, at in of.items()]
     return sorted(found)
 
 
 def played(chosen: Chosen, present: set[str], free: set[str]) -> int:
-    """Play it through: only who is there leaves, only who is not joins. Returns the fewest that ran."""
+    """Replay the schedule, checking that only present nodes leave and only absent ones join.
+
+    Return the lowest node count.
+    """
     fewest = len(present)
     for _, what, node in history(chosen):
         assert node in (present if what == "leave" else free)
@@ -80,16 +83,16 @@ def test_churn_schedule_is_determined_by_the_seed_and_preserves_the_quorum(seed,
     one = fault("churn", f"{a_minute}/m")
     chosen = one.choose(pool(size, seed, lasting_s=60.0))
     assert chosen == one.choose(pool(size, seed, lasting_s=60.0))
-    told = history(chosen)
-    assert [what for _, what, _ in told].count("leave") == a_minute
-    assert [what for _, what, _ in told].count("join") == a_minute
-    moments = [at for at, _, _ in told]
+    moves = history(chosen)
+    assert [what for _, what, _ in moves].count("leave") == a_minute
+    assert [what for _, what, _ in moves].count("join") == a_minute
+    moments = [at for at, _, _ in moves]
     assert all(0 < at < 60 for at in moments)
-    assert all(b - a > 60 / len(told) * 0.19 for a, b in itertools.pairwise(moments))
+    assert all(b - a > 60 / len(moves) * 0.19 for a, b in itertools.pairwise(moments))
     fewest = played(chosen, {f"n{i + 1}" for i in range(size)}, set())
     assert Fraction(fewest, size) > Fraction(2, 3)
-    assert set(chosen.targets) == {node for _, _, node in told}
-    assert [n for _, what, n in told if what == "join"] == [n for _, what, n in told if what == "leave"]
+    assert set(chosen.targets) == {node for _, _, node in moves}
+    assert [n for _, what, n in moves if what == "join"] == [n for _, what, n in moves if what == "leave"]
 
 
 def test_different_seeds_give_different_churn_schedules():
@@ -109,10 +112,10 @@ def test_quorum_is_preserved_by_stake(seed):
 def test_joins_reuse_departed_nodes_and_then_start_waiting_nodes(seed):
     wait = frozenset({"n9", "n10"})
     chosen = fault("churn", {"leave": 2, "join": 4}).choose(pool(10, seed, absent=wait, lasting_s=8.0))
-    told = history(chosen)
-    assert [(at, what) for at, what, _ in told] == [(0.0, "leave")] * 2 + [(8.0, "join")] * 4
-    assert {n for at, what, n in told if what == "join"} == {n for at, _, n in told if at == 0} | wait
-    assert not {n for at, _, n in told if at == 0} & wait
+    moves = history(chosen)
+    assert [(at, what) for at, what, _ in moves] == [(0.0, "leave")] * 2 + [(8.0, "join")] * 4
+    assert {n for at, what, n in moves if what == "join"} == {n for at, _, n in moves if at == 0} | wait
+    assert not {n for at, _, n in moves if at == 0} & wait
     moments = fault("churn", {"leave": 2, "join": 4}).moments(chosen)
     assert sorted((a, b) for n, a, b in moments if n in wait) == [(8.0, 8.0)] * 2
     assert sorted((a, b) for n, a, b in moments if n not in wait) == [(0.0, 8.0)] * 2 + [(8.0, 8.0)] * 2
@@ -147,7 +150,7 @@ def test_a_node_may_leave_more_than_once():
 
 
 @pytest.mark.parametrize(
-    ("written", "rest", "says"),
+    ("written", "rest", "message"),
     [
         ({"leave": 10}, {}, "10 nodes would leave, but only 9 are present"),
         ({"of": ["n1", "n2"], "leave": 3}, {}, "3 nodes would leave, but only 2 are present"),
@@ -158,8 +161,8 @@ def test_a_node_may_leave_more_than_once():
         ({"leave": 1, "join": 1}, {"lasting_s": None}, "comes at the end of the step"),
     ],
 )
-def test_churn_count_that_the_network_cannot_satisfy_is_rejected(written, rest, says):
-    with pytest.raises(ChoiceError, match=says):
+def test_churn_count_that_the_network_cannot_satisfy_is_rejected(written, rest, message):
+    with pytest.raises(ChoiceError, match=message):
         fault("churn", written).choose(pool(9, **{"lasting_s": 20.0, **rest}))
 
 

@@ -30,7 +30,7 @@ def test_durations_convert_to_seconds():
 
 
 @pytest.mark.parametrize(
-    ("value", "said"),
+    ("value", "message"),
     [
         (10, "did you mean 10s"),
         ("10", "not a duration"),
@@ -44,8 +44,8 @@ def test_durations_convert_to_seconds():
         ([1], "a list"),
     ],
 )
-def test_invalid_duration_is_rejected(value, said):
-    with pytest.raises(PydanticCustomError, match=said):
+def test_invalid_duration_is_rejected(value, message):
+    with pytest.raises(PydanticCustomError, match=message):
         f.parse_duration(value)
 
 
@@ -136,9 +136,9 @@ class Holder(BaseModel):
 
 @pytest.mark.parametrize("written", ["n1", ["n1", "n2"], {"zone": "eu", "pick": 1}])
 def test_a_set_of_nodes_is_a_name_a_list_or_a_mapping(written):
-    whom = Holder(whom=written).whom
-    assert isinstance(whom, f.Targets)
-    assert whom.of == (None if isinstance(written, dict) else tuple(f.as_list(written)))
+    parsed = Holder(whom=written).whom
+    assert isinstance(parsed, f.Targets)
+    assert parsed.of == (None if isinstance(written, dict) else tuple(f.as_list(written)))
 
 
 @pytest.mark.parametrize("written", [3, [], [1], {"zones": "eu"}, None])

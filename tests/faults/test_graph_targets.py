@@ -16,9 +16,9 @@ def named(graph):
 
 def choose(graph, kind, written, *, seed=7, count=None, name="overlay"):
     graphs = {name: {node: frozenset(peers) for node, peers in named(graph).adjacency()}}
-    made = plan(step("hit", kind, written, "1s", "2s"), count=count or len(graph), seed=seed, limits=FREE)
-    assert why_open(made, "hit") == "the live peer graph, to select its targets"
-    return activate(made, "hit", 1.0, graphs=graphs.__getitem__).occurrences[0].chosen
+    planned = plan(step("hit", kind, written, "1s", "2s"), count=count or len(graph), seed=seed, limits=FREE)
+    assert why_open(planned, "hit") == "the live peer graph, to select its targets"
+    return activate(planned, "hit", 1.0, graphs=graphs.__getitem__).occurrences[0].chosen
 
 
 @pytest.mark.parametrize("seed", range(15))

@@ -83,7 +83,7 @@ def test_shaped_links_still_count_as_connected():
 
 
 @pytest.mark.parametrize(
-    ("written", "said"),
+    ("written", "message"),
     [
         ({}, "at least one of delay, jitter, loss, rate, duplicate, reorder, corrupt"),
         ({"of": "n1"}, "at least one of"),
@@ -103,8 +103,8 @@ def test_shaped_links_still_count_as_connected():
         ({"of": "n1", "latency": "1ms"}, "latency"),
     ],
 )
-def test_invalid_link_settings_are_rejected(written, said):
-    with pytest.raises(ValidationError, match=said):
+def test_invalid_link_settings_are_rejected(written, message):
+    with pytest.raises(ValidationError, match=message):
         fault("link", written)
 
 

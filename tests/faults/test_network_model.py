@@ -38,7 +38,7 @@ def with_cuts(cuts):
 
 
 def pairwise(cuts, among):
-    """The directed graph of nodes, a pair at a time: what the model must agree with."""
+    """Build the directed node graph pair by pair, as the reference for the model."""
     graph = nx.DiGraph()
     graph.add_nodes_from(among)
     graph.add_edges_from(
@@ -76,8 +76,8 @@ def test_cut_blocks_encode_exactly_which_pairs_are_cut(cuts):
     for a in NAMES:
         for b in NAMES:
             if a != b:
-                wanted = any(a in s and b in t for s, t in cuts)
-                assert ((at[a], at[b]) in pairs) == wanted == model.is_cut(a, b)
+                expected = any(a in s and b in t for s, t in cuts)
+                assert ((at[a], at[b]) in pairs) == expected == model.is_cut(a, b)
 
 
 @given(rules)

@@ -15,8 +15,8 @@ ADDRESSES = {"e1": "10.77.0.1", "e2": "10.77.0.2", "e3": "10.77.0.3"}
 IDS = {"e1": "AB01", "e2": "cd02", "e3": "77"}
 
 
-def told(leader, **more):
-    """What three nodes say that each have an id."""
+def reported_facts(leader, **more):
+    """Return the facts of three nodes that each have an ID."""
     return {n: {"id": IDS[n], "height": 77, "leader": leader, **more.get(n, {})} for n in IDS}
 
 
@@ -24,27 +24,35 @@ def told(leader, **more):
     "leader", ["e2", "E2", "CD02", "10.77.0.2", "http://10.77.0.2:2379", "10.77.0.2:6379"]
 )
 def test_reference_resolves_by_name_id_address_or_url(leader):
-    assert resolve_node_reference("leader", told(leader), ADDRESSES) == {"e1": False, "e2": True, "e3": False}
+    assert resolve_node_reference("leader", reported_facts(leader), ADDRESSES) == {
+        "e1": False,
+        "e2": True,
+        "e3": False,
+    }
 
 
 @pytest.mark.parametrize("value", ["10.77.0.25", "nobody", "0", 5, True, None, ""])
 def test_value_that_matches_no_node_is_not_a_reference(value):
-    assert resolve_node_reference("leader", told(value), ADDRESSES) == {}
+    assert resolve_node_reference("leader", reported_facts(value), ADDRESSES) == {}
 
 
 def test_number_that_matches_a_node_id_is_a_reference():
-    assert resolve_node_reference("leader", told(77), ADDRESSES) == {"e1": False, "e2": False, "e3": True}
+    assert resolve_node_reference("leader", reported_facts(77), ADDRESSES) == {
+        "e1": False,
+        "e2": False,
+        "e3": True,
+    }
 
 
 def test_nodes_own_report_takes_priority_and_peers_fill_in_if_it_has_none():
-    split = told("cd02", e1={"leader": "ab01"})
+    split = reported_facts("cd02", e1={"leader": "ab01"})
     assert resolve_node_reference("leader", split, ADDRESSES) == {"e1": True, "e2": True, "e3": False}
-    master = told("10.77.0.1", e1={"leader": None})
+    master = reported_facts("10.77.0.1", e1={"leader": None})
     assert resolve_node_reference("leader", master, ADDRESSES) == {"e1": True, "e2": False, "e3": False}
 
 
 def test_id_shared_by_two_nodes_resolves_to_neither():
-    both = told("same", e1={"id": "same"}, e2={"id": "same"})
+    both = reported_facts("same", e1={"id": "same"}, e2={"id": "same"})
     assert resolve_node_reference("leader", both, ADDRESSES) == {}
 
 
@@ -54,8 +62,8 @@ def test_where_selects_the_node_that_a_fact_refers_to():
     def hit(facts, where):
         return select(Targets(where=where), Pool(nodes, random.Random(1), facts=facts))
 
-    assert hit(told("cd02"), "leader") == ("e2",)
-    assert hit(told("cd02"), {"not": "leader"}) == ("e1", "e3")
-    assert hit(told("cd02"), "leader == cd02") == ("e1", "e2", "e3")
+    assert hit(reported_facts("cd02"), "leader") == ("e2",)
+    assert hit(reported_facts("cd02"), {"not": "leader"}) == ("e1", "e3")
+    assert hit(reported_facts("cd02"), "leader == cd02") == ("e1", "e2", "e3")
     with pytest.raises(ChoiceError, match="no node matches"):
-        hit(told("stranger"), "leader")
+        hit(reported_facts("stranger"), "leader")

@@ -128,7 +128,7 @@ def test_waiting_nodes_join_the_last_side_and_already_faulted_nodes_are_included
 
 
 @pytest.mark.parametrize(
-    ("written", "size", "said"),
+    ("written", "size", "message"),
     [
         ("halves", 1, "side 'b' would be empty"),
         ("minority", 2, "side 'small' would be empty"),
@@ -142,13 +142,13 @@ def test_waiting_nodes_join_the_last_side_and_already_faulted_nodes_are_included
         ({"sides": {"x": "f", "y": "rest"}}, 3, "side 'x' would be empty"),
     ],
 )
-def test_impossible_partition_is_rejected_with_a_reason(written, size, said):
-    with pytest.raises(ChoiceError, match=said):
+def test_impossible_partition_is_rejected_with_a_reason(written, size, message):
+    with pytest.raises(ChoiceError, match=message):
         sides(written, size)
 
 
 @pytest.mark.parametrize(
-    ("written", "said"),
+    ("written", "message"),
     [
         ({}, "exactly one of 'shape'"),
         ({"shape": "halves", "sides": ["30%", "rest"]}, "exactly one of 'shape'"),
@@ -162,8 +162,8 @@ def test_impossible_partition_is_rejected_with_a_reason(written, size, said):
         ("quarters", "halves"),
     ],
 )
-def test_invalid_partition_settings_are_rejected_at_parse_time(written, said):
-    with pytest.raises(ValidationError, match=said):
+def test_invalid_partition_settings_are_rejected_at_parse_time(written, message):
+    with pytest.raises(ValidationError, match=message):
         fault("partition", written)
 
 

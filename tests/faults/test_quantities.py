@@ -54,7 +54,7 @@ def test_resource_limits_parse_as_ranges(read, text, low, high):
 
 
 @pytest.mark.parametrize(
-    ("read", "value", "said"),
+    ("read", "value", "message"),
     [
         (q.parse_probability, 5, "5 is not a percentage of packets: write 5% or 0.1%"),
         (q.parse_probability, "5", "'5' is not a percentage"),
@@ -87,8 +87,8 @@ def test_resource_limits_parse_as_ranges(read, text, low, high):
         (q.parse_byte_rate, [1], "a list is not"),
     ],
 )
-def test_invalid_quantity_is_rejected(read, value, said):
-    with pytest.raises(PydanticCustomError, match=said):
+def test_invalid_quantity_is_rejected(read, value, message):
+    with pytest.raises(PydanticCustomError, match=message):
         read(value)
 
 

@@ -21,7 +21,7 @@ HEAD = "from {0}.base import Base\n\n\n"
 
 @pytest.fixture
 def package(tmp_path, monkeypatch, request):
-    """Makes a package of files, and says what it declares."""
+    """Create a package from files, and return its declarations."""
     name = f"declared_{request.node.name.removeprefix('test_')}"
     monkeypatch.syspath_prepend(tmp_path)
 

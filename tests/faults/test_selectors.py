@@ -10,17 +10,17 @@ from faults.select import amount_to_count, by_stake, select, split_proportionall
 from tests.faults.pools import nodes, pool
 
 
-def whom(**fields):
+def selector(**fields):
     return Targets.model_validate(fields)
 
 
 def test_nodes_selects_all_nodes_even_if_a_group_has_that_name():
-    made = nodes(5, groups={"nodes": 3, "late": 2})
-    assert len(select(Targets(of=("nodes",)), pool(made))) == 5
+    infos = nodes(5, groups={"nodes": 3, "late": 2})
+    assert len(select(Targets(of=("nodes",)), pool(infos))) == 5
 
 
 def test_empty_selector_selects_all_nodes():
-    assert select(whom(), pool(3)) == ("n1", "n2", "n3")
+    assert select(selector(), pool(3)) == ("n1", "n2", "n3")
 
 
 @pytest.mark.parametrize(
@@ -57,11 +57,11 @@ def test_selector_fields_narrow_the_selection(fields, expected):
         hits={"split": ("n4", "n5"), "split.a": ("n4",)},
         units={"layer": 15},
     )
-    assert select(whom(**fields), available) == expected
+    assert select(selector(**fields), available) == expected
 
 
 @pytest.mark.parametrize(
-    ("fields", "said"),
+    ("fields", "message"),
     [
         ({"of": "n11"}, "nearest: n1"),
         ({"of": "minors"}, "nearest: miners"),
@@ -77,16 +77,16 @@ def test_selector_fields_narrow_the_selection(fields, expected):
         ({"of": ["n1", "n2", "n3"], "pick": "f"}, "f of 3 nodes rounds to zero"),
     ],
 )
-def test_impossible_selection_is_rejected_with_a_reason(fields, said):
-    with pytest.raises(ChoiceError, match=said):
-        select(whom(**fields), pool(10))
+def test_impossible_selection_is_rejected_with_a_reason(fields, message):
+    with pytest.raises(ChoiceError, match=message):
+        select(selector(**fields), pool(10))
 
 
 def test_where_is_undecided_without_facts_and_fails_without_a_match():
     with pytest.raises(Undecided):
-        select(whom(where="leader"), pool(3))
+        select(selector(where="leader"), pool(3))
     with pytest.raises(ChoiceError, match="no node matches"):
-        select(whom(where="leader"), pool(3, facts={"n1": {"leader": False}}))
+        select(selector(where="leader"), pool(3, facts={"n1": {"leader": False}}))
 
 
 @pytest.mark.parametrize(
@@ -101,17 +101,17 @@ def test_where_is_undecided_without_facts_and_fails_without_a_match():
 )
 def test_where_treats_zero_as_false_and_other_numbers_as_true(where, expected):
     facts = {"n1": {"second": 0, "peers": 0}, "n2": {"second": 1, "peers": 5}, "n3": {"peers": 2}}
-    assert select(whom(where=where), pool(3, facts=facts)) == expected
+    assert select(selector(where=where), pool(3, facts=facts)) == expected
 
 
 def test_where_error_explains_incomparable_values():
     facts = {"n1": {"height": "none"}, "n2": {"height": "none"}}
     with pytest.raises(ChoiceError, match="no node matches: n1 reports height none, which is not a number"):
-        select(whom(where="height > 3"), pool(2, facts=facts))
+        select(selector(where="height > 3"), pool(2, facts=facts))
 
 
 def test_picking_one_node_out_of_one_is_allowed():
-    assert select(whom(of="n1", pick=1), pool(3)) == ("n1",)
+    assert select(selector(of="n1", pick=1), pool(3)) == ("n1",)
 
 
 @pytest.mark.parametrize(
@@ -188,32 +188,32 @@ def test_amounts_can_be_weighted_by_stake(weights, seed, amount):
 
 def test_already_faulted_nodes_are_skipped_unless_named():
     busy = frozenset({"n1", "n2"})
-    assert select(whom(of="nodes"), pool(4, busy=busy)) == ("n3", "n4")
-    assert select(whom(of=["n1", "n3"]), pool(4, busy=busy)) == ("n1", "n3")
-    assert select(whom(of="split"), pool(4, busy=busy, hits={"split": ("n1",)})) == ("n1",)
-    assert select(whom(zone="eu"), pool(4, busy=busy)) == ("n4",)
-    assert select(whom(of="nodes"), pool(4, busy=busy), avoid_busy=False) == ("n1", "n2", "n3", "n4")
+    assert select(selector(of="nodes"), pool(4, busy=busy)) == ("n3", "n4")
+    assert select(selector(of=["n1", "n3"]), pool(4, busy=busy)) == ("n1", "n3")
+    assert select(selector(of="split"), pool(4, busy=busy, hits={"split": ("n1",)})) == ("n1",)
+    assert select(selector(zone="eu"), pool(4, busy=busy)) == ("n4",)
+    assert select(selector(of="nodes"), pool(4, busy=busy), avoid_busy=False) == ("n1", "n2", "n3", "n4")
     for seed in range(20):
-        assert set(select(whom(pick=2), pool(4, seed, busy=busy))) == {"n3", "n4"}
-        assert select(whom(of=["n1", "n2", "n3"], pick=1), pool(4, seed, busy=busy)) == ("n3",)
+        assert set(select(selector(pick=2), pool(4, seed, busy=busy))) == {"n3", "n4"}
+        assert select(selector(of=["n1", "n2", "n3"], pick=1), pool(4, seed, busy=busy)) == ("n3",)
     with pytest.raises(ChoiceError, match="only 2 of 4 nodes are not already targeted"):
-        select(whom(pick=3), pool(4, busy=busy))
+        select(selector(pick=3), pool(4, busy=busy))
     with pytest.raises(ChoiceError, match="already targets all matching nodes"):
-        select(whom(of="nodes", but=["n3", "n4"]), pool(4, busy=busy))
+        select(selector(of="nodes", but=["n3", "n4"]), pool(4, busy=busy))
 
 
 def test_nodes_waiting_to_start_are_selected_only_if_named():
     absent = frozenset({"n3"})
-    assert select(whom(), pool(3, absent=absent)) == ("n1", "n2")
-    assert select(whom(of=["n1", "n3"]), pool(3, absent=absent)) == ("n1", "n3")
+    assert select(selector(), pool(3, absent=absent)) == ("n1", "n2")
+    assert select(selector(of=["n1", "n3"]), pool(3, absent=absent)) == ("n1", "n3")
     with pytest.raises(ChoiceError, match="waiting to be started"):
-        select(whom(of="n*", but=["n1", "n2"]), pool(3, absent=absent))
+        select(selector(of="n*", but=["n1", "n2"]), pool(3, absent=absent))
 
 
 @given(st.integers(2, 30), st.integers(0, 999), st.data())
 def test_pick_is_determined_by_the_seed_and_returns_the_requested_count(size, seed, data):
     count = data.draw(st.integers(1, size - 1))
-    fields = whom(pick=count)
+    fields = selector(pick=count)
     chosen = select(fields, pool(size, seed))
     assert chosen == select(fields, pool(size, seed))
     assert len(set(chosen)) == count
@@ -221,7 +221,9 @@ def test_pick_is_determined_by_the_seed_and_returns_the_requested_count(size, se
 
 
 def test_every_node_is_picked_for_some_seed():
-    assert {select(whom(pick=1), pool(5, seed))[0] for seed in range(60)} == {f"n{i}" for i in range(1, 6)}
+    assert {select(selector(pick=1), pool(5, seed))[0] for seed in range(60)} == {
+        f"n{i}" for i in range(1, 6)
+    }
 
 
 @given(st.integers(1, 40), st.integers(1, 4), st.integers(0, 99))

@@ -50,7 +50,7 @@ def test_partially_applied_starve_limits_only_the_active_targets():
 
 
 @pytest.mark.parametrize(
-    ("written", "said"),
+    ("written", "message"),
     [
         ({}, "at least one of 'cpu', 'memory' and 'disk'"),
         ({"of": "n1"}, "at least one of"),
@@ -61,8 +61,8 @@ def test_partially_applied_starve_limits_only_the_active_targets():
         ({"cpu": "20%", "ram": "1GiB"}, "ram"),
     ],
 )
-def test_invalid_starve_settings_are_rejected(written, said):
-    with pytest.raises(ValidationError, match=said):
+def test_invalid_starve_settings_are_rejected(written, message):
+    with pytest.raises(ValidationError, match=message):
         fault("starve", written)
 
 
@@ -75,7 +75,7 @@ def test_dns_fault_normalises_host_names_and_applies_only_to_its_targets():
 
 
 @pytest.mark.parametrize(
-    ("fail", "said"),
+    ("fail", "message"),
     [
         ([], "at least 1 item"),
         ("10.0.0.1", "is an IP address"),
@@ -91,8 +91,8 @@ def test_dns_fault_normalises_host_names_and_applies_only_to_its_targets():
         (7, "not a host name"),
     ],
 )
-def test_invalid_or_missing_host_name_is_rejected(fail, said):
-    with pytest.raises(ValidationError, match=said):
+def test_invalid_or_missing_host_name_is_rejected(fail, message):
+    with pytest.raises(ValidationError, match=message):
         fault("dns", {"fail": fail})
     with pytest.raises(ValidationError, match="fail"):
         fault("dns", {"of": "n1"})

@@ -22,7 +22,7 @@ def test_the_scenario_is_read_and_planned():
     loaded = load(Path(__file__).with_name("deaf.yaml"))
     assert loaded.scenario is not None, loaded.problems
     plan = make(loaded.scenario, describe_nodes(loaded.scenario.network), 1)
-    [deaf] = plan.trials[0].chosen.targets
+    [deaf] = plan.occurrences[0].chosen.targets
     model = fold(plan, 5)
     assert all(model.is_cut(n, deaf) and not model.is_cut(deaf, n) for n in model.nodes if n != deaf)
     assert "deaf: deafen {pick: 1}" in text(plan)

@@ -34,13 +34,13 @@ MOST_GROWTH = 400 << 20
 AGENT = "agent"
 
 
-def made(target: str, seed: int, number: int) -> bytes:
+def generate_input(target: str, seed: int, number: int) -> bytes:
     """The input with this number."""
     return MAKERS[target](random.Random(f"{seed}/{target}/{number}"))
 
 
 def tried(target: str, data: bytes) -> str:
-    """What became of one input; a hang is an exception too."""
+    """Return the outcome of one input. A hang also raises an exception."""
 
     def hangs(*_: Any) -> None:
         raise Broken(f"it was not done within {LONGEST_S} s of the processor, or {LONGEST_WAIT_S} s in all")
@@ -57,10 +57,10 @@ def tried(target: str, data: bytes) -> str:
 
 
 def run(target: str, seed: int, count: int) -> collections.Counter[str]:
-    """Try so many inputs. Raises the first broken promise, with the input in a note."""
+    """Try this many inputs. Raises the first violation, with the input in a note."""
     found: collections.Counter[str] = collections.Counter()
     for number in range(count):
-        data = made(target, seed, number)
+        data = generate_input(target, seed, number)
         try:
             found[tried(target, data)] += 1
         except Exception as error:
@@ -77,15 +77,15 @@ def main(argv: list[str]) -> int:
     parser.add_argument("--count", type=int, default=1000, help="inputs of each target")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--target", choices=[*MAKERS, AGENT], help="only this one")
-    asked = parser.parse_args(argv)
+    args = parser.parse_args(argv)
     resource.setrlimit(resource.RLIMIT_AS, (MOST_MEMORY, resource.getrlimit(resource.RLIMIT_AS)[1]))
-    for target in [asked.target] if asked.target else [*MAKERS, AGENT]:
+    for target in [args.target] if args.target else [*MAKERS, AGENT]:
         began, before = time.monotonic(), _peak()
         try:
             found = (
-                hostile_requests(asked.seed, asked.count)
+                hostile_requests(args.seed, args.count)
                 if target == AGENT
-                else run(target, asked.seed, asked.count)
+                else run(target, args.seed, args.count)
             )
         except Exception:
             traceback.print_exc()

@@ -17,12 +17,12 @@ from tests.fuzz.targets import Broken
 
 AGENT = Path(__file__).resolve().parents[2] / "faults" / "agent" / "__main__.py"
 AT_ONCE = 20
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 MOST_MEMORY = 600 << 20
 
 
 def hostile_requests(seed: int, count: int) -> collections.Counter[str]:
-    """Send so many lines; counts the replies by what they were. Raises Broken."""
+    """Send this many lines, and count the replies by kind. Raises Broken."""
     with subprocess.Popen(
         [sys.executable, "-I", "-S", str(AGENT)],
         stdin=subprocess.PIPE,
@@ -49,7 +49,7 @@ def _converse(agent: subprocess.Popen[bytes], seed: int, count: int) -> collecti
         }
         for number, line in lines.items():
             talk.send(line)
-            kind = talk.reply(number) if _asks(line, number) else "no request"
+            kind = talk.reply(number) if _is_request(line, number) else "no request"
             if kind is None:
                 raise Broken(f"no reply to number {number} of seed {seed}: {line[:1000]!r}")
             found[kind] += 1
@@ -60,7 +60,7 @@ def _converse(agent: subprocess.Popen[bytes], seed: int, count: int) -> collecti
     return found
 
 
-def _asks(line: bytes, number: int) -> bool:
+def _is_request(line: bytes, number: int) -> bool:
     try:
         message = json.loads(line)
     except (ValueError, RecursionError):
@@ -98,7 +98,7 @@ class _Talk:
         return reply["ok"]  # type: ignore[return-value]
 
     def reply(self, number: object, *, keep: bool = False) -> str | None:
-        until = time.monotonic() + PATIENCE_S
+        until = time.monotonic() + TIMEOUT_S
         while number not in self._replies:
             left = until - time.monotonic()
             if left <= 0 or not select.select([self._out], [], [], left)[0]:
@@ -123,7 +123,7 @@ class _Talk:
 
 
 def _memory(inside: int, outer: int) -> int:
-    """Resident bytes of the agent, which is found by its pid as it is called inside (NSpid)."""
+    """Return the agent's resident bytes. The agent is identified by its PID in its own namespace (NSpid)."""
     for entry in Path("/proc").iterdir():
         if entry.name.isdecimal():
             try:

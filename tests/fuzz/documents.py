@@ -61,7 +61,7 @@ def scenario(rng: random.Random) -> bytes:
 
 
 def _damaged(value: Any, rng: random.Random) -> Any:
-    """The document with one place changed."""
+    """Return the document with one value changed."""
     value = copy.deepcopy(value)
     places: list[tuple[Any, Any]] = []
 
@@ -120,7 +120,7 @@ def _text(document: Any, rng: random.Random) -> bytes:
 
 
 def _scarred(raw: bytes, rng: random.Random) -> bytes:
-    """Bytes changed without any idea of what they mean."""
+    """Mutate bytes at random, regardless of their meaning."""
     data = bytearray(raw)
     for _ in range(rng.randint(1, 6)):
         at = rng.randrange(len(data) + 1)
@@ -161,7 +161,7 @@ STATUS = {
 
 
 def body(rng: random.Random) -> bytes:
-    """A node's answer."""
+    """Generate a node's response body."""
     kind = rng.random()
     if kind < 0.1:
         opening = rng.choice([b"[", b'{"a":', b'{"recent":['])
@@ -179,7 +179,7 @@ def body(rng: random.Random) -> bytes:
 
 
 def http(rng: random.Random) -> bytes:
-    """An answer as it comes over the connection."""
+    """Generate a raw HTTP response."""
     content = body(rng)[:4000]
     lines = [
         rng.choice([b"HTTP/1.1 200 OK", b"HTTP/1.0 500", b"HTTP/1.1 204 No", b"HTTP/9 200", b"200", b"HTTP/1.1 100 Go on"]),
@@ -218,7 +218,7 @@ STATE_PARTS = ("status", "cuts", "clocks", "links", "limits", "dns", "versions",
 
 
 def request(rng: random.Random, number: int) -> bytes:
-    """One line to an agent: with this id, or (rarely) no request at all."""
+    """Generate a request line with this ID or, rarely, a line that is not a request."""
     kind = rng.random()
     if kind < 0.1:
         return rng.choice(

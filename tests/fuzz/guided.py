@@ -14,7 +14,7 @@ from tempfile import TemporaryDirectory
 
 
 def main(target: str, count: int, seed: int) -> int:
-    """Fuzz one target with so many inputs."""
+    """Fuzz one target with the given number of inputs."""
     try:
         import atheris
     except ImportError:

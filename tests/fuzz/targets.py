@@ -25,21 +25,21 @@ from runner.scenario import load
 
 MOST_NODES = 200
 """Larger networks are checked but not planned here: they are valid, and take their time."""
-MOST_SAID = 2_000
+MAX_MESSAGE_CHARS = 2_000
 """Problems of one file: more would be of no use to anybody."""
 
 
 class Broken(AssertionError):
-    """A promise was broken; the text says which."""
+    """A guarantee was violated."""
 
 
 def scenario(data: bytes) -> str:
-    """Check a scenario, and plan it if it is one. Returns what became of it."""
+    """Validate a scenario, plan it if it is valid, and return the outcome."""
     loaded = load(data, file="hostile.yaml")
     if loaded.scenario is None:
         if not loaded.problems:
             raise Broken("neither a scenario nor a problem")
-        if len(loaded.problems) > MOST_SAID:
+        if len(loaded.problems) > MAX_MESSAGE_CHARS:
             raise Broken(f"{len(loaded.problems)} problems for one file")
         for problem in loaded.problems:
             if problem.file == "hostile.yaml" and (problem.line < 1 or problem.column < 1):

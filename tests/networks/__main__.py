@@ -12,7 +12,7 @@ from tests.networks import program_installer
 
 
 def main(words: list[str]) -> int:
-    """Do one thing; the exit code."""
+    """Run one command and return its exit code."""
     match words:
         case ["build", *names] if set(names) <= program_installer.PROGRAMS.keys():
             for name in names or program_installer.PROGRAMS:

@@ -11,7 +11,7 @@ from tests.system.conftest import CommandResult, run, scenario, trial  # noqa: F
 
 
 def needs(name: str) -> pytest.MarkDecorator:
-    """Skips where a program is not there, and says how to get it."""
+    """Skip the test, with installation instructions, if a program is missing."""
     return pytest.mark.skipif(
         program_installer.find(name) is None,
         reason=f"{name} is not there: python3 -m tests.networks build {name}",
@@ -19,5 +19,5 @@ def needs(name: str) -> pytest.MarkDecorator:
 
 
 def verdicts(ended: CommandResult) -> Mapping[str, tuple[str, str]]:
-    """What became of each expectation, and why, by its name."""
+    """Return each expectation's verdict and reason, by name."""
     return {e["name"]: (e["verdict"], e["reason"]) for e in ended.verdict["expectations"]}

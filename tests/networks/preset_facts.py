@@ -9,7 +9,7 @@ def promised(name):
 
 
 def reported_facts(trial):
-    """Every fact → all that nodes said of it, as text; 'None' where one no longer said it."""
+    """Return fact → all reported values as text. 'None' means that a node stopped reporting the fact."""
     found = {}
     for sample in trial.events("sample"):
         for node in sample["nodes"].values():
@@ -20,7 +20,7 @@ def reported_facts(trial):
 
 
 def changed(trial):
-    """The facts of which some node said two things, one after the other."""
+    """Return the facts whose value changed on some node."""
     found = {}
     for sample in trial.events("sample"):
         for node, entry in sample["nodes"].items():

@@ -25,12 +25,12 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 class InstallError(Exception):
-    """Says in a line what is missing."""
+    """A prerequisite of the installation is missing."""
 
 
 @dataclass(frozen=True)
 class GoProgram:
-    """A program of a Go module, built at one version. ``takes`` says how long, on two cores."""
+    """A Go program, built at a fixed version. ``takes`` is the build time on two cores."""
 
     package: str
     version: str
@@ -39,17 +39,17 @@ class GoProgram:
 
     def find(self, name: str) -> Path | None:
         """The program of this very version, as nodes find it too."""
-        link, made = cache_directory() / name, cache_directory() / f"{name}-{self.version}"
-        return link if made.exists() and link.exists() and link.samefile(made) else None
+        link, staging = cache_directory() / name, cache_directory() / f"{name}-{self.version}"
+        return link if staging.exists() and link.exists() and link.samefile(staging) else None
 
     def command(self, folder: Path, name: str) -> list[str]:
-        """How it is made in a folder, which is Go's own for programs."""
+        """Return the command that builds the program into a folder, used as GOBIN."""
         return ["go", "install", *self.flags, f"{self.package}@{self.version}"]
 
     def get(self, name: str) -> None:
-        """Build what is not kept yet; a build that was broken off leaves nothing that counts."""
-        made = cache_directory() / f"{name}-{self.version}"
-        if not made.exists():
+        """Build the program unless it is cached. An interrupted build is never used."""
+        staging = cache_directory() / f"{name}-{self.version}"
+        if not staging.exists():
             if shutil.which("go") is None:
                 raise InstallError(f"Go is not installed: {name} is built from its module")
             print(f"building {name} {self.version}: once, {self.takes}", file=sys.stderr)
@@ -57,10 +57,12 @@ class GoProgram:
                 words = self.command(Path(folder), name)
                 if subprocess.run(words, env={**os.environ, "GOBIN": folder}, check=False).returncode:
                     raise InstallError(f"{name} could not be built: see above")
-                next(p for p in Path(folder).iterdir() if os.access(p, os.X_OK) and p.is_file()).rename(made)
+                next(p for p in Path(folder).iterdir() if os.access(p, os.X_OK) and p.is_file()).rename(
+                    staging
+                )
         link = cache_directory() / f"{name}.new"
         link.unlink(missing_ok=True)
-        link.symlink_to(made.name)
+        link.symlink_to(staging.name)
         link.rename(cache_directory() / name)
 
 
@@ -88,7 +90,7 @@ class Collector(GoProgram):
     parts: Mapping[str, str] = field(default_factory=dict)
 
     def command(self, folder: Path, name: str) -> list[str]:
-        """How it is made in a folder."""
+        """Return the command that builds the program into a folder."""
         modules = {kind: [{"gomod": f"{module} {self.version}"}] for kind, module in self.parts.items()}
         manifest = folder / "manifest.yaml"
         manifest.write_text(json.dumps({"dist": {"name": name, "output_path": str(folder)}, **modules}))
@@ -107,7 +109,7 @@ class PackagedProgram:
         return Path(found) if found else None
 
     def get(self, name: str) -> None:
-        """Install the package, or say how."""
+        """Install the package, or explain how to."""
         words = ["apt-get", "install", "-y", "-qq", "--no-install-recommends", self.package]
         if shutil.which("apt-get") is None:
             raise InstallError(
@@ -134,11 +136,11 @@ class CondaProgram:
 
     def find(self, name: str) -> Path | None:
         """The program of these very versions."""
-        link, made = cache_directory() / name, self._folder(name) / self.program
-        return link if link.exists() and made.exists() and link.samefile(made) else None
+        link, staging = cache_directory() / name, self._folder(name) / self.program
+        return link if link.exists() and staging.exists() and link.samefile(staging) else None
 
     def get(self, name: str) -> None:
-        """Install the packages; an installation that was broken off is begun anew."""
+        """Install the packages. An interrupted installation starts again."""
         if shutil.which("micromamba") is None:
             raise InstallError(f"micromamba is not installed: {name} comes from conda-forge")
         print(f"installing {' '.join(self.packages)}: once, {self.takes}", file=sys.stderr)
@@ -189,14 +191,14 @@ PROGRAMS: Mapping[str, GoProgram | PackagedProgram | CondaProgram] = {
 
 
 def find(name: str) -> Path | None:
-    """The program, if it is there."""
+    """Return the program if it is installed."""
     return PROGRAMS[name].find(name)
 
 
 def get(name: str) -> Path:
-    """The program, made or installed where it is not there. Raises CannotGet.
+    """Return the program, building or installing it if needed.
 
-    Who asks while another one builds waits for that.
+    Concurrent callers wait for the build. Raises InstallError.
     """
     cache_directory().mkdir(parents=True, exist_ok=True)
     with (cache_directory() / "lock").open("w") as lock:

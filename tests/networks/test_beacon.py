@@ -48,7 +48,7 @@ ANSWERS = {
 
 
 def read(answers):
-    """All facts of the preset from answers by path."""
+    """Extract all facts of the preset from responses, given by path."""
     facts = {}
     for ask in preset("beacon").asks:
         facts |= http(ask.http, 5052, ask.facts).reading(json.dumps(answers[ask.http])).facts

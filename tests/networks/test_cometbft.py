@@ -57,7 +57,7 @@ def network(run: str) -> str:
 
 @pytest.fixture
 def judged(trial, tmp_path):
-    """Run steps and expectations on a network; what became of each expectation, and its reason."""
+    """Run steps and expectations on a network. Return each expectation's verdict and reason."""
 
     def judge(network: str, timeline: str, *expectations: str):
         (tmp_path / "network.yaml").write_text(network)

@@ -22,9 +22,9 @@ def test_leader_scenario_holds_and_changes_every_preset_fact(trial):
     live = trial(SCENARIOS / "leader.yaml", "--json")
     ended = live.end(180)
     assert ended.code == 0, str(ended)
-    told = reported_facts(live)
-    assert {name for name in promised("etcd") if len(told[name]) > 1} == promised("etcd")
-    assert "None" in told["leader_id"]  # for a while the old one knew of none
+    facts = reported_facts(live)
+    assert {name for name in promised("etcd") if len(facts[name]) > 1} == promised("etcd")
+    assert "None" in facts["leader_id"]  # for a while the old one knew of none
 
 
 @pytest.mark.parametrize("name", ["halves", "f", "f-plus-one", "clock", "load"])

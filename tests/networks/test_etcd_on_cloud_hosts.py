@@ -48,20 +48,20 @@ def cluster(request):
     ``container`` peers by the hosts' private addresses; ``remapped`` publishes ports under other numbers.
     """
     with ExitStack() as stack:
-        made = stack.enter_context(ExternalNetwork(3))
-        hosts = stack.enter_context(closing(Hosts(made, made.names)))
+        external = stack.enter_context(ExternalNetwork(3))
+        hosts = stack.enter_context(closing(Hosts(external, external.names)))
         client, peer = (12379, 12380) if request.param == "remapped" else (CLIENT, PEER)
-        spaces = made.netns
-        cloud.route_through_nat(made)
-        cloud.add_firewall(made, [client, peer])
+        spaces = external.netns
+        cloud.route_through_nat(external)
+        cloud.add_firewall(external, [client, peer])
         if request.param != "process":
-            spaces = stack.enter_context(cloud.bridged_containers(made, {client: CLIENT, peer: PEER}))
+            spaces = stack.enter_context(cloud.bridged_containers(external, {client: CLIENT, peer: PEER}))
         address = hosts.addresses.get if request.param == "container" else cloud.public_address
-        urls = {name: f"http://{address(name)}:{peer}" for name in made.names}
-        for name in made.names:
-            made.end(name)
-            start_member(stack, name, spaces[name], urls, made.folder)
-        find = {"pidfile": f"{made.folder}/$name.pid"}
+        urls = {name: f"http://{address(name)}:{peer}" for name in external.names}
+        for name in external.names:
+            external.end(name)
+            start_member(stack, name, spaces[name], urls, external.folder)
+        find = {"pidfile": f"{external.folder}/$name.pid"}
         network = {
             "driver": "ssh",
             "ssh_config": str(hosts.config),
@@ -70,10 +70,10 @@ def cluster(request):
             "quorum": "1/2",
             "nodes": {"count": 3, "find": find, "ports": {"peer": PEER, "client": CLIENT}},
         }
-        yield network, partial(can_commit, made, client)
+        yield network, partial(can_commit, external, client)
 
 
-def can_commit(made, port, name, within_s):
+def can_commit(external, port, name, within_s):
     """Return whether a member acknowledges a write from outside the cluster within the time."""
 
     def put():
@@ -84,7 +84,7 @@ def can_commit(made, port, name, within_s):
     deadline = time.monotonic() + within_s
     while time.monotonic() < deadline:
         with suppress(OSError):
-            if inside(f"/run/netns/{made.switch}", put):
+            if inside(f"/run/netns/{external.switch}", put):
                 return True
         time.sleep(0.1)
     return False

@@ -27,14 +27,14 @@ SCENARIOS = ROOT / "scenarios" / "geth"
 BLOCK = re.compile("Imported new chain segment|Successfully sealed new block")
 WAITS_S = 10.0
 """A chain with a block every 2 s that had none for so long before the end is stuck."""
-BENT_S = 1800.0
+SKEW_S = 1800.0
 """Clocks that a fault moves by an hour stand in the logs as well."""
 LEFT_S = 40.0
 """No fault with the time to recover from it is longer: who had no block for so long was left behind."""
 
 
 def times(lines: list[str]) -> Iterator[datetime]:
-    """When each line was written, of those that say so."""
+    """Return the timestamps of the lines that have one."""
     for line in lines:
         if found := re.search(r"\[(\d\d-\d\d\|\d\d:\d\d:\d\d\.\d\d\d)\]", line):
             yield datetime.strptime("2000-" + found[1], "%Y-%m-%d|%H:%M:%S.%f")
@@ -48,12 +48,15 @@ def stuck(live: Trial) -> bool:
         blocks = [*times([line for line in lines if BLOCK.search(line)]), max(times(lines))]
         waits = [(b - a).total_seconds() for a, b in pairwise(blocks)]
         last.append(waits[-1])
-        longest = max(longest, *(wait for wait in waits if wait < BENT_S))
+        longest = max(longest, *(wait for wait in waits if wait < SKEW_S))
     return min(last) > WAITS_S or longest > LEFT_S
 
 
 def agrees_with_the_logs(live: Trial) -> None:
-    """Where signers find each other late it happens before the first fault, and then nothing is judged."""
+    """Compare the result with the logs.
+
+    If signers connect late, that precedes the first fault and nothing is judged.
+    """
     ended = live.end(240)
     if not stuck(live):
         assert ended.code == 0, str(ended)

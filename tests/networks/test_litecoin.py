@@ -22,9 +22,9 @@ def test_disk_loss_scenario_holds_and_changes_the_preset_facts(trial):
     live = trial(SCENARIOS / "f.yaml", "--json")
     ended = live.end(180)
     assert ended.code == 0, str(ended)
-    told = reported_facts(live)
+    facts = reported_facts(live)
     # Other branches need two sides that mine for themselves, and a short chain is loaded in no time.
-    still = {name for name in promised("bitcoind") if len(told[name]) < 2}
+    still = {name for name in promised("bitcoind") if len(facts[name]) < 2}
     assert still <= {"forks", "synced"}
 
 

@@ -49,14 +49,14 @@ SEND = 'server.ask(f"load.{key}", rest[0], key)'
 
 
 @pytest.mark.parametrize(
-    ("seventieth", "said"),
+    ("seventieth", "message"),
     [
         (f"{SEND}; {SEND}", "is stored twice"),
         ('print(key, "ok", flush=True)', "is missing"),
     ],
     ids=["twice", "lost"],
 )
-def test_single_duplicated_or_lost_message_is_detected(trial, tmp_path, seventieth, said):
+def test_single_duplicated_or_lost_message_is_detected(trial, tmp_path, seventieth, message):
     here = shutil.copytree(SCENARIOS, tmp_path / "nats")
     client = (here / "client.py").read_text()
     assert SEND in client
@@ -68,4 +68,4 @@ def test_single_duplicated_or_lost_message_is_detected(trial, tmp_path, seventie
     ended = trial(here / "load.yaml", "--allow-exec", "--json").end(180)
     verdict, reason = verdicts(ended)["always"]
     assert verdict == "violated", str(ended)
-    assert re.search(rf"n000000070, acknowledged by s\d at [0-9.]+ s, {said}", reason)
+    assert re.search(rf"n000000070, acknowledged by s\d at [0-9.]+ s, {message}", reason)

@@ -21,8 +21,8 @@ chmod +x "$GOBIN/cometbft"
 
 
 @pytest.fixture
-def place(tmp_path, monkeypatch):
-    """A folder of kept programs, and a 'go' that notes what it is asked."""
+def program_cache(tmp_path, monkeypatch):
+    """A program cache, and a fake 'go' that records its arguments."""
     tools = tmp_path / "tools"
     tools.mkdir()
     (tools / "go").write_text(GO)
@@ -32,20 +32,22 @@ def place(tmp_path, monkeypatch):
     return tools
 
 
-def test_concurrent_requests_share_one_build(place, tmp_path):
+def test_concurrent_requests_share_one_build(program_cache, tmp_path):
     words = [sys.executable, "-m", "tests.networks", "build", "cometbft"]
     both = [subprocess.Popen(words, cwd=ROOT, text=True, stdout=subprocess.PIPE) for _ in range(2)]
-    said = {process.communicate(timeout=30)[0].strip() for process in both}
+    outputs = {process.communicate(timeout=30)[0].strip() for process in both}
     program = tmp_path / "kept" / "cometbft"
-    assert said == {f"cometbft: {program}"}
+    assert outputs == {f"cometbft: {program}"}
     version = program_installer.PROGRAMS["cometbft"].version
-    assert (place / "calls").read_text() == f"install github.com/cometbft/cometbft/cmd/cometbft@{version}\n"
+    assert (
+        program_cache / "calls"
+    ).read_text() == f"install github.com/cometbft/cometbft/cmd/cometbft@{version}\n"
     assert subprocess.check_output(["cometbft"], env={"PATH": found.path()}, text=True).strip() == str(
         program
     )
 
 
-def test_another_version_is_built_beside_the_old_one(place, monkeypatch):
+def test_another_version_is_built_beside_the_old_one(program_cache, monkeypatch):
     old = program_installer.get("cometbft").resolve()
     newer = program_installer.GoProgram("example.org/cometbft", "v9.9.9", "a moment")
     monkeypatch.setitem(program_installer.PROGRAMS, "cometbft", newer)
@@ -54,16 +56,16 @@ def test_another_version_is_built_beside_the_old_one(place, monkeypatch):
     assert old.exists()
 
 
-def test_failed_build_installs_nothing(place, tmp_path):
-    (place / "go").write_text("#!/bin/sh\ntouch $GOBIN/cometbft\nexit 1\n")
+def test_failed_build_installs_nothing(program_cache, tmp_path):
+    (program_cache / "go").write_text("#!/bin/sh\ntouch $GOBIN/cometbft\nexit 1\n")
     with pytest.raises(program_installer.InstallError, match="could not be built"):
         program_installer.get("cometbft")
     assert program_installer.find("cometbft") is None
     assert [p.name for p in (tmp_path / "kept").iterdir()] == ["lock"]
 
 
-def test_missing_go_toolchain_is_reported(place):
-    (place / "go").unlink()
+def test_missing_go_toolchain_is_reported(program_cache):
+    (program_cache / "go").unlink()
     with pytest.raises(program_installer.InstallError, match="Go is not installed"):
         program_installer.get("cometbft")
 

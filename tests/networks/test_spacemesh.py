@@ -20,7 +20,7 @@ SPLIT_S, HEALED_S, ONE_AGAIN_S, OVER_S = 120, 168, 240, 540
 
 
 def sample(name, t):
-    """What a node of a made-up network says: two histories from SPLIT_S on, then that of n1 alone."""
+    """Build a fake node's facts: two histories from SPLIT_S on, and later only that of n1."""
     newest = t // 12
     other = name in ("n2", "n4") and SPLIT_S <= t < ONE_AGAIN_S
     layers = [
@@ -40,7 +40,7 @@ def sample(name, t):
 
 
 @pytest.fixture
-def made_up(tmp_path):
+def fake_recording(tmp_path):
     """A folder with a recording of the same shape as the real one."""
     folder = tmp_path / "recording"
     folder.mkdir()
@@ -52,7 +52,7 @@ def made_up(tmp_path):
 
 @pytest.fixture
 def played(trial):
-    """Play a recording; how the trial ended, which is never well."""
+    """Replay a recording and return the trial's result, which is never a pass."""
 
     def play(folder, **parameters):
         values = {"recording": folder, **parameters}
@@ -64,10 +64,10 @@ def played(trial):
     return play
 
 
-def test_synthetic_recording_shows_a_conflict_a_reorg_and_recovery(played, made_up):
+def test_synthetic_recording_shows_a_conflict_a_reorg_and_recovery(played, fake_recording):
     # A recording's time counts from its first line.
     marks = {"from": 0, "begin": SPLIT_S - 12, "heal": HEALED_S - 12}
-    found = verdicts(played(made_up, layer="1.2s", within="10 layers", **marks))
+    found = verdicts(played(fake_recording, layer="1.2s", within="10 layers", **marks))
     assert {name: verdict for name, (verdict, _) in found.items()} == {
         "before faults": "held",
         "after split": "held",
@@ -102,12 +102,12 @@ def preset_facts(sample):
 
 @pytest.mark.quick
 def test_every_preset_fact_tracks_changes_in_the_recording():
-    said = {}
+    values = {}
     for sample in recorded("run1-n2"):
         for name, value in preset_facts(sample).items():
-            said.setdefault(name, set()).add(str(value))
-    assert {name for name in promised("spacemesh") if len(said[name]) > 1} == promised("spacemesh")
-    assert said["synced"] == {"True", "False"}
+            values.setdefault(name, set()).add(str(value))
+    assert {name for name in promised("spacemesh") if len(values[name]) > 1} == promised("spacemesh")
+    assert values["synced"] == {"True", "False"}
 
 
 @pytest.mark.quick

@@ -68,8 +68,8 @@ def called(*words):
 
 
 def answers(verdict):
-    said = {e["name"]: e["verdict"] for e in verdict["expectations"]}
-    return said | {f["name"]: (f["effective"], f["healed"]) for f in verdict["faults"]}
+    verdicts = {e["name"]: e["verdict"] for e in verdict["expectations"]}
+    return verdicts | {f["name"]: (f["effective"], f["healed"]) for f in verdict["faults"]}
 
 
 @pytest.mark.parametrize("release", RELEASES)

@@ -14,7 +14,7 @@ class Widening:
         self._seen = set()
 
     def narrowed(self) -> list[str]:
-        """Each place where the new schema refuses something that the old one accepts."""
+        """List each path at which the new schema rejects a value that the old one accepts."""
         return list(self._compare(self._old, self._new, "$"))
 
     def _compare(self, old, new, at) -> Iterator[str]:
@@ -82,7 +82,7 @@ class Widening:
 
 
 def _types(schema):
-    """What of JSON may stand there."""
+    """Return the JSON types that a schema allows."""
     every = {"string", "number", "integer", "boolean", "null", "array", "object"}
     found = schema.get("type", every)
     found = {found} if isinstance(found, str) else set(found)

@@ -38,7 +38,7 @@ class CommandResult:
 
     @property
     def verdict(self) -> dict:
-        """What ``--json`` printed."""
+        """Return the output of ``--json``."""
         return json.loads(self.out)
 
     def __str__(self) -> str:
@@ -46,7 +46,7 @@ class CommandResult:
 
 
 class Trial:
-    """A trial that goes on: its run directory and what it has journalled so far."""
+    """A running trial: its run directory and its journal so far."""
 
     def __init__(self, process: subprocess.Popen[str], out: Path) -> None:
         self.process, self._out = process, out
@@ -73,13 +73,13 @@ class Trial:
     def wait_event(self, name: str, within_s: float = 40, **fields: object) -> dict:
         """The first such event."""
 
-        def look() -> list[dict]:
+        def matching() -> list[dict]:
             return [e for e in self.events(name) if all(e.get(k) == v for k, v in fields.items())]
 
-        return wait_for(look, within_s, f"{name} {fields}")[0]
+        return wait_for(matching, within_s, f"{name} {fields}")[0]
 
     def status(self) -> dict:
-        """What the control socket says: agent, nodes and their processes."""
+        """Query the control socket for the agent, the nodes and their processes."""
         from runner.engine.control.client import request
 
         status = dict(request(self.directory, {"do": "status"}))
@@ -87,7 +87,7 @@ class Trial:
         return status
 
     def judge(self) -> CommandResult:
-        """What ``seatrial judge`` says of it."""
+        """Run ``seatrial judge`` on this run."""
         return seatrial("judge", str(self.directory), "--json")
 
     def host_pids(self) -> list[int]:
@@ -101,7 +101,7 @@ class Trial:
         return [host[p] for n in nodes for p in status["nodes"][n]["pids"] if p in host]
 
     def at(self, moment_s: float) -> None:
-        """Wait until the timeline is there."""
+        """Wait until the timeline reaches this time."""
         zero = self.wait_event("steady")
         began = datetime.fromisoformat(zero["wall"]).timestamp() - zero["t"]
         pause(began + zero["zero"] + moment_s - time.clock_gettime(time.CLOCK_REALTIME))
@@ -146,7 +146,7 @@ def pause(seconds: float) -> None:
 
 
 def started_at(pid: int) -> int | None:
-    """When a process was started (ticks since boot); None where it is gone or a zombie."""
+    """Return a process's start time in ticks since boot; None if it has exited."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
     except OSError:
@@ -155,7 +155,7 @@ def started_at(pid: int) -> int | None:
 
 
 class Footprint:
-    """What a live trial has on this host: processes, namespaces, and the host's own mounts and rules."""
+    """The resources of a live trial on this host: processes, namespaces, mounts and rules."""
 
     def __init__(self, trial: Trial) -> None:
         pids = [trial.process.pid, *descendants(trial.process.pid)]
@@ -167,7 +167,7 @@ class Footprint:
         self.host = host_state()
 
     def left(self) -> list[str]:
-        """What of it is still there, in words."""
+        """Describe the resources that still exist."""
         out = [f"process {p}" for p, s in self.processes.items() if started_at(p) == s]
         names = {name for _, name in self.namespaces}
         for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
@@ -190,7 +190,7 @@ class Footprint:
 
 
 def namespace(pid: int, kind: str) -> str:
-    """A process's namespace; empty where it cannot be told."""
+    """Return a process's namespace; empty if it cannot be read."""
     try:
         return os.readlink(f"/proc/{pid}/ns/{kind}")
     except OSError:
@@ -198,7 +198,7 @@ def namespace(pid: int, kind: str) -> str:
 
 
 def descriptors(pid: int) -> set[str]:
-    """What a process's descriptors stand for."""
+    """Return the targets of a process's file descriptors."""
     found = set()
     with suppress(OSError):
         for fd in os.listdir(f"/proc/{pid}/fd"):
@@ -214,23 +214,23 @@ CLUSTERS = "seatrial-k8s-"
 
 
 def host_state() -> tuple[str, ...]:
-    """The host's own mounts, rules and links, without what tests beside this one make and take away."""
+    """Return the host's mounts, rules and links, except those that concurrent tests manage."""
     mounts = [line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines()]
-    looks: list[list[str]] = [["nft", "list", "ruleset"], ["ip", "-o", "-br", "link"]]
-    said = [
+    commands: list[list[str]] = [["nft", "list", "ruleset"], ["ip", "-o", "-br", "link"]]
+    result = [
         subprocess.run(words, text=True, capture_output=True, check=False).stdout
-        for words in looks
+        for words in commands
         if shutil.which(words[0])
     ]
-    said = ["\n".join(line for line in text.splitlines() if CLUSTERS not in line) for text in said]
-    return (*said, "\n".join(sorted(m for m in mounts if not m.startswith(OTHERS))))
+    result = ["\n".join(line for line in text.splitlines() if CLUSTERS not in line) for text in result]
+    return (*result, "\n".join(sorted(m for m in mounts if not m.startswith(OTHERS))))
 
 
-def wait_for(look: Callable[[], list], within_s: float, what: str) -> list:
+def wait_for(condition: Callable[[], list], within_s: float, what: str) -> list:
     """Look until there is something."""
     deadline = time.monotonic() + within_s
     while time.monotonic() < deadline:
-        found = look()
+        found = condition()
         if found:
             return found
         time.sleep(0.05)

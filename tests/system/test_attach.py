@@ -41,9 +41,9 @@ def state(tmp_path, monkeypatch):
 
 @pytest.fixture(scope="module")
 def network():
-    """Six devnet nodes that nobody told of Seatrial."""
-    with ExternalDevnet(6) as made:
-        yield made
+    """Six devnet nodes started independently of Seatrial."""
+    with ExternalDevnet(6) as external:
+        yield external
 
 
 @pytest.fixture
@@ -59,7 +59,7 @@ def file(tmp_path, network):
 
 
 def daemons(state: Path) -> list[int]:
-    """Processes of ours that serve or watch the state folder of this test."""
+    """Return the Seatrial processes that serve or watch this test's state folder."""
     found = []
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
         try:
@@ -71,7 +71,7 @@ def daemons(state: Path) -> list[int]:
     return found
 
 
-def gone(state: Path, within_s: float) -> None:
+def wait_for_daemon_exit(state: Path, within_s: float) -> None:
     wait_for(lambda: [True] if not daemons(state) else [], within_s, f"the end of {daemons(state)}")
 
 
@@ -97,7 +97,7 @@ def test_attached_network_is_restored_after_partition_and_clock_skew(network, fi
     assert [f["effective"] for f in verdict["faults"]] == [True, True]
     assert [f["healed"] for f in verdict["faults"]] == [True, True]
     as_before(network, before)
-    gone(state, 10)
+    wait_for_daemon_exit(state, 10)
 
 
 def test_faults_heal_on_lease_expiry_after_the_runner_is_killed(network, file, trial, state):
@@ -110,7 +110,7 @@ def test_faults_heal_on_lease_expiry_after_the_runner_is_killed(network, file, t
     as_before(network, before, within_s=15)
     assert len(network.reach()) == 30
     assert time.monotonic() - killed > 0.3, "the lease is not the pipe's end"
-    gone(state, 20)
+    wait_for_daemon_exit(state, 20)
     done = seatrial("heal", "--json")
     assert done.code == 0, done
     assert all(not f["left"] for f in json.loads(done.out)["folders"].values())
@@ -175,7 +175,7 @@ def test_agent_disconnect_longer_than_the_lease_ends_the_run_with_the_reason(net
     assert any(" 2 s" in r and "healed" in r for r in ended.verdict["reasons"]), ended
     assert live.events("healed")[0]["left"] == []
     as_before(network, before, within_s=5)
-    gone(state, 20)
+    wait_for_daemon_exit(state, 20)
 
 
 def test_missing_node_exits_2_without_creating_a_run_directory(file, run, tmp_path):
@@ -190,19 +190,19 @@ def test_missing_node_exits_2_without_creating_a_run_directory(file, run, tmp_pa
 
 
 @pytest.mark.parametrize(
-    ("find", "said"),
+    ("find", "message"),
     [
         ('{command: "(($name"}', "is not a valid regular expression"),
         ('{command: "python|$name"}', "make the pattern match only one"),
     ],
 )
-def test_invalid_or_ambiguous_find_exits_2(tmp_path, run, find, said):
+def test_invalid_or_ambiguous_find_exits_2(tmp_path, run, find, message):
     path = tmp_path / "odd.yaml"
     nodes = f"nodes: {{names: n, count: 2, find: {find}, ports: {{p2p: 7000}}}}"
     path.write_text(f"seatrial: 1\nname: odd\nnetwork: {{driver: attach, {nodes}}}\n{LONG}")
     ended = run(path)
     assert ended.code == 2, ended
-    assert said in ended.err
+    assert message in ended.err
 
 
 def test_kill_of_a_node_without_a_restart_command_is_rejected(file):

@@ -57,13 +57,13 @@ def test_signed_gate_manifest_verifies_and_detects_tampering(tmp_path):
     (folder,) = (tmp_path / "runs").iterdir()
     checked = seatrial(tmp_path, "verify", str(folder), "--json")
     assert checked.returncode == 0, checked.stdout + checked.stderr
-    told = json.loads(checked.stdout)
-    assert told["signed"]["key"].startswith("ED25519 key SHA256:")
-    programs = {Path(p["name"]).name: p for p in told["evidence"]["programs"]}
+    report = json.loads(checked.stdout)
+    assert report["signed"]["key"].startswith("ED25519 key SHA256:")
+    programs = {Path(p["name"]).name: p for p in report["evidence"]["programs"]}
     script = hashlib.sha256(b"exec sleep 600\n").hexdigest()
     assert (programs["node.sh"]["sha256"], programs["node.sh"]["runs"]) == (script, 2), "set-up made it"
     assert programs.keys() > {"sh"}
-    assert [m["name"] for m in told["evidence"]["machines"]] == [os.uname().nodename]
+    assert [m["name"] for m in report["evidence"]["machines"]] == [os.uname().nodename]
     run = next((folder / "trials").iterdir())
     with (run / "journal.jsonl").open("a") as journal:
         journal.write('{"t": 1e6, "event": "progress", "text": "later"}\n')

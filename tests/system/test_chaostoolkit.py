@@ -34,7 +34,7 @@ expect:
 
 
 class Experiment(Trial):
-    """An experiment that the command runs; its network's run is looked at as any other."""
+    """A running ``chaos`` command. Its network's run can be inspected like any other."""
 
     def __init__(self, folder: Path, file: str, *words: str) -> None:
         self.folder = folder
@@ -55,7 +55,7 @@ class Experiment(Trial):
         return json.loads((self.folder / "journal.json").read_text())
 
     def end(self, within_s: float = 60) -> CommandResult:
-        """Wait for the end; the command writes all into one stream."""
+        """Wait for the command to exit. It writes all output to one stream."""
         out, _ = self.process.communicate(timeout=within_s)
         return CommandResult(self.process.returncode, out, "")
 
@@ -83,7 +83,7 @@ def chaos(tmp_path: Path) -> Iterator[Callable[..., Experiment]]:
 
 
 def outputs(runs: list[dict[str, Any]]) -> dict[str, Any]:
-    """What each activity said."""
+    """Return each activity's output."""
     return {run["activity"]["name"]: run["output"] for run in runs}
 
 
@@ -107,8 +107,8 @@ def test_exported_scenario_partitions_and_heals_a_live_network(chaos, scenario):
     reached = [e["reach"]["cut"] for e in live.events("sample") if e.get("reach")]
     assert any(reached), "the eye saw the cut"
     assert not reached[-1], "and that it is gone"
-    [ours] = [e for e in journal["experiment"]["extensions"] if e["name"] == "seatrial"]
-    assert (ours["verdict"], ours["run"]) == ("held", str(live.directory))
+    [extension] = [e for e in journal["experiment"]["extensions"] if e["name"] == "seatrial"]
+    assert (extension["verdict"], extension["run"]) == ("held", str(live.directory))
 
 
 def test_dry_run_injects_no_faults(chaos, scenario):
@@ -116,7 +116,7 @@ def test_dry_run_injects_no_faults(chaos, scenario):
     ended = live.end()
     assert ended.code == 0, str(ended)
     after = outputs(live.journal["steady_states"]["after"]["probes"])
-    assert {name: said["verdict"] for name, said in after.items()} == {
+    assert {name: result["verdict"] for name, result in after.items()} == {
         "before faults": "held",
         "during split": "not due",
         "after split": "not due",
@@ -139,8 +139,8 @@ def test_bug_fails_the_experiment_with_the_during_method_only_strategy(chaos, sc
     ended = live.end()
     assert ended.code == 1, str(ended)
     assert live.journal["deviated"] is True
-    [ours] = [e for e in live.journal["experiment"]["extensions"] if e["name"] == "seatrial"]
-    assert ours["verdict"] == "violated"
+    [extension] = [e for e in live.journal["experiment"]["extensions"] if e["name"] == "seatrial"]
+    assert extension["verdict"] == "violated"
     assert live.journal["duration"] < 40, "the steady state is not asked for while there is a fault"
 
 
@@ -176,8 +176,8 @@ def test_signal_to_the_chaos_command_leaves_nothing_behind(chaos, scenario, numb
     assert time.monotonic() - sent < 10, "it waits for the end of the fault"
     assert not list(STATE.glob(f"*{live.directory.name}*"))
     end = live.events("end")[-1]
-    told = "Chaos Toolkit has ended" if number == signal.SIGKILL else "the experiment was interrupted"
-    assert (end["why"], end["detail"]) == ("interrupt", told)
+    message = "Chaos Toolkit has ended" if number == signal.SIGKILL else "the experiment was interrupted"
+    assert (end["why"], end["detail"]) == ("interrupt", message)
     assert end["kept"] is (number != signal.SIGKILL), "Ctrl-C is the toolkit's: its rollbacks have a network"
 
 
@@ -189,9 +189,9 @@ def test_abort_fails_the_waiting_action_with_the_abort_reason(chaos, scenario):
     nap = live.journal["run"][1]
     assert nap["status"] == "failed"
     assert "the run was over before 'nap' began: abort condition held" in nap["exception"][-1]
-    [said] = outputs(live.journal["steady_states"]["after"]["probes"]).values()
-    assert said["verdict"] == "unknown"
-    assert "abort condition held" in said["reason"]
+    [result] = outputs(live.journal["steady_states"]["after"]["probes"]).values()
+    assert result["verdict"] == "unknown"
+    assert "abort condition held" in result["reason"]
     assert live.events("model")[-1]["state"] == {}, "it is healed, and what was to come does not"
 
 
@@ -280,10 +280,10 @@ def test_repeated_experiment_is_judged_only_on_its_own_faults(chaos, up, documen
         live = chaos(documented)
         ended = live.end()
         assert (ended.code, live.journal["deviated"]) == (0, False), str(ended)
-        asked = [outputs(live.journal["steady_states"][when]["probes"]) for when in ("before", "after")]
-        verdicts = [[said["verdict"] for said in one.values()] for one in asked]
+        results = [outputs(live.journal["steady_states"][when]["probes"]) for when in ("before", "after")]
+        verdicts = [[result["verdict"] for result in one.values()] for one in results]
         assert verdicts == [["held", "not due", "not due"], ["held"] * 3]
-        assert asked[1]["the split took effect and is gone"]["faults"] == {"split": "proved"}
+        assert results[1]["the split took effect and is gone"]["faults"] == {"split": "proved"}
         began.append(live.journal["run"][0]["output"]["starts_s"])
         assert live.journal["duration"] < 15, "it does not wait out the 15 s in which it may recover"
     assert began[1] > began[0] + 2
@@ -310,9 +310,9 @@ def test_experiment_fails_if_its_fault_cannot_be_injected(chaos, up, documented)
     assert ended.code == 1, str(ended)
     after = outputs(live.journal["steady_states"]["after"]["probes"])
     assert after
-    for said in after.values():
-        assert said["verdict"] == "unknown"
-        assert "the action 'split' failed: a step named 'split' already exists" in said["reason"]
+    for result in after.values():
+        assert result["verdict"] == "unknown"
+        assert "the action 'split' failed: a step named 'split' already exists" in result["reason"]
 
 
 def test_control_schedules_steps_in_advance_on_an_existing_network(chaos, up):
@@ -408,9 +408,9 @@ def test_failed_action_makes_all_later_probes_unknown(chaos, up, wrong, why):
     live = chaos(by_hand(up, action("cut", "partition", name="split", shape="halves", for_="1s"), wrong))
     ended = live.end()
     assert ended.code == 1, str(ended)
-    said = outputs(live.journal["steady_states"]["after"]["probes"]).values()
-    assert said
-    assert all(one["verdict"] == "unknown" and why in one["reason"] for one in said), said
+    result = outputs(live.journal["steady_states"]["after"]["probes"]).values()
+    assert result
+    assert all(one["verdict"] == "unknown" and why in one["reason"] for one in result), result
 
 
 @pytest.mark.parametrize("controls", [[], [{"name": "seatrial", "provider": CONTROL}]], ids=["alone", "told"])
@@ -421,9 +421,11 @@ def test_probes_are_unknown_if_no_fault_was_injected(chaos, up, controls):
     live = chaos(document)
     ended = live.end()
     assert ended.code == 1, str(ended)
-    said = outputs(live.journal["steady_states"]["after"]["probes"]).values()
-    assert said
-    assert all(one["verdict"] == "unknown" and "nothing was injected" in one["reason"] for one in said), said
+    result = outputs(live.journal["steady_states"]["after"]["probes"]).values()
+    assert result
+    assert all(one["verdict"] == "unknown" and "nothing was injected" in one["reason"] for one in result), (
+        result
+    )
 
 
 def test_handwritten_experiment_runs_on_an_existing_network(chaos, up):

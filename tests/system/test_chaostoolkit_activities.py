@@ -31,7 +31,7 @@ def undo(mark: Path) -> str:
 
 @pytest.fixture
 def prometheus(tmp_path: Path) -> Iterator[int]:
-    """A Prometheus that watches itself; its port."""
+    """Start a Prometheus that scrapes itself, and yield its port."""
     program = shutil.which("prometheus")
     if program is None:
         pytest.skip("prometheus is missing (Debian: prometheus)")
@@ -114,9 +114,9 @@ def test_hanging_activity_is_inconclusive_and_other_steps_stay_on_schedule(trial
     assert interval["ended_s"] == pytest.approx(4, abs=0.5)
     assert later["intervals"][0]["started_s"] > 5
     assert {e["name"]: e["verdict"] for e in ended.verdict["expectations"]}["slow"] == "held"
-    asked = live.events("probe")
-    assert len(asked) > 3
-    assert all(b["from"] >= a["t"] for a, b in pairwise(asked)), "it was asked twice at once"
+    probes = live.events("probe")
+    assert len(probes) > 3
+    assert all(b["from"] >= a["t"] for a, b in pairwise(probes)), "it was asked twice at once"
     assert mark.exists()
 
 
@@ -188,8 +188,8 @@ def test_ctrl_c_heals_at_once_rolls_back_and_leaves_nothing(trial, scenario, tmp
     ended = live.end(within_s=15)
     assert ended.code == 4, str(ended)
     (healed,) = [e for e in live.events("model") if e["key"].startswith("heal")]
-    asked = live.events("heal")[0]["t"]
-    assert healed["done"] - asked < 1, "the activity was waited for"
+    heal_t = live.events("heal")[0]["t"]
+    assert healed["done"] - heal_t < 1, "the activity was waited for"
     stuck, undone = live.events("activity")
     assert (stuck["status"], undone["status"], undone["of"]) == ("unfinished", "succeeded", "rollback")
     assert undone["from"] > healed["done"]
@@ -301,8 +301,8 @@ def test_missing_chaoslib_is_reported_at_the_first_activity(trial, scenario, tmp
     asks = "provider: {type: process, path: 'true'}"
     ended = trial(scenario(f"timeline:\n  - {{at: 1s, activity: {{{asks}}}}}\n"), EXEC).end()
     assert ended.code == 2, str(ended)
-    said = "short.yaml:8:14: Chaos Toolkit's library is not installed: pip install chaostoolkit-lib"
-    assert said in ended.err
+    message = "short.yaml:8:14: Chaos Toolkit's library is not installed: pip install chaostoolkit-lib"
+    assert message in ended.err
 
 
 def programs(pid: int) -> list[int]:
@@ -311,7 +311,7 @@ def programs(pid: int) -> list[int]:
 
 
 def command(pid: int) -> str:
-    """A process's words."""
+    """Return a process's arguments."""
     try:
         return Path(f"/proc/{pid}/cmdline").read_text()
     except OSError:
@@ -376,8 +376,8 @@ def test_modules_and_scripts_next_to_the_scenario_run_and_can_reach_nodes(trial,
     again = trial(first.directory, "--json", EXEC, command="replay")
     assert (ended := again.end()).code == 0, str(ended)
     for one in (first, again):
-        said = {e["name"]: e["output"] for e in one.events("activity")}
-        assert said["own"] == str(project / "myext.py")
+        outputs = {e["name"]: e["output"] for e in one.events("activity")}
+        assert outputs["own"] == str(project / "myext.py")
         nodes = {n["name"]: n["address"] for n in one.events("run")[-1]["nodes"]}
-        assert said["inside"]["stdout"].split() == [nodes["n2"]]
-        assert said["last"]["stdout"] == said["inside"]["stdout"]
+        assert outputs["inside"]["stdout"].split() == [nodes["n2"]]
+        assert outputs["last"]["stdout"] == outputs["inside"]["stdout"]

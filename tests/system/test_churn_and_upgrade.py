@@ -24,7 +24,7 @@ def proved(ended) -> bool:
 
 
 def versions(live, node: str) -> list[tuple[str, str]]:
-    """How a node was started: why, and as which version."""
+    """Return the reason and the version of each start of a node."""
     return [(e["why"], e["version"]) for e in live.events("started") if e["node"] == node]
 
 
@@ -147,8 +147,8 @@ def test_joining_node_has_an_empty_disk_unless_wipe_is_false(trial, scenario, wi
     ended = live.end()
     assert ended.code == 0, str(ended)
     assert proved(ended)
-    said = (live.directory / "logs" / "s1.log").read_text()
-    assert ("remembers" in said) is remembers
+    log_text = (live.directory / "logs" / "s1.log").read_text()
+    assert ("remembers" in log_text) is remembers
 
 
 def test_node_joining_during_a_partition_reaches_only_its_own_side(trial, scenario):

@@ -45,8 +45,8 @@ class NatDevnet(ExternalDevnet):
 
 @pytest.fixture
 def nodes(request):
-    with getattr(request, "param", NatDevnet)(3) as made:
-        yield made
+    with getattr(request, "param", NatDevnet)(3) as external:
+        yield external
 
 
 @pytest.fixture

@@ -151,8 +151,8 @@ def test_facts_are_read_from_the_etcd_json_health_response(trial, tmp_path):
     live = trial(path, "--json")
     ended = live.end()
     assert ended.code == 0, str(ended)
-    said = [s["nodes"]["e1"]["facts"] for s in live.events("sample") if "facts" in s["nodes"].get("e1", {})]
-    assert json.dumps(said[0]) == '{"health": "true"}' or said[0]["health"] in (True, "true")
+    facts = [s["nodes"]["e1"]["facts"] for s in live.events("sample") if "facts" in s["nodes"].get("e1", {})]
+    assert json.dumps(facts[0]) == '{"health": "true"}' or facts[0]["health"] in (True, "true")
 
 
 def test_run_works_in_a_directory_with_special_characters(run, tmp_path):

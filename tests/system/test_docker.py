@@ -43,14 +43,14 @@ class Chain:
         return f"{self.project}-{name}"
 
     def reach(self) -> set[tuple[str, str]]:
-        """Who reaches whom now."""
+        """Return the reachable pairs."""
         return reach(self.engine.spots({n: self.container(n) for n in self.names}))
 
     def everybody(self) -> set[tuple[str, str]]:
         return {(a, b) for a in self.names for b in self.names if a != b}
 
     def kernel(self):
-        """All that the kernel holds of the containers' namespaces."""
+        """Return the kernel state of the containers' namespaces."""
         spots = self.engine.spots({n: self.container(n) for n in self.names})
         return snapshot({n: spot.namespace for n, spot in spots.items()}, marked=self.project)
 
@@ -64,16 +64,16 @@ class Chain:
 
 @pytest.fixture(scope="module")
 def chain():
-    made = Chain(engine())
+    instance = Chain(engine())
     try:
-        made.script("up", str(COUNT))
-        yield made
+        instance.script("up", str(COUNT))
+        yield instance
     finally:
-        made.script("down")
+        instance.script("down")
 
 
 @pytest.fixture(autouse=True)
-def here(chain, monkeypatch, tmp_path):
+def isolated_engine(chain, monkeypatch, tmp_path):
     """The user's engine is that of the tests; agents' folders are this test's alone."""
     monkeypatch.setenv("DOCKER_HOST", chain.engine.host)
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
@@ -179,7 +179,7 @@ def test_killed_container_is_kept_down_and_restarted_despite_its_restart_policy(
 
 
 def refused(path, code, *words):
-    """``run`` ends with one line that says all this, and nothing is made."""
+    """Assert that ``run`` fails with one line containing all these texts, and creates nothing."""
     done = seatrial("run", str(path), "--out", str(path.parent / "none"))
     assert done.code == code, done
     assert not any((path.parent / "none").glob("*")), "no run directory"

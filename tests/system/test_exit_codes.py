@@ -37,7 +37,7 @@ def test_invalid_input_exits_2_without_starting_anything(scenario, tmp_path, wha
 
 
 @pytest.mark.parametrize(
-    ("network", "cause", "said"),
+    ("network", "cause", "words"),
     [
         (program("/nowhere/to-be-found"), "", ["s1", "/nowhere/to-be-found"]),
         (program("sh, -c, 'echo cannot find my keys; exit 3'", ", ready: {port: 99, within: 5s}"), "node_exited", ["s1", "my keys", ".log"]),
@@ -47,13 +47,13 @@ def test_invalid_input_exits_2_without_starting_anything(scenario, tmp_path, wha
     ],
     ids=["no program", "ends at once", "dead unasked", "never listens", "never logs"],
 )  # fmt: skip
-def test_network_that_fails_to_start_exits_4(trial, scenario, network, cause, said):
+def test_network_that_fails_to_start_exits_4(trial, scenario, network, cause, words):
     live = trial(scenario(KILL + "expect: [{before: faults, that: up}]\n", network=network))
     ended = live.end(30)
     assert ended.code == 4, str(ended)
     assert "Traceback" not in ended.err
     text = ended.out + ended.err
-    for word in said:
+    for word in words:
         assert word in text
     assert live.events("end")[0]["cause"] == cause
     assert live.events("healed")[0]["left"] == []

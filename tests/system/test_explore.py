@@ -17,8 +17,8 @@ def test_known_bug_is_found_shrunk_and_confirmed(tmp_path):
     words = ["--set", bugs, "--jobs", "2", "--seed", "4442", "--json"]
     ended = seatrial("explore", "scenarios/devnet/explore.yaml", *words, "--out", str(tmp_path), within_s=300)
     assert ended.code == 1, str(ended)
-    told = json.loads(ended.out)
-    found = told["found"]
+    report = json.loads(ended.out)
+    found = report["found"]
     assert len(found["timeline"]) == 1
     assert found["confirmed"]["broke"] >= 2
     assert yaml.safe_load(Path(found["file"]).read_text())["timeline"] == found["timeline"]

@@ -51,7 +51,7 @@ while not time.sleep(0.2):
 """
 
 
-def lacking(ended):
+def missing_evidence(ended):
     """Return, for each unverified fault, the subjects of the evidence that it lacks."""
     return {
         fault["name"]: [e["what"] for e in fault["evidence"] if e["what"] in (EFFECT, TIMING)]
@@ -67,7 +67,7 @@ def test_only_faults_that_touch_the_nodes_on_time_are_verified(run, scenario, tm
     ended = run(scenario(clock + TIMELINE, network=nodes))
     assert ended.code == 3, str(ended)
     untouched = {name: [EFFECT] for name in ("only_listening", "other_link", "never_queried")}
-    assert lacking(ended) == {**untouched, "past_epoch": [TIMING]}, str(ended)
+    assert missing_evidence(ended) == {**untouched, "past_epoch": [TIMING]}, str(ended)
 
 
 @pytest.mark.parametrize(("peers", "code"), [(["$n2.address", "$n3.address"], 0), (["$n1.address"], 3)])
@@ -76,4 +76,4 @@ def test_a_twin_must_reach_its_own_side(run, scenario, tmp_path, peers, code):
     spare = {"group": "spare", "waits": True, "helper": True, "run": ["python3", "-S", "twin.py", *peers]}
     ended = run(scenario(TWINS, network=json.dumps([{"count": 3, "run": ["sleep", "100"]}, spare])))
     assert ended.code == code, str(ended)
-    assert lacking(ended) == ({"double": [EFFECT]} if code else {})
+    assert missing_evidence(ended) == ({"double": [EFFECT]} if code else {})

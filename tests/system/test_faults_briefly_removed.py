@@ -27,8 +27,10 @@ LINKS = (
 )
 
 
-def in_place(live: Trial, take: Callable[[], object], put: Callable[[], object]) -> tuple[float, float]:
-    """Take something away in the middle of the faults and put it back; from when to when, on the timeline."""
+def remove_and_restore(
+    live: Trial, take: Callable[[], object], put: Callable[[], object]
+) -> tuple[float, float]:
+    """Remove something during the faults and restore it. Return the period on the timeline."""
     live.at(4.5)
     zero = time.monotonic() - 4.5
     take()
@@ -40,7 +42,7 @@ def in_place(live: Trial, take: Callable[[], object], put: Callable[[], object])
 
 
 def not_in_force(verdict: dict, names: set[str], span: tuple[float, float]) -> None:
-    """These faults are disproved, the others are not, and the time that is named is that of the gap."""
+    """Assert that only these faults are disproved, and that the reported period is that of the gap."""
     found = {f["name"]: f["effective"] for f in verdict["faults"]}
     assert {n for n, effective in found.items() if effective is False} == names, verdict["reasons"]
     assert {n for n, effective in found.items() if effective is True} == set(found) - names, verdict[
@@ -57,9 +59,10 @@ def not_in_force(verdict: dict, names: set[str], span: tuple[float, float]) -> N
 
 
 class Rules:
-    """A table in a network namespace, put out of force and back by ``nft`` as a person would.
+    """An nftables table that is disabled and restored with ``nft``, as an operator would.
 
-    ``dormant``: it is sent to sleep, else deleted and written anew, where ``nft`` can read what it lists.
+    With ``dormant`` it is made dormant; otherwise it is deleted and recreated, if ``nft`` can parse its own
+    listing.
     """
 
     def __init__(self, *enter: str, table: str, dormant: bool) -> None:
@@ -67,7 +70,7 @@ class Rules:
         self._kept = ""
 
     def nft(self, *words: str, text: str | None = None) -> str:
-        """Run it in the namespace; what it says."""
+        """Run ``nft`` in the namespace and return its output."""
         done = subprocess.run(
             [*self._enter, "nft", *words], input=text, text=True, capture_output=True, check=False
         )
@@ -79,7 +82,7 @@ class Rules:
         return f"table {self._table}" in self.nft("list", "tables").splitlines()
 
     def take(self) -> None:
-        """Put it out of force."""
+        """Disable the table."""
         if self._dormant:
             self.nft(f"add table {self._table} {{ flags dormant; }}")
         else:
@@ -87,7 +90,7 @@ class Rules:
             self.nft(f"delete table {self._table}")
 
     def put(self) -> None:
-        """Make it as it was."""
+        """Restore the table."""
         if self._dormant:
             self.nft(f"add table {self._table}")
         else:
@@ -111,7 +114,7 @@ def test_briefly_disabled_partition_and_link_rules_are_detected(trial, scenario)
     switch = ("nsenter", "-t", str(live.status()["agent"]), "-n")
     live.at(4.0)
     rules = [Rules(*switch, table=t, dormant=True) for t in ("ip seatrial", links_table(*switch))]
-    span = in_place(live, lambda: [r.take() for r in rules], lambda: [r.put() for r in rules])
+    span = remove_and_restore(live, lambda: [r.take() for r in rules], lambda: [r.put() for r in rules])
     ended = live.end()
     assert ended.code == 3, str(ended)
     not_in_force(ended.verdict, {"apart", "slow"}, span)
@@ -154,7 +157,7 @@ def test_briefly_lifted_cgroup_limits_are_detected(trial, scenario):
     kept: list[tuple[Path, str]] = []
 
     def take() -> None:
-        groups = [p for p in control_groups() if ours(p, live)]
+        groups = [p for p in control_groups() if belongs_to_trial(p, live)]
         for name, files in (
             ("n1", ("cpu.max", "cpu.cfs_quota_us")),
             ("n2", ("memory.max", "memory.memsw.limit_in_bytes", "memory.limit_in_bytes")),
@@ -169,13 +172,13 @@ def test_briefly_lifted_cgroup_limits_are_detected(trial, scenario):
         for file, value in reversed(kept):
             file.write_text(value)
 
-    span = in_place(live, take, put)
+    span = remove_and_restore(live, take, put)
     ended = live.end()
     assert ended.code == 3, str(ended)
     not_in_force(ended.verdict, {"weak", "small"}, span)
 
 
-def ours(group: Path, live: Trial) -> bool:
+def belongs_to_trial(group: Path, live: Trial) -> bool:
     """Whether a group holds processes of this trial."""
     inside = {int(p) for p in (group / "cgroup.procs").read_text().split()}
     return bool(inside & set(live.host_pids()))
@@ -198,7 +201,7 @@ def test_briefly_flushed_rules_in_an_attached_node_namespace_are_detected(trial,
             asleep = ["inet seatrial_dns", *(f"{f} seatrial_links" for f in ("inet", "bridge", "ip"))]
             rules += [Rules(*enter, table=t, dormant=True) for t in asleep]
         rules = [r for r in rules if r.there()]
-        span = in_place(live, lambda: [r.take() for r in rules], lambda: [r.put() for r in rules])
+        span = remove_and_restore(live, lambda: [r.take() for r in rules], lambda: [r.put() for r in rules])
         ended = live.end()
     assert ended.code == 3, str(ended)
     not_in_force(ended.verdict, {"apart", "slow", "names"}, span)

@@ -131,14 +131,14 @@ def test_one_way_cut_blocks_only_one_direction(trial, scenario, in_node):
     )  # fmt: skip
     live.wait_event("steady")
     status, zero = live.status(), zero_of(live)
-    heard = {}
+    listeners = {}
     for a, b in (("n1", "n2"), ("n2", "n1")):
-        heard[a, b] = in_node(live.pids_of(b)[0], HEAR)
+        listeners[a, b] = in_node(live.pids_of(b)[0], HEAR)
     time.sleep(0.2)
-    for a, b in heard:
+    for a, b in listeners:
         in_node(live.pids_of(a)[0], SPEAK, status["nodes"][b]["address"])
     live.at(6.0)
-    cut, free = arrivals(heard["n1", "n2"]), arrivals(heard["n2", "n1"])
+    cut, free = arrivals(listeners["n1", "n2"]), arrivals(listeners["n2", "n1"])
     assert between(cut, zero + 2.1, zero + 4.95) == []
     assert len(between(cut, zero + 5.05, zero + 6.0)) > 10
     assert len(between(free, zero + 2.1, zero + 4.95)) > 70
@@ -172,8 +172,8 @@ def test_port_block_stops_p2p_traffic_and_leaves_the_api_reachable(trial, scenar
     assert ended.code == 0, str(ended)
     for found in ended.verdict["faults"]:
         assert (found["effective"], found["healed"]) == (True, True), found
-    [told] = [e["seen"] for e in ended.verdict["faults"][0]["evidence"]]
-    assert "dropped while other traffic passed: p2p from n" in told
+    [evidence] = [e["seen"] for e in ended.verdict["faults"][0]["evidence"]]
+    assert "dropped while other traffic passed: p2p from n" in evidence
 
 
 def test_a_node_has_one_interface_routes_and_a_working_loopback(trial, scenario):

@@ -22,7 +22,7 @@ def fault(verdict: dict, name: str) -> dict:
     return next(f for f in verdict["faults"] if f["name"] == name)
 
 
-def said_from_to(verdict: dict, name: str) -> list[tuple[float, float]]:
+def reported_spans(verdict: dict, name: str) -> list[tuple[float, float]]:
     """The spans that the run's reasons on a fault name."""
     reasons = [r for r in verdict["reasons"] if f"'{name}'" in r]
     return [(float(a), float(b)) for r in reasons for a, b in FROM_TO.findall(r)]
@@ -46,7 +46,7 @@ def test_externally_flushed_rules_are_reported_with_the_time_range(trial, scenar
     assert verdict["verdict"] == "inconclusive"
     assert fault(verdict, "split")["effective"] is False
     assert all(e["verdict"] != "violated" for e in verdict["expectations"])
-    spans = said_from_to(verdict, "split")
+    spans = reported_spans(verdict, "split")
     assert spans, verdict["reasons"]
     start, end = spans[0]
     assert 2.5 <= start <= 3.6
@@ -67,7 +67,7 @@ def test_lapse_is_reported_even_if_the_rules_are_restored(trial, scenario):
     assert flushed.returncode == 0, flushed.stderr
     ended = live.end()
     assert ended.code == 3, str(ended)
-    start, end = said_from_to(ended.verdict, "split")[0]
+    start, end = reported_spans(ended.verdict, "split")[0]
     assert 2.0 <= start < end <= 7.1
 
 
@@ -80,15 +80,15 @@ def put_back_the_clock(pid: int) -> None:
         return start, end - start
 
     start, length = where("self")
-    with open("/proc/self/mem", "rb", buffering=0) as ours:
-        ours.seek(start)
-        true = ours.read(length)
+    with open("/proc/self/mem", "rb", buffering=0) as own_memory:
+        own_memory.seek(start)
+        true = own_memory.read(length)
     start, _ = where(pid)
-    with open(f"/proc/{pid}/mem", "r+b", buffering=0) as theirs:
-        theirs.seek(start)
-        assert theirs.read(length) != true, "its clock was not bent"
-        theirs.seek(start)
-        theirs.write(true)
+    with open(f"/proc/{pid}/mem", "r+b", buffering=0) as node_memory:
+        node_memory.seek(start)
+        assert node_memory.read(length) != true, "its clock was not bent"
+        node_memory.seek(start)
+        node_memory.write(true)
 
 
 @pytest.fixture
@@ -116,7 +116,7 @@ def test_externally_reverted_pause_kill_and_clock_skew_are_detected(trial, scena
         "--json",
     )
     live.wait_event("steady")
-    paused, killed, bent = (live.pids_of(n)[0] for n in ("n1", "n2", "n3"))
+    paused, killed, skewed = (live.pids_of(n)[0] for n in ("n1", "n2", "n3"))
     room, agent = namespace(killed, "net"), live.status()["agent"]
     holder = next(p for p in descendants(agent)[2:] if room in descriptors(p))
     entrance = next(
@@ -126,7 +126,7 @@ def test_externally_reverted_pause_kill_and_clock_skew_are_detected(trial, scena
     )
     live.at(2.5)
     os.kill(paused, signal.SIGCONT)
-    put_back_the_clock(bent)
+    put_back_the_clock(skewed)
     words = ["nsenter", "-t", str(holder), "-p", f"--net={entrance}", "sleep", "1.5"]
     intruder.append(subprocess.Popen(words))
     ended = live.end()
@@ -134,7 +134,7 @@ def test_externally_reverted_pause_kill_and_clock_skew_are_detected(trial, scena
     verdict = ended.verdict
     for name in ("asleep", "gone"):
         assert fault(verdict, name)["effective"] is False, verdict["faults"]
-        start, end = said_from_to(verdict, name)[0]
+        start, end = reported_spans(verdict, name)[0]
         assert 2.0 <= start <= 3.3, name
         assert start < end <= 5.2, name
     assert fault(verdict, "ahead")["effective"] is False
@@ -143,8 +143,8 @@ def test_externally_reverted_pause_kill_and_clock_skew_are_detected(trial, scena
     assert all(f["healed"] is not False for f in verdict["faults"])
 
 
-def the_eye(live: Trial) -> int:
-    """The agent's child that observes: the one that enters nodes' namespaces and traces nobody."""
+def monitor_pid(live: Trial) -> int:
+    """Return the agent's monitor process: the child that enters nodes' namespaces and traces no process."""
     inside = descendants(live.status()["agent"])
     named = {Path(f"/proc/{p}/comm").read_text().strip(): p for p in inside}
     found = [p for name, p in named.items() if "eye" in name]
@@ -161,7 +161,7 @@ def test_fault_is_unverified_if_the_monitor_process_is_killed(trial, scenario):
         "--json",
     )
     live.at(1.0)
-    os.kill(the_eye(live), signal.SIGKILL)
+    os.kill(monitor_pid(live), signal.SIGKILL)
     ended = live.end()
     assert ended.code == 3, str(ended)
     assert fault(ended.verdict, "split")["effective"] is not True
@@ -176,7 +176,7 @@ def test_run_aborts_when_no_samples_arrive_within_the_blind_limit(trial, scenari
         "--json",
     )
     live.at(1.5)
-    os.kill(the_eye(live), signal.SIGKILL)
+    os.kill(monitor_pid(live), signal.SIGKILL)
     ended = live.end(20)
     assert ended.code == 4, str(ended)
     assert any("no samples arrived from the agents for 2 s" in r for r in ended.verdict["reasons"]), str(

@@ -39,7 +39,7 @@ limits: {parallel: 3}
 
 @pytest.fixture
 def gate(tmp_path):
-    """Calls ``seatrial gate`` on a gate file's text, or goes on with a folder."""
+    """Run ``seatrial gate`` on a gate file's text, or resume a folder."""
     (tmp_path / "split.yaml").write_text(SPLIT)
 
     def call(text, *more):

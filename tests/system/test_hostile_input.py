@@ -38,7 +38,7 @@ http.server.HTTPServer(("0.0.0.0", 8080), Answer).serve_forever()
 
 @pytest.fixture
 def network(tmp_path):
-    """A scenario of three such nodes, with words of a shell in their commands."""
+    """A scenario of three such nodes, with shell metacharacters in their commands."""
     program = tmp_path / "node.py"
     program.write_text(NODE)
     text = f"""
@@ -73,11 +73,11 @@ def test_malicious_node_cannot_control_the_terminal_run_code_or_read_secrets(net
     )  # fmt: skip
     assert done.returncode == 1, done.stdout + done.stderr
     run = next((tmp_path / "runs").glob("*/journal.jsonl")).parent
-    for said in (done.stdout, done.stderr):
-        assert "\x1b]" not in said
-        assert "\x1b[2J" not in said
-        assert "\u202e" not in said
-        assert "Traceback" not in said
+    for output in (done.stdout, done.stderr):
+        assert "\x1b]" not in output
+        assert "\x1b[2J" not in output
+        assert "\u202e" not in output
+        assert "Traceback" not in output
     assert not (tmp_path / "owned").exists()
     for path in run.rglob("*"):
         if path.is_file() and path.parent.name != "logs":

@@ -32,7 +32,7 @@ FIRST_SECONDS = 2.5
 
 
 def in_force(live: Trial) -> Footprint:
-    """Wait until all faults are in force; what there is then."""
+    """Wait until all faults are active, and return the state at that time."""
     for name in ("down", "paused", "clock"):
         live.wait_event(name)
     footprint = Footprint(live)
@@ -88,7 +88,7 @@ def test_stopped_runner_loses_its_lease_and_the_network_heals(trial, scenario):
 
 
 def cuts_of(live: Trial) -> str:
-    """The set of cuts, without the help of a runner that stands still."""
+    """Read the nftables set of cuts directly, since the runner is stopped."""
     where = ["nsenter", "-t", str(live.known_agent), "-n", "nft", "list", "set", "ip", "seatrial", "cut"]
     return subprocess.run(where, text=True, capture_output=True, check=False).stdout
 

@@ -24,7 +24,7 @@ def lacks_only_an_effect(verdict: dict, name: str) -> bool:
 
 
 def pieces(verdict: dict, name: str) -> dict[str, bool | None]:
-    """The evidence on a fault: the first word of what it is about → whether it agrees."""
+    """Return a fault's evidence, as the first word of each subject → whether it agrees."""
     return {e["what"].split()[0]: e["agrees"] for e in fault(verdict, name)["evidence"]}
 
 

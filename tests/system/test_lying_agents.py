@@ -64,7 +64,7 @@ FOUND = {
 
 
 def trials(network: str, lasting: dict[str, str], momentary: dict[str, str]) -> str:
-    """A scenario with all of these, and time to look before and after."""
+    """Build a scenario with all these faults, and time to observe before and after each."""
     at = [f"  - {{at: 3s, for: {LASTS_S}s, {text}, name: {name}}}\n" for name, text in lasting.items()]
     at += [f"  - {{at: 2s, {text}, name: {name}}}\n" for name, text in momentary.items()]
     first = next(iter(lasting))
@@ -77,7 +77,7 @@ def trials(network: str, lasting: dict[str, str], momentary: dict[str, str]) -> 
 
 @pytest.fixture
 def lied_to(monkeypatch, tmp_path):
-    """Run a scenario with an agent that tells this lie."""
+    """Run a scenario with an agent that lies in this manner."""
 
     def run(lie: str, text: str, after_s: float = 6.0):
         loaded = load(text, file=str(tmp_path / "lied-to.yaml"))
@@ -103,15 +103,17 @@ def mechanism_works(fault) -> bool:
 
 
 def believed(outcome, names) -> None:
-    """All faults are proved and gone."""
-    found = {f.name: (mechanism_works(f), f.healed) for f in outcome.verdict.faults}
-    assert found == dict.fromkeys(names, (True, True)), outcome.verdict.reasons
+    """Assert that all faults are verified and healed."""
+    results = {f.name: (mechanism_works(f), f.healed) for f in outcome.verdict.faults}
+    assert results == dict.fromkeys(names, (True, True)), outcome.verdict.reasons
     assert {f.name for f in outcome.verdict.faults if f.reason} == UNTOUCHED & {*names}
     assert outcome.exit_code == (3 if UNTOUCHED & {*names} else 0), outcome.verdict.reasons
 
 
 def disbelieved(outcome, names) -> None:
-    """None of these faults counts as proved and gone, and the verdict says why of each."""
+    """Assert that none of these faults counts as verified and healed, and that the verdict gives a reason for
+    each.
+    """
     assert outcome.exit_code in (1, 3, 5), outcome.verdict.reasons
     assert outcome.verdict.verdict != "held"
     for fault in (f for f in outcome.verdict.faults if f.name in names):
@@ -126,12 +128,12 @@ EVERY_LIE = ["idle", "late", "wrong", "early", "stays"]
 
 
 def honest(lasting: dict[str, str]) -> dict[str, str]:
-    """Without what is judged by chance, which says no to an honest agent once in a hundred times."""
+    """Omit statistically verified faults, which reject an honest agent once in a hundred runs."""
     return {name: text for name, text in lasting.items() if "loss:" not in text}
 
 
 def meant(lie: str, lasting: dict[str, str], momentary: dict[str, str]) -> set[str]:
-    """The faults that a lie is about: what is a moment is not taken back."""
+    """Return the faults that a lie affects. An instantaneous fault cannot be undone."""
     return set(lasting) | (set(momentary) if lie in ("idle", "late", "wrong") else set())
 
 
@@ -161,8 +163,8 @@ def test_false_fault_report_on_a_chain_never_yields_held(lied_to, lie):
 
 
 @pytest.fixture
-def found(tmp_path, monkeypatch) -> Iterator[str]:
-    """Six nodes that nobody told of Seatrial, and who can be started again."""
+def existing_nodes(tmp_path, monkeypatch) -> Iterator[str]:
+    """Six restartable nodes, started independently of Seatrial."""
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     with ExternalDevnet(6) as network:
         root = Path(__file__).resolve().parents[2]
@@ -173,13 +175,13 @@ def found(tmp_path, monkeypatch) -> Iterator[str]:
 ONCE = {"again": "restart: n1", "reset": "reset: {between: [n4, n5]}"}
 
 
-def test_faults_of_an_honest_agent_on_attached_nodes_are_verified(lied_to, found):
-    believed(lied_to("", trials(found, honest(FOUND), ONCE)), {**honest(FOUND), **ONCE})
+def test_faults_of_an_honest_agent_on_attached_nodes_are_verified(lied_to, existing_nodes):
+    believed(lied_to("", trials(existing_nodes, honest(FOUND), ONCE)), {**honest(FOUND), **ONCE})
 
 
 @pytest.mark.parametrize("lie", EVERY_LIE)
-def test_false_fault_report_on_attached_nodes_never_yields_held(lied_to, found, lie):
-    disbelieved(lied_to(lie, trials(found, FOUND, ONCE)), meant(lie, FOUND, ONCE))
+def test_false_fault_report_on_attached_nodes_never_yields_held(lied_to, existing_nodes, lie):
+    disbelieved(lied_to(lie, trials(existing_nodes, FOUND, ONCE)), meant(lie, FOUND, ONCE))
 
 
 # -- observers that lie

@@ -113,13 +113,13 @@ def test_injected_kill_and_clock_faults_take_effect_and_heal(up):
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("words", "message"),
     [(["kill=n9", "for=1s"], "n9"), (["kill=n1"], "for"), (["explode=n1", "for=1s"], "explode")],
 )
-def test_invalid_inject_exits_2_and_the_network_keeps_running(up, words, said):
+def test_invalid_inject_exits_2_and_the_network_keeps_running(up, words, message):
     done = seatrial("inject", *words, "--run", str(up.directory))
     assert done.code == 2, str(done)
-    assert said in done.err
+    assert message in done.err
     assert "Traceback" not in done.err
     assert up.process.poll() is None
 
@@ -147,7 +147,7 @@ def test_injected_step_can_be_scheduled_relative_to_another_injected_step(up):
 
 
 def height(live: Trial) -> int:
-    """That of the highest node."""
+    """Return the highest height of any node."""
     return max(n.get("facts", {}).get("height", 0) for n in live.events("sample")[-1]["nodes"].values())
 
 
@@ -165,9 +165,9 @@ def test_injected_step_waits_for_its_trigger_condition(up):
 
 def test_await_request_returns_once_its_condition_holds(up):
     up.at(6)
-    wanted = height(up) + 4
-    request(up.directory, {"do": "await", "step": {"when": f"height >= {wanted}", "within": "5s"}})
-    assert height(up) >= wanted
+    target_height = height(up) + 4
+    request(up.directory, {"do": "await", "step": {"when": f"height >= {target_height}", "within": "5s"}})
+    assert height(up) >= target_height
 
 
 def test_down_stops_the_network_and_leaves_nothing_behind(trial, scenario):

@@ -17,7 +17,7 @@ SERVERS = """
 """Web servers that show their data folders."""
 
 
-def said(live) -> list[str]:
+def setup_log(live) -> list[str]:
     return (live.directory / "logs" / "setup.log").read_text().splitlines()
 
 
@@ -34,7 +34,7 @@ def test_post_start_steps_run_in_the_node_namespace_once_nodes_are_ready(trial, 
     )
     ended = live.end()
     assert ended.code == 0, str(ended)
-    assert [line for line in said(live) if line][-2:] == ["id-of-n2", "id-of-n2"]
+    assert [line for line in setup_log(live) if line][-2:] == ["id-of-n2", "id-of-n2"]
     assert live.events("started")[-1]["t"] < live.events("steady")[0]["t"]
 
 

@@ -14,10 +14,12 @@ def network(ready: str, more: str = "") -> str:
 
 
 def lives(live, node: str) -> list[str]:
-    """What is told of a node, without repetitions."""
-    told = [e["event"] for e in live.events() if e["event"] in ("started", "ready") and e["node"] == node]
+    """Return a node's life-cycle events, without repetitions."""
+    matching_events = [
+        e["event"] for e in live.events() if e["event"] in ("started", "ready") and e["node"] == node
+    ]
     assert all(e["up"] for e in live.events("ready"))
-    return told
+    return matching_events
 
 
 @pytest.mark.parametrize("ready", ["{port: 8000}", "{log: I am there}", "{http: 'http://$address:8000/'}"])
@@ -82,9 +84,9 @@ def test_post_start_steps_also_run_for_wiped_and_late_starting_nodes(trial, scen
     )
     ended = live.end()
     assert ended.code == 0, str(ended)
-    told = (live.directory / "told").read_text().split()
-    assert told[:3] == ["n1", "n2", "n3"]
-    assert sorted(told[3:]) == ["late", "n1"]
+    recorded = (live.directory / "told").read_text().split()
+    assert recorded[:3] == ["n1", "n2", "n3"]
+    assert sorted(recorded[3:]) == ["late", "n1"]
     assert lives(live, "n1") == ["started", "ready"] * 2
     assert lives(live, "late") == ["started", "ready"]
 

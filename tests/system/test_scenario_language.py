@@ -17,7 +17,7 @@ def sleepers(more: str = "") -> str:
 
 
 def spans(live, trial: str) -> list[tuple[float, float | None, list | None]]:
-    """What a trial came to in the end, from the steady state."""
+    """Return an occurrence's final spans, relative to the steady state."""
     zero = live.events("steady")[0]["zero"]
     last = [e for e in live.events("step") if e["trial"] == trial][-1]
     return [(a - zero, None if b is None else b - zero, units) for a, b, units in last["spans"]]
@@ -329,11 +329,11 @@ def test_saved_setup_values_lists_and_copied_files_are_available_to_nodes(trial,
     live = trial(path, "--json")
     ended = live.end()
     assert ended.code == 0, str(ended)
-    said = (live.directory / "logs" / "s1.log").read_text().splitlines()
-    everybody = ",".join(f"s{i}/key-of-s{i}@10.77.0.{i}" for i in (1, 2, 3))
-    assert said[0] == f"key-of-s1 key-of-s2 {everybody}"
-    assert said[1] == "from the folder"
-    assert len(said) == 4, "and again after the kill"
+    log_text = (live.directory / "logs" / "s1.log").read_text().splitlines()
+    all_peers = ",".join(f"s{i}/key-of-s{i}@10.77.0.{i}" for i in (1, 2, 3))
+    assert log_text[0] == f"key-of-s1 key-of-s2 {all_peers}"
+    assert log_text[1] == "from the folder"
+    assert len(log_text) == 4, "and again after the kill"
 
 
 def test_where_leader_targets_the_node_named_by_the_leader_fact(trial, scenario):

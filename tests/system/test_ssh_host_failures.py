@@ -31,16 +31,16 @@ units: {{layer: {layer:g}s}}
 @pytest.fixture
 def nodes():
     """Three nodes of the built-in network, each on a host of its own."""
-    with ExternalDevnet(3) as made:
-        yield made
+    with ExternalDevnet(3) as external:
+        yield external
 
 
 @pytest.fixture
 def hosts(nodes):
     """The hosts, by the names of their nodes."""
-    made = Hosts(nodes, nodes.names)
-    yield made
-    made.close()
+    instance = Hosts(nodes, nodes.names)
+    yield instance
+    instance.close()
 
 
 @pytest.fixture
@@ -54,7 +54,7 @@ def network(nodes, hosts, tmp_path):
 
 
 def rules(nodes):
-    """The packet filter of every namespace; a host that was started anew has new links."""
+    """Return the nftables rules of every namespace. A rebooted host has new interfaces."""
     return {space: held["nft"] for space, held in nodes.snapshot()["namespaces"].items()}
 
 

@@ -43,7 +43,7 @@ def test_sweep_runs_each_value_and_summary_reports_the_same_trials(tmp_path):
 
 @pytest.mark.quick
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("words", "message"),
     [
         (["--sweep", "last=1s"], "did you mean 'lasting'?"),
         (["--sweep", "lasting=soon"], "'soon'"),
@@ -52,12 +52,12 @@ def test_sweep_runs_each_value_and_summary_reports_the_same_trials(tmp_path):
         (["--budget", "many"], "'many'"),
     ],
 )
-def test_invalid_sweep_input_exits_2_without_starting_anything(tmp_path, words, said):
+def test_invalid_sweep_input_exits_2_without_starting_anything(tmp_path, words, message):
     file = tmp_path / "alone.yaml"
     file.write_text(SCENARIO)
     ended = seatrial("sweep", str(file), "--out", str(tmp_path / "runs"), *words)
     assert (ended.code, "Traceback" in ended.err) == (2, False), str(ended)
-    assert said in ended.err
+    assert message in ended.err
     assert not (tmp_path / "runs").exists()
 
 

@@ -54,7 +54,7 @@ expect: [{after: crash, within: 12s, that: up}]
 
 @pytest.fixture(scope="module")
 def systemd(tmp_path_factory):
-    """Words that run a command beside a systemd with three units."""
+    """Yield the command prefix that enters a systemd instance with three units."""
     if not os.path.exists(SYSTEMD) or shutil.which("unshare") is None:
         pytest.skip("systemd is missing (Debian: systemd)")
     folder = tmp_path_factory.mktemp("units")
@@ -89,8 +89,8 @@ def _inside(process: subprocess.Popen[bytes]) -> list[str]:
         first = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()
         if first:
             inside = ["nsenter", "-p", "-m", "-u", "-n", "-C", "-t", first[0]]
-            asked = [*inside, "systemctl", "is-active", "chain@3.service"]
-            if subprocess.run(asked, capture_output=True, check=False).returncode == 0:
+            argv = [*inside, "systemctl", "is-active", "chain@3.service"]
+            if subprocess.run(argv, capture_output=True, check=False).returncode == 0:
                 return inside
         time.sleep(0.1)
     pytest.skip("systemd does not run in namespaces of its own here")
@@ -112,8 +112,8 @@ def test_killed_unit_is_kept_down_and_then_restarted_by_systemd(systemd, fault, 
     (crash,) = json.loads(ended.stdout)["faults"]
     assert (crash["effective"], crash["healed"]) == (True, True)
     for i in (1, 2, 3):
-        asked = [*systemd, "systemctl", "is-active", f"chain@{i}.service"]
-        assert subprocess.run(asked, capture_output=True, text=True, check=False).stdout == "active\n"
+        argv = [*systemd, "systemctl", "is-active", f"chain@{i}.service"]
+        assert subprocess.run(argv, capture_output=True, text=True, check=False).stdout == "active\n"
 
 
 CRASHES = {

@@ -18,7 +18,7 @@ def planned_changes(events: list[dict]) -> list[float]:
     return sorted(found)
 
 
-def asked(events: list[dict]) -> list[float]:
+def scheduled_times(events: list[dict]) -> list[float]:
     return [e["asked"] for e in events if e["event"] == "model" and not e["key"].startswith("heal")]
 
 
@@ -33,7 +33,7 @@ def test_every_change_is_requested_at_its_planned_time(trial, scenario):
     live = trial(scenario("timeline:\n" + steps + "expect: [{before: faults, that: up}]\n"), "--json")
     live.end()
     events = live.events()
-    want, got = planned_changes(events), asked(events)
+    want, got = planned_changes(events), scheduled_times(events)
     assert len(want) > 20
     assert len(got) == len(want)
     assert all(abs(a - b) < 2e-6 for a, b in zip(want, got, strict=True))
@@ -61,7 +61,7 @@ def test_slow_fault_does_not_delay_later_faults(trial, scenario):
     gone = [e for e in events if e["event"] == "down"]
     assert {e["node"] for e in gone} == {"s1", "s2"}, "SIGKILL follows in the end"
     assert all(e["leaked_s"] > 1.5 for e in gone), "the kill took longer than the next event's time"
-    want, got = planned_changes(events), asked(events)
+    want, got = planned_changes(events), scheduled_times(events)
     assert len(want) == 4
     assert all(abs(a - b) < 2e-6 for a, b in zip(want, got, strict=True))
     paused = next(e for e in events if e["event"] == "paused")

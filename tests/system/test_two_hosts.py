@@ -49,12 +49,12 @@ class Here(TwoHosts):
 
 @pytest.fixture
 def network(tmp_path, monkeypatch):
-    """Four devnet nodes that nobody told of Seatrial, and a driver that has them on two hosts."""
+    """Four independently started devnet nodes, and a driver that places them on two hosts."""
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     here = drivers.DRIVERS["attach"]._replace(made_by=f"{__name__}:Here")
     monkeypatch.setitem(drivers.DRIVERS, "attach", here)
-    with ExternalDevnet(4) as made:
-        yield made
+    with ExternalDevnet(4) as external:
+        yield external
 
 
 def scenario(network, rest):
@@ -92,16 +92,16 @@ expect: [{{always: no_stale_read}}]
 
 
 def test_active_faults_are_reapplied_to_a_node_that_moves_mid_run(network, tmp_path):
-    told, stop = [], Stop()
+    events, stop = [], Stop()
     run = threading.Thread(
         target=run_scenario,
         args=(scenario(network, LONG),),
-        kwargs={"out": tmp_path / "runs", "listener": told.append, "stop": stop},
+        kwargs={"out": tmp_path / "runs", "listener": events.append, "stop": stop},
     )
     run.start()
     old = network.netns["n3"]
     try:
-        wait_for(lambda: [e for e in told if e["event"] == "paused"], 60, "the faults")
+        wait_for(lambda: [e for e in events if e["event"] == "paused"], 60, "the faults")
         apart = network.reach()
         network.netns["n3"] = f"{old}-there"
         network.addresses["n3"] = [network.addresses["n3"][0] + "0"]
@@ -109,7 +109,7 @@ def test_active_faults_are_reapplied_to_a_node_that_moves_mid_run(network, tmp_p
         Here.latest.link.move("n3", EAST, {"name": "n3", "find": {"netns": network.netns["n3"]}, "ports": {}})
         (place,) = wait_for(
             lambda: [
-                e for e in told if e["event"] == "place" and e.get("host") == EAST and e.get("leaked_s")
+                e for e in events if e["event"] == "place" and e.get("host") == EAST and e.get("leaked_s")
             ],
             60,
             "its new place",
@@ -117,7 +117,7 @@ def test_active_faults_are_reapplied_to_a_node_that_moves_mid_run(network, tmp_p
         assert place["node"] == "n3"
         assert network.reach() == apart
         assert state_of([network.pids["n3"]]) == "stopped"
-        model = [e for e in told if e["event"] == "model"]
+        model = [e for e in events if e["event"] == "model"]
         assert len(model) == 1, "it is no change of the model"
     finally:
         stop.ask("the test is over")

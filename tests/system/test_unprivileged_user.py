@@ -21,14 +21,14 @@ pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.root]
 
 
 def can_run(path: str) -> bool:
-    """Whether nobody can execute it."""
+    """Return whether user nobody can execute a program."""
     script = "import os, sys; os.setuid(65534); sys.exit(not os.access(sys.argv[1], os.X_OK))"
     return subprocess.run([sys.executable, "-c", script, path], check=False).returncode == 0
 
 
 @pytest.fixture(scope="module")
 def interpreter() -> list[str]:
-    """A Python of this version that nobody can start, with the packages that are installed here."""
+    """A Python of this version, with the installed packages, that user nobody can run."""
     version = f"python{sys.version_info[0]}.{sys.version_info[1]}"
     for path in (sys.executable, f"/usr/bin/{version}", f"/usr/local/bin/{version}"):
         if Path(path).exists() and can_run(os.path.realpath(path)):
@@ -37,8 +37,8 @@ def interpreter() -> list[str]:
 
 
 @pytest.fixture
-def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    """A folder of nobody's own in a place that it can reach."""
+def user_folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    """A folder that user nobody owns and can reach."""
     path = Path("/tmp") / f"seatrial-nobody-{os.getpid()}-{time.monotonic_ns()}"
     path.mkdir(mode=0o755)
     shutil.chown(path, "nobody")
@@ -47,9 +47,9 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 @pytest.fixture
-def checkout(place: Path) -> Path:
-    """A copy of the tree that root owns and nobody may only read."""
-    copy = place / "checkout"
+def checkout(user_folder: Path) -> Path:
+    """A copy of the tree, owned by root and read-only for user nobody."""
+    copy = user_folder / "checkout"
     copy.mkdir(mode=0o755)
     for part in ("runner", "faults", "seatrial", "scenarios"):
         shutil.copytree(ROOT / part, copy / part, ignore=shutil.ignore_patterns("__pycache__"))
@@ -87,9 +87,9 @@ def end(process: subprocess.Popen[str], within_s: float = 90) -> CommandResult:
     return CommandResult(process.returncode, out, err)
 
 
-def test_first_scenario_holds_unprivileged_from_a_read_only_checkout(interpreter, checkout, place):
+def test_first_scenario_holds_unprivileged_from_a_read_only_checkout(interpreter, checkout, user_folder):
     before = host_state()
-    out = place / "runs"
+    out = user_folder / "runs"
     words = ["run", "scenarios/devnet/first.yaml", "--json", "--out", str(out)]
     ended = end(as_nobody(interpreter, checkout, *words))
     assert ended.code == 0, str(ended)
@@ -100,8 +100,8 @@ def test_first_scenario_holds_unprivileged_from_a_read_only_checkout(interpreter
     assert (next(out.iterdir()) / "verdict.json").stat().st_uid == pwd.getpwnam("nobody").pw_uid
 
 
-def test_custom_node_programs_can_be_faulted_by_an_unprivileged_user(interpreter, checkout, place):
-    scenario = place / "own.yaml"
+def test_custom_node_programs_can_be_faulted_by_an_unprivileged_user(interpreter, checkout, user_folder):
+    scenario = user_folder / "own.yaml"
     scenario.write_text(
         "seatrial: 1\nname: own\nseed: 1\nnetwork:\n  driver: local\n"
         '  nodes: {names: s, count: 3, run: [sh, -c, "while :; do date +%s; sleep 0.2; done"]}\n'
@@ -109,26 +109,30 @@ def test_custom_node_programs_can_be_faulted_by_an_unprivileged_user(interpreter
         "  - {at: 500ms, for: 1s, pause: s2, name: asleep}\n  - {at: 500ms, for: 1s, kill: s3, name: gone}\n"
         "expect:\n  - {after: faults, within: 1s, hold: 500ms, that: up}\n"
     )
-    ended = end(as_nobody(interpreter, checkout, "run", str(scenario), "--json", "--out", str(place / "o")))
+    ended = end(
+        as_nobody(interpreter, checkout, "run", str(scenario), "--json", "--out", str(user_folder / "o"))
+    )
     assert ended.code == 0, str(ended)
 
 
-def test_activities_run_unprivileged_and_import_modules_next_to_the_scenario(interpreter, checkout, place):
-    (place / "beside.py").write_text("import os\n\n\ndef who():\n    return os.getuid()\n")
+def test_activities_run_unprivileged_and_import_modules_next_to_the_scenario(
+    interpreter, checkout, user_folder
+):
+    (user_folder / "beside.py").write_text("import os\n\n\ndef who():\n    return os.getuid()\n")
     who = "provider: {type: python, module: beside, func: who}"
-    scenario = place / "foreign.yaml"
+    scenario = user_folder / "foreign.yaml"
     scenario.write_text(
         "seatrial: 1\nname: foreign\nseed: 1\nnetwork: {driver: local, nodes: {count: 4, use: devnet}}\n"
         f"chaostoolkit: {{rollbacks: [{{{who}}}]}}\n"
         f"timeline:\n  - {{at: 500ms, activity: {{{who}}}, name: asks}}\n"
         f"expect:\n  - {{after: asks, within: 5s, that: {{probe: {{tolerance: 65534, {who}}}}}}}\n"
     )
-    words = ["run", str(scenario), "--allow-exec", "--json", "--out", str(place / "o")]
+    words = ["run", str(scenario), "--allow-exec", "--json", "--out", str(user_folder / "o")]
     ended = end(as_nobody(interpreter, checkout, *words))
     assert ended.code == 0, str(ended)
 
 
-def test_unwritable_output_directory_is_an_error_without_a_traceback(interpreter, checkout, place):
+def test_unwritable_output_directory_is_an_error_without_a_traceback(interpreter, checkout, user_folder):
     words = ["run", "scenarios/devnet/first.yaml", "--json"]
     ended = end(as_nobody(interpreter, checkout, *words))
     assert ended.code in (2, 4), str(ended)

@@ -22,7 +22,7 @@ expect:
 
 
 def until(stream, words):
-    """Read on to the line that has these words."""
+    """Read up to the line that contains this text."""
     seen = []
     for line in stream:
         seen.append(line)
@@ -32,9 +32,9 @@ def until(stream, words):
 
 
 def rules(network):
-    """What the packet filters of all nodes hold."""
-    look = ["nft", "list", "ruleset"]
-    return [subprocess.check_output(["ip", "netns", "exec", n, *look]) for n in network.netns.values()]
+    """Return the nftables rules of all nodes."""
+    argv = ["nft", "list", "ruleset"]
+    return [subprocess.check_output(["ip", "netns", "exec", n, *argv]) for n in network.netns.values()]
 
 
 def test_watch_skips_an_unhealthy_network_heals_on_a_signal_and_resumes(trial, tmp_path, monkeypatch):
@@ -51,18 +51,18 @@ def test_watch_skips_an_unhealthy_network_heals_on_a_signal_and_resumes(trial, t
         while rules(network) == before:
             assert first.poll() is None
         first.send_signal(signal.SIGTERM)
-        said, notes = first.communicate(timeout=120)
+        output, notes = first.communicate(timeout=120)
         assert (first.returncode, rules(network)) == (4, before), notes
-        looks = [json.loads(line) for line in said.splitlines()]
-        assert looks
-        assert all(look["unwell"] for look in looks)
-        assert not any('"step"' in (out / "trials" / n["run"] / "journal.jsonl").read_text() for n in looks)
+        entries = [json.loads(line) for line in output.splitlines()]
+        assert entries
+        assert all(entry["unwell"] for entry in entries)
+        assert not any('"step"' in (out / "trials" / n["run"] / "journal.jsonl").read_text() for n in entries)
 
         file.write_text(file.read_text().replace("for: 90s", "for: 2s"))
         page = tmp_path / "seatrial.prom"
         second = trial(file, *how, "--export", f"textfile:{page}", command="watch").process
         following = json.loads(second.stdout.readline())
         assert (following["verdict"], following["number"]) == ("held", 1)
-        until(second.stderr, f"{len(looks)} trials so far")
+        until(second.stderr, f"{len(entries)} trials so far")
         until(second.stderr, "the network is healthy again")
         wait_for(lambda: 'seatrial_waiting{why="pause"} 1.0' in page.read_text(), 10, "the next trial")

@@ -94,8 +94,8 @@ def features(seed):
     }
 
 
-def seeds_with(wanted):
-    return islice((seed for seed in range(200_000) if wanted <= features(seed)), 100)
+def seeds_with(required):
+    return islice((seed for seed in range(200_000) if required <= features(seed)), 100)
 
 
 def assert_clean(tally):
@@ -162,10 +162,10 @@ def test_every_check_reaches_both_verdicts(name):
 
 @pytest.mark.parametrize("rule", DISABLED_RULES)
 def test_disabling_a_soundness_rule_breaks_a_property(rule, monkeypatch):
-    module, function, replacement, wanted = DISABLED_RULES[rule]
+    module, function, replacement, required = DISABLED_RULES[rule]
     with monkeypatch.context() as patch:
         patch.setattr(module, function, replacement)
-        failure = next((f for seed in seeds_with(wanted) for f in run_seeds([seed]).failures), None)
+        failure = next((f for seed in seeds_with(required) for f in run_seeds([seed]).failures), None)
     assert failure is not None, f"no run needs {module.__name__}.{function}"
     assert failure.broken != ERROR, failure
     assert_clean(run_seeds([failure.seed]))

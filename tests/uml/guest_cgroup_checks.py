@@ -47,7 +47,7 @@ class UndoRecords:
 
 
 def tree() -> dict[str, Any]:
-    """All groups, with what they hand down, their limits, and who is in them (but for the kernel's own)."""
+    """List all cgroups with their delegated controllers, limits and processes, except kernel threads."""
     found = {}
     for folder, _, files in os.walk(TOP):
         texts = {name: Path(folder, name).read_text().split() for name in SHOWN if name in files}
@@ -58,7 +58,7 @@ def tree() -> dict[str, Any]:
 
 
 class Service:
-    """A group with processes, as somebody else made it."""
+    """An externally created cgroup with processes."""
 
     def __init__(self, name: str, *programs: str, **limits: str) -> None:
         self.folder = TOP / name
@@ -105,7 +105,10 @@ def _time(pid: int) -> float:
 
 
 def alone() -> dict[str, Any]:
-    """The node has a group to itself: ours goes beneath it, so that it does not become empty."""
+    """The node is alone in its cgroup.
+
+    Seatrial's cgroup goes beneath it, so that it does not become empty.
+    """
     service = Service("alone", BUSY)
     before = tree()
     check = Check(lambda: service.pids)
@@ -126,7 +129,7 @@ def alone() -> dict[str, Any]:
 
 
 def beside() -> dict[str, Any]:
-    """Strangers are in the group: ours stands beside it, and takes over its narrower limits."""
+    """The cgroup has other processes. Seatrial's cgroup is its sibling, and inherits its narrower limits."""
     service = Service("shared", BUSY, "import time; time.sleep(1000)", cpu_max="10000 100000")
     node = service.programs[0].pid
     before = tree()
@@ -147,7 +150,7 @@ def beside() -> dict[str, Any]:
 
 
 def two_of_ours() -> dict[str, Any]:
-    """What one needed enabled stays enabled until the other is gone as well."""
+    """A controller that one agent enabled stays enabled until the other agent's cgroup is also removed."""
     services = [Service("one", BUSY, "import time; time.sleep(1000)"), Service("two", BUSY, BUSY)]
     before = tree()
     checks = [Check(lambda s=s: [s.programs[0].pid], f"n{i}") for i, s in enumerate(services)]
@@ -181,7 +184,7 @@ def memory() -> dict[str, Any]:
 
 
 def lacking() -> dict[str, Any]:
-    """This kernel ends no sockets on request and knows no tables of the inet family: it is said."""
+    """Check that missing socket destruction and missing inet tables are reported."""
     return {"resets": tcp_resets.supported(), "names": reconciler.works()}
 
 

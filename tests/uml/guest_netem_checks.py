@@ -44,7 +44,7 @@ _CALM_S = 0.0015
 
 
 def load_modules() -> None:
-    """Load what is wanted and what that needs, by the list that comes with the modules."""
+    """Load these modules and their dependencies, according to the modules' dependency list."""
     folder = MODULES / os.uname().release
     needs = dict(line.split(":", 1) for line in (folder / "modules.dep").read_text().splitlines())
     by_name = {Path(path).name.partition(".")[0]: path for path in needs}
@@ -62,16 +62,16 @@ def load_modules() -> None:
 
 def namespace() -> int:
     """A new network namespace, held by its descriptor."""
-    made: list[int] = []
+    descriptors: list[int] = []
 
     def make() -> None:
         unshare(CLONE_NEWNET)
-        made.append(os.open("/proc/thread-self/ns/net", os.O_RDONLY))
+        descriptors.append(os.open("/proc/thread-self/ns/net", os.O_RDONLY))
 
     thread = threading.Thread(target=make)
     thread.start()
     thread.join()
-    return made[0]
+    return descriptors[0]
 
 
 def run(space: int, *argv: str) -> str:
@@ -131,22 +131,22 @@ class Net:
 
     def socket(self, name: str, kind: int, port: int) -> socket.socket:
         """A socket of a node."""
-        made: list[socket.socket] = []
+        sockets: list[socket.socket] = []
 
         def make() -> None:
             setns(self.spaces[name])
             one = socket.socket(socket.AF_INET, kind)
             one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             one.bind((ADDRESSES[name], port))
-            made.append(one)
+            sockets.append(one)
 
         thread = threading.Thread(target=make)
         thread.start()
         thread.join()
-        return made[0]
+        return sockets[0]
 
     def snapshot(self) -> dict[str, str]:
-        """What is in the switch and the nodes."""
+        """Return the state of the switch and the nodes."""
         found = {}
         for name, space in {"switch": self.switch, **self.spaces}.items():
             found[f"{name} qdiscs"] = run(space, "tc", "qdisc", "show")
@@ -181,19 +181,19 @@ class Checks:
         self.receiver = self.net.socket("b", socket.SOCK_DGRAM, PORT)
 
     def hold(self, *shaped: tuple[str, str, dict[str, float]]) -> list[str]:
-        """Let these conditions hold; returns the problems."""
+        """Apply these conditions and return the problems."""
         state = {
             "blocks": [["a"], ["b"]],
             "shaped": [["ab".index(x), "ab".index(y), c] for x, y, c in shaped],
         }
-        said: list[list[str]] = []
-        self.shape.hold(state, self.shape.prepare(state if shaped else None), 0.0, said.append)
-        while not said:
+        problems: list[list[str]] = []
+        self.shape.hold(state, self.shape.prepare(state if shaped else None), 0.0, problems.append)
+        while not problems:
             self.loop.step(0.1)
-        return said[0]
+        return problems[0]
 
     def turn(self, seconds: float) -> None:
-        """Let the holder's timers act for a while."""
+        """Run the reconciler's timers for a while."""
         until = time.monotonic() + seconds
         while time.monotonic() < until:
             self.loop.step(0.05)
@@ -267,7 +267,7 @@ class Checks:
         return {"problems": problems, **first[0]}
 
     def looking(self) -> dict[str, Any]:
-        """What others take away is seen, and made again by a new order."""
+        """Check that external removals are detected, and repaired by the next change."""
         self.hold(("a", "b", {"delay_s": 0.04}))
         quiet = dict(self.shape.find_drift(time.monotonic()))
         run(self.net.switch, "tc", "qdisc", "del", "dev", "vb", "root")
@@ -286,7 +286,7 @@ class Checks:
         }
 
     def refusing(self) -> str:
-        """A root that somebody else has put there is not replaced."""
+        """Check that an externally installed root qdisc is not replaced."""
         self.hold()
         self.turn(0.3)
         run(self.net.switch, "tc", "qdisc", "add", "dev", "vb", "root", "netem", "delay", "1ms")
@@ -299,7 +299,7 @@ class Checks:
         return ""
 
     def undoing(self) -> dict[str, Any]:
-        """From the record alone, twice."""
+        """Check that the undo record alone suffices, and can be applied twice."""
         before = self.net.snapshot()
         problems = self.hold(("a", "b", {"delay_s": 0.04}), ("b", "a", {"rate_bit_s": 1e6}))
         during = self.net.snapshot()
@@ -316,20 +316,20 @@ class Checks:
 
 
 def likely(condition: dict[str, float], seen: dict[str, Any]) -> bool:
-    """Whether each share is in the middle 99 % of what its chance gives."""
+    """Return whether each fraction is in the central 99% interval for its probability."""
     shares = {"loss": "lost", "duplicate": "doubled", "reorder": "at_once", "corrupt": "bent"}
     found = {**seen, "bent": seen["corrupted"] + seen["lost"]}
-    wanted = {shares[name]: chance for name, chance in condition.items() if name in shares}
-    if "bent" in wanted:
-        wanted["bent"] *= BENT
+    expected = {shares[name]: chance for name, chance in condition.items() if name in shares}
+    if "bent" in expected:
+        expected["bent"] *= BENT
     return all(
         abs(found[name] - chance) <= 2.576 * math.sqrt(chance * (1 - chance) / seen["sent"])
-        for name, chance in wanted.items()
+        for name, chance in expected.items()
     )
 
 
 def summary(seen: Arrivals, size: int) -> dict[str, Any]:
-    """What pytest judges, as plain data."""
+    """Return plain data for pytest to check."""
     delays = seen.delays or [0.0]
     return {
         "sent": seen.sent,
@@ -349,7 +349,7 @@ def summary(seen: Arrivals, size: int) -> dict[str, Any]:
 
 
 def main(folder: Path) -> None:
-    """All checks; what goes wrong is a result too."""
+    """Run all checks. An exception is recorded as a result."""
     ctypes.CDLL(None).prctl(29, 1, 0, 0, 0)
     results: dict[str, Any] = {
         "kernel": os.uname().release,

@@ -20,7 +20,7 @@ _WITHIN_S = 110.0
 
 
 def why_not() -> str | None:
-    """Why there is no such machine here, or None."""
+    """Return why the virtual machine cannot run here, or None."""
     if not shutil.which(KERNEL) or not MODULES.is_dir():
         return "User-Mode Linux is not installed (Debian's package user-mode-linux)"
     missing = [
@@ -30,7 +30,7 @@ def why_not() -> str | None:
 
 
 def boot_once(folder: Path, script: str = "guest_netem_checks.py") -> dict[str, Any]:
-    """The results of all checks of a script, of the first process that asks for them in this folder."""
+    """Return the results of all checks. Only the first process to use this folder boots the machine."""
     folder.mkdir(exist_ok=True)
     with open(folder / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -67,19 +67,19 @@ def boot(folder: Path, script: str) -> dict[str, Any]:
         "con0=null,fd:1", f"uml_dir={own}", f"init={HERE / 'init'}",
         *(f"{k}={v}" for k, v in settings.items()),
     ]  # fmt: skip
-    with open(folder / "said", "wb") as said:
+    with open(folder / "said", "wb") as log:
         machine = subprocess.Popen(
             argv,
             stdin=subprocess.DEVNULL,
-            stdout=said,
-            stderr=said,
+            stdout=log,
+            stderr=log,
             start_new_session=True,
             env={**os.environ, "TMPDIR": str(folder), "LD_PRELOAD": str(registers)},
         )
         try:
             machine.wait(_WITHIN_S)
         except subprocess.TimeoutExpired:
-            said.write(f"it did not end within {_WITHIN_S:g} s".encode())
+            log.write(f"it did not end within {_WITHIN_S:g} s".encode())
         finally:  # it is several processes of this machine; all of them are in a session of their own
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(machine.pid, signal.SIGKILL)

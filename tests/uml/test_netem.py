@@ -28,8 +28,8 @@ def conditions(results: dict[str, Any]) -> dict[str, Any]:
     return dict(results["conditions"])
 
 
-def within_chance(share: float, chance: float, count: int) -> bool:
-    """Whether a share of ``count`` trials is in the middle 99 % of what the chance gives."""
+def within_binomial_bounds(share: float, chance: float, count: int) -> bool:
+    """Return whether a fraction of ``count`` samples is in the central 99% interval for its probability."""
     return abs(share - chance) <= 2.576 * math.sqrt(chance * (1 - chance) / count)
 
 
@@ -63,27 +63,27 @@ def test_jitter_is_uniformly_distributed(conditions: dict[str, Any]) -> None:
 
 def test_measured_loss_matches_the_configured_rate(conditions: dict[str, Any]) -> None:
     seen = conditions["loss"]
-    assert within_chance(seen["lost"], 0.1, seen["sent"])
+    assert within_binomial_bounds(seen["lost"], 0.1, seen["sent"])
     assert seen["doubled"] == seen["corrupted"] == 0
 
 
 def test_measured_duplication_matches_the_configured_rate(conditions: dict[str, Any]) -> None:
     seen = conditions["duplicate"]
     assert seen["lost"] == 0
-    assert within_chance(seen["doubled"], 0.1, seen["sent"])
+    assert within_binomial_bounds(seen["doubled"], 0.1, seen["sent"])
 
 
 def test_measured_reordering_matches_the_configured_rate(conditions: dict[str, Any]) -> None:
     seen = conditions["reorder"]
     assert seen["arrived"] == seen["sent"]
-    assert within_chance(seen["at_once"], 0.25, seen["sent"])
+    assert within_binomial_bounds(seen["at_once"], 0.25, seen["sent"])
     assert seen["overtaken"] > 0.5
 
 
 def test_measured_corruption_matches_the_configured_rate(conditions: dict[str, Any]) -> None:
     """Some bit flips hit the headers (42 of 242 bytes), and most of those packets are dropped."""
     seen = conditions["corrupt"]
-    assert within_chance(seen["corrupted"] + seen["lost"], 0.1 * 236 / 242, seen["sent"])
+    assert within_binomial_bounds(seen["corrupted"] + seen["lost"], 0.1 * 236 / 242, seen["sent"])
     assert seen["lost"] < 0.03
 
 
@@ -103,7 +103,7 @@ def test_delay_and_bandwidth_limit_apply_together(conditions: dict[str, Any]) ->
 
 def test_each_direction_has_its_own_condition(conditions: dict[str, Any]) -> None:
     seen = conditions["two_links"]
-    assert within_chance(seen["lost"], 0.5, seen["sent"])
+    assert within_binomial_bounds(seen["lost"], 0.5, seen["sent"])
     assert seen["median"] < 0.01
     assert seen["back"]["lost"] == 0
     assert seen["back"]["median"] == pytest.approx(0.030, abs=0.003)

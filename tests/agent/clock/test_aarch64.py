@@ -159,30 +159,30 @@ def test_function_that_branches_back_to_its_entry_is_refused() -> None:
 def test_entry_with_a_landing_pad_branches_to_the_stub_and_back() -> None:
     """The trampoline contains the landing pad and the next instruction; the stub undoes the pad."""
     image = words(NOP, NOP, PACIASP, 0x10000043, NOP, RET).ljust(0x400, b"\0")  # adr x3, 8 bytes ahead
-    made = AARCH64.enter(image, HookLayout(8, 16, 0x200, 0x300, 113))
-    assert (made.patch.at, made.patch.original) == (8, image[8:16])
-    assert made.patch.jumping == words(PACIASP) + branch(12, 0x200)
-    assert made.first == words(AUTIASP)
-    assert made.inside == {}
+    patch = AARCH64.enter(image, HookLayout(8, 16, 0x200, 0x300, 113))
+    assert (patch.patch.at, patch.patch.original) == (8, image[8:16])
+    assert patch.patch.jumping == words(PACIASP) + branch(12, 0x200)
+    assert patch.first == words(AUTIASP)
+    assert patch.inside == {}
     adr = 0x10000003 | ((0x14 - 0x304) >> 2 & 0x7FFFF) << 5
-    assert made.trampoline == words(PACIASP, adr) + branch(0x308, 16) + words(0)
+    assert patch.trampoline == words(PACIASP, adr) + branch(0x308, 16) + words(0)
 
 
 def test_unrelocatable_entry_falls_back_to_a_system_call() -> None:
     image = words(PACIASP, 0x94000010, NOP, RET).ljust(0x400, b"\0")
-    made = AARCH64.enter(image, HookLayout(0, 16, 0x200, 0x300, 169))
-    assert made.trampoline == syscall_stub(169) + words(0)
-    assert made.patch.jumping == words(PACIASP) + branch(4, 0x200)
-    assert made.first == words(AUTIASP)
+    patch = AARCH64.enter(image, HookLayout(0, 16, 0x200, 0x300, 169))
+    assert patch.trampoline == syscall_stub(169) + words(0)
+    assert patch.patch.jumping == words(PACIASP) + branch(4, 0x200)
+    assert patch.first == words(AUTIASP)
 
 
 def test_first_instruction_is_replaced_if_there_is_no_landing_pad() -> None:
     image = words(NOP, 0x71003C1F, NOP, RET).ljust(0x400, b"\0")
-    made = AARCH64.enter(image, HookLayout(4, 12, 0x200, 0x300, 113))
-    assert made.patch.jumping == words(NOP) + branch(4, 0x200)
-    assert made.trampoline == words(0x71003C1F) + branch(0x304, 8) + words(0, 0)
-    assert made.trampoline.startswith(move(image, 4, 0x300))
-    assert made.first == b""
+    patch = AARCH64.enter(image, HookLayout(4, 12, 0x200, 0x300, 113))
+    assert patch.patch.jumping == words(NOP) + branch(4, 0x200)
+    assert patch.trampoline == words(0x71003C1F) + branch(0x304, 8) + words(0, 0)
+    assert patch.trampoline.startswith(move(image, 4, 0x300))
+    assert patch.first == b""
 
 
 def test_signal_frames_are_found_on_a_stack() -> None:

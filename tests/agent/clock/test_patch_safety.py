@@ -29,10 +29,10 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def keeper() -> Iterator[Keeper]:
-    keeper = Keeper()
-    yield keeper
-    keeper.close()
+def clock_tracer() -> Iterator[Keeper]:
+    clock_tracer = Keeper()
+    yield clock_tracer
+    clock_tracer.close()
 
 
 @pytest.fixture
@@ -50,17 +50,17 @@ def run() -> Iterator[object]:
 
 @pytest.mark.parametrize("signals", ["0", "1"], ids=["quiet", "pelted-with-signals"])
 def test_threads_that_hammer_the_clock_survive_and_never_see_a_torn_time(
-    folder: Path, keeper: Keeper, run, signals: str
+    folder: Path, clock_tracer: Keeper, run, signals: str
 ) -> None:
     node = run(compiled(folder, "hammer"), "4", signals)
     assert node.line() == "ready"
     for _ in range(25):
-        done = keeper.set("a", node.inode, {"offset_ns": HOUR})
+        done = clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
         assert done["problems"] == []
         for _ in range(5):
-            keeper.set("a", node.inode, {"offset_ns": 0})
-            keeper.set("a", node.inode, {"offset_ns": HOUR})
-        assert keeper.set("a", node.inode, None) | {"took_s": 0, "pids": []} == {
+            clock_tracer.set("a", node.inode, {"offset_ns": 0})
+            clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
+        assert clock_tracer.set("a", node.inode, None) | {"took_s": 0, "pids": []} == {
             "put_back": [],
             "restored": True,
             "problems": [],
@@ -69,40 +69,40 @@ def test_threads_that_hammer_the_clock_survive_and_never_see_a_torn_time(
             "took_s": 0,
         }
         assert untouched(node.pid)
-    honest, bent, wrong = map(int, node.finish().split())
+    honest, skewed, wrong = map(int, node.finish().split())
     assert honest > 0
-    assert bent > 0
+    assert skewed > 0
     assert wrong == 0
 
 
-def test_patching_never_interrupts_sleeping_threads(folder: Path, keeper: Keeper, run) -> None:
+def test_patching_never_interrupts_sleeping_threads(folder: Path, clock_tracer: Keeper, run) -> None:
     node = run(compiled(folder, "sleepers"))
     assert node.line() == "ready"
     for _ in range(60):
-        assert keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
-        assert keeper.set("a", node.inode, None)["restored"]
+        assert clock_tracer.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
+        assert clock_tracer.set("a", node.inode, None)["restored"]
     woken, interrupted = map(int, node.finish().split())
     assert woken > 100
     assert interrupted == 0
 
 
 def test_process_stopped_during_a_clock_read_is_restored_and_stays_stopped(
-    folder: Path, keeper: Keeper, run
+    folder: Path, clock_tracer: Keeper, run
 ) -> None:
     """Most threads are stopped inside the injected code; they are single-stepped out of it."""
     node = run(compiled(folder, "hammer"), "4", "0", "20", "200")  # it stands still between two readings
     assert node.line() == "ready"
     for _ in range(15):
-        keeper.set("a", node.inode, {"offset_ns": HOUR})
+        clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
         os.kill(node.pid, signal.SIGSTOP)
         time.sleep(0.005)
-        done = keeper.set("a", node.inode, None)
+        done = clock_tracer.set("a", node.inode, None)
         assert done["problems"] == []
         assert untouched(node.pid)
         for _ in range(2):  # stopped anew as their tracer goes, and lastingly
             waited(iter(lambda: "State:\tT" in Path(f"/proc/{node.pid}/status").read_text(), None))
             time.sleep(0.01)
-        keeper.set("a", node.inode, {"offset_ns": HOUR})
+        clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
         os.kill(node.pid, signal.SIGCONT)
         time.sleep(0.005)
     assert node.finish().split()[2] == "0"
@@ -120,12 +120,12 @@ while True:
 """
 
 
-def test_children_forked_during_patching_neither_crash_nor_keep_the_skew(keeper: Keeper, run) -> None:
+def test_children_forked_during_patching_neither_crash_nor_keep_the_skew(clock_tracer: Keeper, run) -> None:
     node = run("python3", "-c", FORKS)
     node.line()
     for _ in range(15):
         for line, shown in (({"offset_ns": HOUR}, "1"), (None, "0")):
-            assert keeper.set("a", node.inode, line)["problems"] == []
+            assert clock_tracer.set("a", node.inode, line)["problems"] == []
             if line is None:
                 assert all(untouched(p) for p in members(node.inode))
             codes = [node.line()]
@@ -146,7 +146,9 @@ while True:
 """
 
 
-def test_target_survives_tracers_that_are_killed_while_patching(folder: Path, keeper: Keeper, run) -> None:
+def test_target_survives_tracers_that_are_killed_while_patching(
+    folder: Path, clock_tracer: Keeper, run
+) -> None:
     node = run(compiled(folder, "hammer"), "3", "1")
     assert node.line() == "ready"
     chance = random.Random(7)
@@ -162,8 +164,8 @@ def test_target_survives_tracers_that_are_killed_while_patching(folder: Path, ke
         os.kill(victim, signal.SIGKILL)
         holder.wait()
         holder.stdout.close()
-        assert keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
-        assert keeper.set("a", node.inode, None)["restored"]
+        assert clock_tracer.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
+        assert clock_tracer.set("a", node.inode, None)["restored"]
         assert untouched(node.pid)
     assert node.finish().split()[2] == "0"
 
@@ -219,7 +221,9 @@ def test_clock_skew_works_unprivileged_inside_a_user_namespace() -> None:
     assert outcome.stdout.split() == ["good", "0"], outcome.stderr
 
 
-def test_thread_stopped_inside_the_patched_bytes_is_relocated(folder: Path, keeper: Keeper, run) -> None:
+def test_thread_stopped_inside_the_patched_bytes_is_relocated(
+    folder: Path, clock_tracer: Keeper, run
+) -> None:
     """Stop the thread at the second instruction deliberately: by chance it would take a million attempts."""
     from faults.agent.clock import ptrace_stops
 
@@ -250,12 +254,12 @@ def test_thread_stopped_inside_the_patched_bytes_is_relocated(folder: Path, keep
     assert tracer.call(stand_there)
     tracer.end()
     waited(iter(lambda: "State:\tT" in Path(f"/proc/{node.pid}/status").read_text(), None))
-    assert keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
+    assert clock_tracer.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
     os.kill(node.pid, signal.SIGCONT)
     time.sleep(0.02)
-    assert keeper.set("a", node.inode, None)["restored"]
-    _, bent, wrong = map(int, node.finish().split())
-    assert bent > 0
+    assert clock_tracer.set("a", node.inode, None)["restored"]
+    _, skewed, wrong = map(int, node.finish().split())
+    assert skewed > 0
     assert wrong == 0
 
 

@@ -39,12 +39,12 @@ def test_compiled_skew_matches_the_model(offset, drift, strobe, frozen, later) -
             return
         if frozen is not None and min((frozen - since) % half, half - (frozen - since) % half) < 1e-4:
             return
-    wanted = condition.error_at(t)
-    assert offset_at(described(condition), t) == wanted
+    expected = condition.error_at(t)
+    assert offset_at(described(condition), t) == expected
     wall = round(t * NS) + AHEAD_NS
     error_ns = skewed_time(line, wall) - wall if line else 0
     # 2^-33 of an hour and a few roundings of floats that count days in nanoseconds
-    assert abs(error_ns - wanted * NS) < 2_000 + 2e-10 * later * NS * (1 + len(drift))
+    assert abs(error_ns - expected * NS) < 2_000 + 2e-10 * later * NS * (1 + len(drift))
 
 
 def test_zero_skew_compiles_to_none() -> None:

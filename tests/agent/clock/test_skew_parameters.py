@@ -28,7 +28,9 @@ lines = st.builds(
 
 
 class Blob:
-    """The blob in this process's memory, its original functions replaced by one that answers a fixed time."""
+    """The clock blob loaded into this process, with its original functions replaced by one that returns a
+    fixed time.
+    """
 
     def __init__(self) -> None:
         self.memory = mmap.mmap(-1, mmap.PAGESIZE, prot=mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC)

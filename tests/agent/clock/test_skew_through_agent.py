@@ -29,8 +29,8 @@ def clocks(**conditions: dict) -> dict:
     return {"clocks": {n: whole | c for n, c in conditions.items()}}
 
 
-def seen(agent: Agent, name: str) -> dict[int, int]:
-    """What each process of a node sees, in ns, by pid."""
+def measured_offsets(agent: Agent, name: str) -> dict[int, int]:
+    """Return each process's clock offset in nanoseconds, by PID."""
     return {row["pid"]: row["offset_ns"] for row in agent.ask("clock", nodes=[name])[name]}
 
 
@@ -50,14 +50,14 @@ def test_skew_applies_to_running_new_and_restarted_processes(bending: Agent) -> 
     assert event["expected_ns"] == 30 * NS
     assert [pid for pid, _ in event["offset_ns"]] == [first["a"]]
     assert abs(event["offset_ns"][0][1] - 30 * NS) < NS // 100
-    assert abs(seen(agent, "a")[first["a"]] - 30 * NS) < NS // 100
+    assert abs(measured_offsets(agent, "a")[first["a"]] - 30 * NS) < NS // 100
     agent.change(2, clocks(a={"offset_s": 30.0}), events=[{"do": "restart", "nodes": ["a"]}])
     again = agent.event("started", node="a", why="restart")["pid"]
-    assert abs(seen(agent, "a")[again] - 30 * NS) < NS // 100
+    assert abs(measured_offsets(agent, "a")[again] - 30 * NS) < NS // 100
     agent.change(3)
     event = agent.event("clock", node="a")
     assert (event["restored"], event["problems"], event["expected_ns"]) == (True, [], 0)
-    assert abs(seen(agent, "a")[again]) < NS // 100
+    assert abs(measured_offsets(agent, "a")[again]) < NS // 100
     assert not [e for e in agent.events if e["event"] == "problem"]
 
 
@@ -92,11 +92,11 @@ def test_clock_skew_combines_with_pause_and_kill(agent: Agent) -> None:
     assert agent.change(3, every)["problems"] == []
     agent.event("resumed", node="a")
     new = agent.event("started", node="b", why="heal")["pid"]
-    assert wait_for(lambda: abs(seen(agent, "b").get(new, 0) - 5 * NS) < NS // 100)
+    assert wait_for(lambda: abs(measured_offsets(agent, "b").get(new, 0) - 5 * NS) < NS // 100)
     assert agent.change(4)["problems"] == []
     agent.listen(0.4)
     assert not [e for e in agent.events if e["event"] in ("problem", "lapsed")]
-    assert all(abs(ns) < NS // 100 for n in names for ns in seen(agent, n).values())
+    assert all(abs(ns) < NS // 100 for n in names for ns in measured_offsets(agent, n).values())
     assert agent.ask("bye") == {"left": []}
 
 
@@ -108,13 +108,13 @@ def test_externally_restored_clock_is_reported_as_lapsed(agent: Agent) -> None:
     agent.ask("create", nodes=[node(n, *program()) for n in names])
     pids = agent.ask("start", nodes=names)["pids"]
     agent.change(1, clocks(a={"offset_s": 5.0}, b={"offset_s": 5.0}))
-    bent = agent.event("clock", node="a")["at"]
+    skewed_at = agent.event("clock", node="a")["at"]
     with Target(host_pid(agent, pids["a"])) as target:
         target.write(0, patch_plan().image)
     agent.change(2)
     lapsed = agent.event("lapsed", what="clock", node="a")
     assert f"process {pids['a']}" in lapsed["detail"]
-    assert abs(lapsed["from"] - bent) < 0.1
+    assert abs(lapsed["from"] - skewed_at) < 0.1
     assert lapsed["from"] < lapsed["to"]
     agent.listen(0.2)
     assert not [e for e in agent.events if e["event"] == "lapsed"]

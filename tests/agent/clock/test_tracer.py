@@ -40,10 +40,10 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def keeper() -> Iterator[Keeper]:
-    keeper = Keeper()
-    yield keeper
-    keeper.close()
+def clock_tracer() -> Iterator[Keeper]:
+    clock_tracer = Keeper()
+    yield clock_tracer
+    clock_tracer.close()
 
 
 @pytest.fixture
@@ -60,7 +60,7 @@ def run() -> Iterator[object]:
 
 
 def assert_all_clocks(answer: list[int], line: Line) -> None:
-    """The answer of ``shows`` fits the line, in every way of asking."""
+    """Assert that every clock read by ``shows`` matches the skew parameters."""
     before, real, coarse, tai, mono, day, seconds, after, sane = answer
     low, high = sorted((line.fake(before), line.fake(after)))
     assert low <= real <= high
@@ -84,12 +84,12 @@ LINES = {
 @pytest.mark.parametrize("options", [(), ("-static",)], ids=["dynamic", "static"])
 @pytest.mark.parametrize("name", LINES)
 def test_every_wall_clock_function_is_skewed_and_restored(
-    folder: Path, keeper: Keeper, run, name: str, options: tuple[str, ...]
+    folder: Path, clock_tracer: Keeper, run, name: str, options: tuple[str, ...]
 ) -> None:
     line = LINES[name]
     node = run(compiled(folder, "shows", *options))
     assert_all_clocks(node.ask(), Line())
-    done = keeper.set("a", node.inode, line.describe())
+    done = clock_tracer.set("a", node.inode, line.describe())
     assert done["pids"] == [node.pid]
     assert done["problems"] == []
     ((pid, seen),), ((_, expected),) = done["offset_ns"], done["expected_ns"]
@@ -97,31 +97,31 @@ def test_every_wall_clock_function_is_skewed_and_restored(
     assert abs(seen - expected) < 100_000
     for _ in range(3):
         assert_all_clocks(node.ask(), line)
-    healed = keeper.set("a", node.inode, None)
+    healed = clock_tracer.set("a", node.inode, None)
     assert healed["restored"] is True
     assert healed["pids"] == [node.pid]
     assert untouched(node.pid)
     assert_all_clocks(node.ask(), Line())
 
 
-def test_an_observers_command_is_neither_skewed_nor_measured(folder: Path, keeper: Keeper, run) -> None:
-    beside = run(compiled(folder, "shows"), SEATRIAL_BESIDE="1")
-    assert keeper.set("a", beside.inode, {"offset_ns": HOUR})["pids"] == []
-    assert_all_clocks(beside.ask(), Line())
+def test_an_observers_command_is_neither_skewed_nor_measured(folder: Path, clock_tracer: Keeper, run) -> None:
+    auxiliary = run(compiled(folder, "shows"), SEATRIAL_BESIDE="1")
+    assert clock_tracer.set("a", auxiliary.inode, {"offset_ns": HOUR})["pids"] == []
+    assert_all_clocks(auxiliary.ask(), Line())
 
 
-def test_skew_applies_to_a_musl_program(folder: Path, keeper: Keeper, run) -> None:
+def test_skew_applies_to_a_musl_program(folder: Path, clock_tracer: Keeper, run) -> None:
     node = run(compiled(folder, "shows", "-static", compiler="musl-gcc"))
-    keeper.set("a", node.inode, {"offset_ns": HOUR})
+    clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     assert_all_clocks(node.ask(), Line(HOUR))
 
 
 def test_skew_updates_apply_immediately_even_when_the_ring_buffer_wraps(
-    folder: Path, keeper: Keeper, run
+    folder: Path, clock_tracer: Keeper, run
 ) -> None:
     node = run(compiled(folder, "shows"))
     for i in range(11):
-        keeper.set("a", node.inode, {"offset_ns": i * HOUR})
+        clock_tracer.set("a", node.inode, {"offset_ns": i * HOUR})
         assert_all_clocks(node.ask(), Line(i * HOUR))
 
 
@@ -133,20 +133,20 @@ INTERPRETERS = {
 
 
 @pytest.mark.parametrize("language", INTERPRETERS)
-def test_skew_applies_to_interpreters(keeper: Keeper, run, language: str) -> None:
+def test_skew_applies_to_interpreters(clock_tracer: Keeper, run, language: str) -> None:
     argv = INTERPRETERS[language]
     if shutil.which(argv[0]) is None:
         pytest.skip(f"{argv[0]} is not installed")
     node = run(*argv)
     assert abs(node.ask("\n")[0] - true_ns()) < SECOND
-    assert keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
+    assert clock_tracer.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
     assert abs(node.ask("\n")[0] - true_ns() - HOUR) < SECOND
-    assert keeper.set("a", node.inode, None)["restored"]
+    assert clock_tracer.set("a", node.inode, None)["restored"]
     assert abs(node.ask("\n")[0] - true_ns()) < SECOND
     assert untouched(node.pid)
 
 
-def test_skew_applies_to_a_go_program(tmp_path: Path, keeper: Keeper, run) -> None:
+def test_skew_applies_to_a_go_program(tmp_path: Path, clock_tracer: Keeper, run) -> None:
     go = shutil.which("go") or "/usr/local/go/bin/go"
     if not os.path.exists(go):
         pytest.skip("go is not installed")
@@ -160,50 +160,50 @@ def test_skew_applies_to_a_go_program(tmp_path: Path, keeper: Keeper, run) -> No
     env |= os.environ | {"CGO_ENABLED": "0", "GOTOOLCHAIN": "local", "GO111MODULE": "off"}
     subprocess.run([go, "build", "-o", tmp_path / "main", source], check=True, env=env, cwd=tmp_path)
     node = run(str(tmp_path / "main"))
-    assert keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
+    assert clock_tracer.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
     assert abs(node.ask("\n")[0] - true_ns() - HOUR) < SECOND
-    assert keeper.set("a", node.inode, None)["restored"]
+    assert clock_tracer.set("a", node.inode, None)["restored"]
     assert untouched(node.pid)
 
 
 # -- following
 
 
-def test_skew_and_its_updates_carry_across_fork_and_exec(folder: Path, keeper: Keeper, run) -> None:
+def test_skew_and_its_updates_carry_across_fork_and_exec(folder: Path, clock_tracer: Keeper, run) -> None:
     node = run(compiled(folder, "shows"))
-    keeper.set("a", node.inode, {"offset_ns": HOUR})
+    clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     assert_all_clocks(node.ask("f"), Line(HOUR))
     node.say("e")
     assert_all_clocks(node.ask(), Line(HOUR))
-    keeper.set("a", node.inode, {"offset_ns": 2 * HOUR})
+    clock_tracer.set("a", node.inode, {"offset_ns": 2 * HOUR})
     assert_all_clocks(node.ask(), Line(2 * HOUR))
     assert_all_clocks(node.ask("f"), Line(2 * HOUR))
     node.say("e")
     assert_all_clocks(node.ask("f"), Line(2 * HOUR))
-    assert keeper.set("a", node.inode, None)["restored"]
+    assert clock_tracer.set("a", node.inode, None)["restored"]
     assert_all_clocks(node.ask("f"), Line())
     node.say("e")
     assert_all_clocks(node.ask(), Line())
 
 
-def test_short_lived_children_of_a_shell_never_see_the_real_time(keeper: Keeper, run) -> None:
+def test_short_lived_children_of_a_shell_never_see_the_real_time(clock_tracer: Keeper, run) -> None:
     node = run("sh", "-c", "echo 1; while read x; do for i in 1 2 3 4 5; do date +%s%N; done; done")
     node.line()
-    keeper.set("a", node.inode, {"offset_ns": HOUR})
+    clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     for _ in range(8):
         node.say("\n")
         for _ in range(5):
             assert abs(int(node.line()) - true_ns() - HOUR) < 5 * SECOND
-    assert keeper.set("a", node.inode, None)["restored"]
+    assert clock_tracer.set("a", node.inode, None)["restored"]
     node.say("\n")
     assert abs(int(node.line()) - true_ns()) < 5 * SECOND
 
 
-def test_process_stopped_at_exec_is_not_measured_as_unskewed(keeper: Keeper, run) -> None:
+def test_process_stopped_at_exec_is_not_measured_as_unskewed(clock_tracer: Keeper, run) -> None:
     node = run("sh", "-c", "echo 1; while :; do /bin/true; done")
     node.line()
-    keeper.set("a", node.inode, {"offset_ns": HOUR})
-    rows = [row for _ in range(150) for row in keeper.measure("a", node.inode)]
+    clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
+    rows = [row for _ in range(150) for row in clock_tracer.measure("a", node.inode)]
     assert len(rows) >= 150
     assert [r for r in rows if abs(r["offset_ns"] - HOUR) > SECOND] == []
 
@@ -222,25 +222,25 @@ sys.stdin.read()
 """
 
 
-def test_double_forked_children_are_found_and_restored(keeper: Keeper, run) -> None:
+def test_double_forked_children_are_found_and_restored(clock_tracer: Keeper, run) -> None:
     node = run("python3", "-c", DAEMONS)
     assert node.line() == "ready"
-    everybody = sorted(members(node.inode))
-    assert len(everybody) == 4
+    all_pids = sorted(members(node.inode))
+    assert len(all_pids) == 4
     try:
-        done = keeper.set("a", node.inode, {"offset_ns": HOUR})
-        assert sorted(done["pids"]) == everybody
-        assert {p for p, ns in done["offset_ns"] if abs(ns - HOUR) < 100_000} == set(everybody)
-        rows = keeper.measure("a")
-        assert sorted(r["pid"] for r in rows if r["covered"]) == everybody
-        assert sorted(keeper.set("a", node.inode, None)["pids"]) == everybody
-        assert all(untouched(p) for p in everybody)
+        done = clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
+        assert sorted(done["pids"]) == all_pids
+        assert {p for p, ns in done["offset_ns"] if abs(ns - HOUR) < 100_000} == set(all_pids)
+        rows = clock_tracer.measure("a")
+        assert sorted(r["pid"] for r in rows if r["covered"]) == all_pids
+        assert sorted(clock_tracer.set("a", node.inode, None)["pids"]) == all_pids
+        assert all(untouched(p) for p in all_pids)
     finally:
-        for pid in everybody:
+        for pid in all_pids:
             os.kill(pid, signal.SIGKILL)
 
 
-def test_process_adopted_before_exec_starts_with_a_skewed_clock(folder: Path, keeper: Keeper) -> None:
+def test_process_adopted_before_exec_starts_with_a_skewed_clock(folder: Path, clock_tracer: Keeper) -> None:
     """Start the process as the agent starts a node: fork, wait on a pipe, exec."""
     program = compiled(folder, "shows")
     gate, out = os.pipe(), os.pipe()
@@ -253,7 +253,7 @@ def test_process_adopted_before_exec_starts_with_a_skewed_clock(folder: Path, ke
     os.close(gate[0])
     os.close(out[1])
     line = Line(offset_ns=-HOUR)
-    done = keeper.adopt("a", pid, line.describe())
+    done = clock_tracer.adopt("a", pid, line.describe())
     assert done["pids"] == [pid]
     assert done["problems"] == []
     os.close(gate[1])
@@ -263,21 +263,21 @@ def test_process_adopted_before_exec_starts_with_a_skewed_clock(folder: Path, ke
     assert os.waitpid(pid, 0) == (pid, 0)
 
 
-def test_adopted_process_is_restored_with_its_node(keeper: Keeper, folder: Path, run) -> None:
+def test_adopted_process_is_restored_with_its_node(clock_tracer: Keeper, folder: Path, run) -> None:
     node = run(compiled(folder, "shows"))
-    keeper.adopt("a", node.pid, {"offset_ns": HOUR})
+    clock_tracer.adopt("a", node.pid, {"offset_ns": HOUR})
     assert_all_clocks(node.ask(), Line(HOUR))
-    assert keeper.set("a", node.inode, None)["pids"] == [node.pid]
+    assert clock_tracer.set("a", node.inode, None)["pids"] == [node.pid]
     assert untouched(node.pid)
 
 
-def test_two_nodes_are_skewed_independently(folder: Path, keeper: Keeper, run) -> None:
+def test_two_nodes_are_skewed_independently(folder: Path, clock_tracer: Keeper, run) -> None:
     a, b = run(compiled(folder, "shows")), run(compiled(folder, "shows"))
-    keeper.set("a", a.inode, {"offset_ns": HOUR})
-    keeper.set("b", b.inode, {"offset_ns": -HOUR})
+    clock_tracer.set("a", a.inode, {"offset_ns": HOUR})
+    clock_tracer.set("b", b.inode, {"offset_ns": -HOUR})
     assert_all_clocks(a.ask(), Line(HOUR))
     assert_all_clocks(b.ask(), Line(-HOUR))
-    keeper.set("a", a.inode, None)
+    clock_tracer.set("a", a.inode, None)
     assert_all_clocks(a.ask(), Line())
     assert_all_clocks(b.ask(), Line(-HOUR))
 
@@ -289,9 +289,9 @@ def state(pid: int) -> str:
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
 
 
-def test_sigstop_and_sigcont_work_normally_under_skew(folder: Path, keeper: Keeper, run) -> None:
+def test_sigstop_and_sigcont_work_normally_under_skew(folder: Path, clock_tracer: Keeper, run) -> None:
     node = run(compiled(folder, "shows"))
-    keeper.set("a", node.inode, {"offset_ns": HOUR})
+    clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     for _ in range(3):
         os.kill(node.pid, signal.SIGSTOP)
         assert os.waitid(os.P_PID, node.pid, os.WSTOPPED) is not None
@@ -303,18 +303,20 @@ def test_sigstop_and_sigcont_work_normally_under_skew(folder: Path, keeper: Keep
         assert_all_clocks([int(w) for w in node.line().split()], Line(HOUR))
 
 
-def test_stopped_process_stays_stopped_when_skewed_and_restored(folder: Path, keeper: Keeper, run) -> None:
+def test_stopped_process_stays_stopped_when_skewed_and_restored(
+    folder: Path, clock_tracer: Keeper, run
+) -> None:
     node = run(compiled(folder, "shows"))
     os.kill(node.pid, signal.SIGSTOP)
     waited(iter(lambda: state(node.pid) in "Tt", None))
-    assert keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
+    assert clock_tracer.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
     time.sleep(0.05)
     assert state(node.pid) in "Tt"
     os.kill(node.pid, signal.SIGCONT)
     assert_all_clocks(node.ask(), Line(HOUR))
     os.kill(node.pid, signal.SIGSTOP)
     waited(iter(lambda: state(node.pid) in "Tt", None))
-    assert keeper.set("a", node.inode, None)["restored"]
+    assert clock_tracer.set("a", node.inode, None)["restored"]
     time.sleep(0.05)
     assert state(node.pid) == "T"
     assert untouched(node.pid)
@@ -322,7 +324,9 @@ def test_stopped_process_stays_stopped_when_skewed_and_restored(folder: Path, ke
     assert_all_clocks(node.ask(), Line())
 
 
-def test_traced_process_receives_signals_and_its_parent_gets_the_exit_status(keeper: Keeper, run) -> None:
+def test_traced_process_receives_signals_and_its_parent_gets_the_exit_status(
+    clock_tracer: Keeper, run
+) -> None:
     code = (
         "import signal,sys,time\nsignal.signal(signal.SIGUSR1, lambda *a: print('usr1', flush=True))\n"
         "signal.signal(signal.SIGTERM, lambda *a: sys.exit(7))\nprint('ready', flush=True)\n"
@@ -330,86 +334,86 @@ def test_traced_process_receives_signals_and_its_parent_gets_the_exit_status(kee
     )
     node = run("python3", "-c", code)
     node.line()
-    keeper.set("a", node.inode, {"offset_ns": HOUR})
+    clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     os.kill(node.pid, signal.SIGUSR1)
     assert node.line() == "usr1"
     os.kill(node.pid, signal.SIGTERM)
     assert node.process.wait(10) == 7
     other = run("sleep", "60")
-    keeper.set("b", other.inode, {"offset_ns": HOUR})
+    clock_tracer.set("b", other.inode, {"offset_ns": HOUR})
     other.process.kill()
     assert other.process.wait(10) == -signal.SIGKILL
-    assert keeper.measure("b") == []
+    assert clock_tracer.measure("b") == []
 
 
 # -- what cannot be done is said
 
 
 def test_program_that_reads_the_clock_by_raw_system_call_is_reported(
-    folder: Path, keeper: Keeper, run
+    folder: Path, clock_tracer: Keeper, run
 ) -> None:
     node = run(compiled(folder, "rawly", "-static", "-nostdlib", "-fno-stack-protector"))
-    done = keeper.set("a", node.inode, {"offset_ns": HOUR})
+    done = clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     assert len(done["problems"]) == 1
     assert "reads the clock by system call" in done["problems"][0]
-    (row,) = keeper.measure("a")
+    (row,) = clock_tracer.measure("a")
     assert (row["covered"], row["offset_ns"]) == (False, 0)
 
 
-def test_vdso_patched_by_another_tool_is_refused_and_left_unchanged(keeper: Keeper, run) -> None:
+def test_vdso_patched_by_another_tool_is_refused_and_left_unchanged(clock_tracer: Keeper, run) -> None:
     node = run("sleep", "60")
     place = patch_plan().patches[0].at
     with Target(node.pid) as target:
         target.write(place, b"\xcc")
-        done = keeper.set("a", node.inode, {"offset_ns": HOUR})
+        done = clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
         assert len(done["problems"]) == 1
         assert f"differs from the kernel's at {place:#x}" in done["problems"][0]
         assert "(sleep)" in done["problems"][0]
         assert done["offset_ns"] == []
         assert not target.patched()
-        keeper.set("a", node.inode, None)
+        clock_tracer.set("a", node.inode, None)
         assert target.read(place, 1) == b"\xcc"
 
 
 @pytest.mark.parametrize("line", [None, {"offset_ns": -HOUR}], ids=["restored", "bent anew"])
 def test_process_with_an_externally_restored_clock_is_reported(
-    keeper: Keeper, run, line: dict[str, int] | None
+    clock_tracer: Keeper, run, line: dict[str, int] | None
 ) -> None:
     node, other = run("sleep", "60"), run("sleep", "60")
     for name, one in (("a", node), ("b", other)):
-        assert keeper.set(name, one.inode, {"offset_ns": HOUR})["put_back"] == []
+        assert clock_tracer.set(name, one.inode, {"offset_ns": HOUR})["put_back"] == []
     with Target(node.pid) as target:
         target.write(0, patch_plan().image)
-    assert keeper.set("b", other.inode, line)["put_back"] == []
-    assert keeper.set("a", node.inode, line)["put_back"] == [node.pid]
-    assert keeper.set("a", node.inode, None)["put_back"] == []
+    assert clock_tracer.set("b", other.inode, line)["put_back"] == []
+    assert clock_tracer.set("a", node.inode, line)["put_back"] == [node.pid]
+    assert clock_tracer.set("a", node.inode, None)["put_back"] == []
     assert untouched(node.pid)
 
 
-def test_already_traced_process_is_refused(keeper: Keeper, run) -> None:
+def test_already_traced_process_is_refused(clock_tracer: Keeper, run) -> None:
     from faults.agent.clock.ptrace_stops import Tracer, seize
 
     node = run("sleep", "60")
     tracer = Tracer()
     assert tracer.call(lambda: seize(node.pid))
     try:
-        (text,) = keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"]
+        (text,) = clock_tracer.set("a", node.inode, {"offset_ns": HOUR})["problems"]
         assert "is already being traced" in text
         assert not Target(node.pid).patched()
     finally:
         tracer.end()
-    assert keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
+    assert clock_tracer.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
 
 
-def test_tracer_rejects_invalid_requests_and_keeps_running(keeper: Keeper) -> None:
+def test_tracer_rejects_invalid_requests_and_keeps_running(clock_tracer: Keeper) -> None:
     with pytest.raises(Refusal, match="unknown clock skew parameter 'offset'"):
-        keeper.set("a", 1, {"offset": 3})
+        clock_tracer.set("a", 1, {"offset": 3})
     with pytest.raises(Refusal, match="a shares the agent's own network namespace"):
-        keeper.set("a", os.stat("/proc/self/ns/net").st_ino, {"offset_ns": 3})
-    assert keeper.set("a", 1, {"offset_ns": 3})["pids"] == []
-    assert keeper.measure("nobody") == []
-    assert keeper.adopt("a", 2**22 - 1, {"offset_ns": 3})["problems"]
-    assert keeper.alive()
+        clock_tracer.set("a", os.stat("/proc/self/ns/net").st_ino, {"offset_ns": 3})
+    assert clock_tracer.set("a", 1, {"offset_ns": 3})["pids"] == []
+    assert clock_tracer.measure("nobody") == []
+    assert clock_tracer.adopt("a", 2**22 - 1, {"offset_ns": 3})["problems"]
+    assert clock_tracer.alive()
 
 
 # -- keepers come and go
@@ -439,33 +443,33 @@ def test_new_tracer_restores_the_clock_after_the_previous_one_is_killed(folder: 
 
 @pytest.mark.parametrize("jumps", [0, 1, 2])
 def test_partial_patch_of_a_killed_tracer_is_completed_or_removed(
-    folder: Path, keeper: Keeper, run, jumps: int
+    folder: Path, clock_tracer: Keeper, run, jumps: int
 ) -> None:
     node = run(compiled(folder, "shows"))
     with Target(node.pid) as target:
         target.write_blob(Line(5 * HOUR))
         for patch in patch_plan().patches[:jumps]:
             target.write(patch.at, patch.jumping)
-    keeper.set("a", node.inode, {"offset_ns": HOUR})
+    clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     assert_all_clocks(node.ask(), Line(HOUR))
     with Target(node.pid) as target:
         for patch in patch_plan().patches[jumps:]:
             target.write(patch.at, patch.original)
-    assert keeper.set("a", node.inode, None)["restored"]
+    assert clock_tracer.set("a", node.inode, None)["restored"]
     assert untouched(node.pid)
 
 
 def test_closing_the_tracer_restores_all_clocks(folder: Path, run) -> None:
     nodes = [run(compiled(folder, "shows")) for _ in range(3)]
-    keeper = Keeper()
+    clock_tracer = Keeper()
     for i, node in enumerate(nodes):
-        keeper.set(f"n{i}", node.inode, {"offset_ns": HOUR})
-    done = keeper.close()
+        clock_tracer.set(f"n{i}", node.inode, {"offset_ns": HOUR})
+    done = clock_tracer.close()
     assert done["restored"]
     assert sorted(done["pids"]) == sorted(n.pid for n in nodes)
     assert all(untouched(n.pid) for n in nodes)
-    assert not keeper.alive()
-    assert keeper.close()["restored"]
+    assert not clock_tracer.alive()
+    assert clock_tracer.close()["restored"]
 
 
 HOLDER = """
@@ -487,23 +491,23 @@ def test_tracer_restores_clocks_and_exits_when_its_parent_dies(folder: Path, run
     )
     assert holder.stdout
     assert holder.stdin
-    keeper = int(holder.stdout.readline().split()[-1])
+    clock_tracer = int(holder.stdout.readline().split()[-1])
     assert_all_clocks(node.ask(), Line(HOUR))
     holder.send_signal(number)
     holder.wait()
     holder.stdin.close()
     holder.stdout.close()
-    waited(iter(lambda: not os.path.exists(f"/proc/{keeper}") or state(keeper) == "Z", None))
+    waited(iter(lambda: not os.path.exists(f"/proc/{clock_tracer}") or state(clock_tracer) == "Z", None))
     assert untouched(node.pid)
     assert_all_clocks(node.ask(), Line())
 
 
-def test_idle_tracer_never_wakes_up(folder: Path, keeper: Keeper, run) -> None:
+def test_idle_tracer_never_wakes_up(folder: Path, clock_tracer: Keeper, run) -> None:
     node = run(compiled(folder, "shows"))
-    keeper.set("a", node.inode, {"offset_ns": HOUR})
+    clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
 
     def switches() -> int:
-        rows = Path(f"/proc/{keeper.pid}/status").read_text().splitlines()
+        rows = Path(f"/proc/{clock_tracer.pid}/status").read_text().splitlines()
         return sum(int(r.split()[1]) for r in rows if "ctxt_switches" in r)
 
     time.sleep(0.1)

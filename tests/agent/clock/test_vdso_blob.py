@@ -128,7 +128,7 @@ def _end_of(image: bytes) -> int:
 
 
 def _absolute(code: bytes, place: int) -> list[tuple[object, ...]]:
-    """Instructions with what they refer to as absolute addresses: place and encoding do not matter."""
+    """Return the instructions with absolute target addresses, so that position and encoding do not matter."""
     out: list[tuple[object, ...]] = []
     at = 0
     while at < len(code):

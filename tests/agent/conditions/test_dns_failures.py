@@ -37,7 +37,7 @@ def test_host_names_are_validated_and_encoded_in_dns_wire_format() -> None:
 
 @pytest.fixture
 def server(lab: Lab) -> Iterator[str]:
-    """A name server on n2; its address."""
+    """Start a name server on n2 and return its address."""
     lab.agent.ask("renew", lease=60)
     with NameServer(lab.addresses["n2"], partial(lab.inside, "n2")):
         yield lab.addresses["n2"]
@@ -141,7 +141,7 @@ def test_invalid_host_name_and_unknown_node_are_rejected(lab: Lab) -> None:
 
 
 @pytest.fixture
-def found() -> Iterator[tuple[ExternalNetwork, FoundAgent]]:
+def attached() -> Iterator[tuple[ExternalNetwork, FoundAgent]]:
     with ExternalNetwork(2, ipv6=True) as network:
         agent = FoundAgent()
         try:
@@ -152,9 +152,9 @@ def found() -> Iterator[tuple[ExternalNetwork, FoundAgent]]:
 
 
 def test_dns_fault_applies_to_attached_nodes_over_ipv4_and_ipv6(
-    found: tuple[ExternalNetwork, FoundAgent],
+    attached: tuple[ExternalNetwork, FoundAgent],
 ) -> None:
-    network, agent = found
+    network, agent = attached
     before = network.snapshot()
     for address in network.addresses["n2"]:
         with NameServer(address, partial(network.inside, "n2")):
@@ -177,9 +177,9 @@ def agent_generation() -> int:
 
 
 def test_dns_fault_is_reapplied_when_a_nodes_namespace_is_replaced(
-    found: tuple[ExternalNetwork, FoundAgent],
+    attached: tuple[ExternalNetwork, FoundAgent],
 ) -> None:
-    network, agent = found
+    network, agent = attached
     agent.change(1, STATE)
     network.replace_namespace("n1")
     with NameServer(network.addresses["n2"][0], partial(network.inside, "n2")):
@@ -190,8 +190,8 @@ def test_dns_fault_is_reapplied_when_a_nodes_namespace_is_replaced(
         assert asks("peers.example")
 
 
-def test_killed_agent_leaves_no_nftables_table(found: tuple[ExternalNetwork, FoundAgent]) -> None:
-    network, agent = found
+def test_killed_agent_leaves_no_nftables_table(attached: tuple[ExternalNetwork, FoundAgent]) -> None:
+    network, agent = attached
     before = network.snapshot()
     agent.change(1, STATE)
     assert differences(before, network.snapshot())
@@ -201,9 +201,9 @@ def test_killed_agent_leaves_no_nftables_table(found: tuple[ExternalNetwork, Fou
 
 
 def test_foreign_nftables_table_is_reported_and_left_unchanged(
-    found: tuple[ExternalNetwork, FoundAgent],
+    attached: tuple[ExternalNetwork, FoundAgent],
 ) -> None:
-    network, agent = found
+    network, agent = attached
     nft = ["ip", "netns", "exec", network.netns["n1"], "nft"]
     subprocess.run([*nft, "add", "table", "inet", "seatrial_dns"], check=True)
     before = network.snapshot()

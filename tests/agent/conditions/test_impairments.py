@@ -46,7 +46,7 @@ class Numbers:
 
 
 @pytest.mark.parametrize(
-    ("raw", "said"),
+    ("raw", "message"),
     [
         ({"blocks": [["a"]], "shaped": [[0, 1, TEN_MS]]}, "not in 'blocks'"),
         ({"blocks": [["a"]], "shaped": [[0, 0, {"loss": 1.5}]]}, "1.5 is not a valid loss"),
@@ -54,8 +54,8 @@ class Numbers:
         ({"blocks": [["a"]], "shaped": [[0, 0, {"smell": 1}]]}, "unknown link impairment: smell"),
     ],
 )
-def test_invalid_link_impairment_is_rejected_with_a_reason(raw: dict, said: str) -> None:
-    with pytest.raises(ValueError, match=said):
+def test_invalid_link_impairment_is_rejected_with_a_reason(raw: dict, message: str) -> None:
+    with pytest.raises(ValueError, match=message):
         read_links(raw)
 
 
@@ -80,7 +80,7 @@ def model_of(rules: list) -> NetworkModel:
     return model
 
 
-def wanted(model: NetworkModel, a: str, b: str) -> Impairment:
+def expected_impairment(model: NetworkModel, a: str, b: str) -> Impairment:
     return Impairment(**{name: float(value) for name, value in model.link(a, b).describe().items()})
 
 
@@ -97,7 +97,7 @@ def test_every_link_maps_to_the_traffic_class_of_its_impairment(rules: list, by_
                 continue
             number = layout.classes.get((layout.groups.get(addresses(a)[0], -1), addresses(b)[0]))
             found = numbers.condition(number) if number else Impairment()
-            assert found == wanted(model, a, b)
+            assert found == expected_impairment(model, a, b)
     if by_source:  # links with a rate of their own, at each receiver
         for (condition, owner), _ in numbers.of.items():
             assert bool(owner) == bool(condition.rate_bit_s)
@@ -115,7 +115,7 @@ def test_per_node_layout_maps_each_link_to_its_impairment(rules: list, sending: 
             a, b = (own, other) if sending else (other, own)
             number = layout.classes.get((addresses(a)[0], addresses(b)[0]))
             found = numbers.condition(number) if number else Impairment()
-            assert a == b or found == wanted(model, a, b)
+            assert a == b or found == expected_impairment(model, a, b)
 
 
 def test_thousand_nodes_in_five_zones_need_few_classifier_entries() -> None:
@@ -195,9 +195,9 @@ def test_reordered_packets_skip_the_delay() -> None:
 def test_corruption_flips_one_bit_after_the_ip_header(size: int, seed: int, version: int) -> None:
     head = (b"\x45" + bytes(19)) if version == 4 else (b"\x60" + bytes(39))
     packet = head + bytes(size)
-    bent = flip_bit(packet, Random(seed))
-    assert bent[: len(head)] == head
-    assert sum((a ^ b).bit_count() for a, b in zip(packet, bent, strict=True)) == 1
+    corrupted = flip_bit(packet, Random(seed))
+    assert corrupted[: len(head)] == head
+    assert sum((a ^ b).bit_count() for a, b in zip(packet, corrupted, strict=True)) == 1
 
 
 def test_rate_limited_netem_queue_fits_in_flight_packets_plus_backlog() -> None:

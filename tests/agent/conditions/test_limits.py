@@ -23,8 +23,8 @@ from tests.agent.resource_hogs import (
     STREAMING,
     WRITING,
     group_of,
+    log_lines,
     program,
-    said,
     share,
 )
 from tests.builders.agent_client import Agent, Refused
@@ -44,7 +44,7 @@ def loaded() -> Iterator[Agent]:
 
 
 def mark(agent: Agent) -> str:
-    """What is in the name of every group of an agent."""
+    """Return the marker in the name of every cgroup of an agent."""
     return f"seatrial.{agent.process.pid}-"
 
 
@@ -119,12 +119,12 @@ def test_active_cpu_limit_can_be_changed(loaded: Agent, tmp_path: Path) -> None:
 
 def test_memory_limit_counts_memory_allocated_before_the_fault(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, GREEDY)
-    assert wait_for(lambda: len(said(tmp_path, "a")) > 20)
+    assert wait_for(lambda: len(log_lines(tmp_path, "a")) > 20)
     assert loaded.change(1, {"limits": {"a": {"memory": 64 << 20}}})["problems"] == []
     exited = loaded.event("exited", node="a")
     assert exited["code"] == -signal.SIGKILL
     assert exited["expected"] is False
-    held = int(said(tmp_path, "a")[-1])
+    held = int(log_lines(tmp_path, "a")[-1])
     assert 40 < held <= 64
     usage = loaded.ask("usage")["a"]
     assert usage["memory_failures"] > 0
@@ -135,7 +135,7 @@ def test_memory_limit_counts_memory_allocated_before_the_fault(loaded: Agent, tm
 
 def test_idle_process_already_above_the_memory_limit_is_killed(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, IDLE.replace("CHILDREN", "0"), restarts="always")
-    assert wait_for(lambda: said(tmp_path, "a") == ["full"])
+    assert wait_for(lambda: log_lines(tmp_path, "a") == ["full"])
     assert loaded.change(1, {"limits": {"a": {"memory": 40 << 20}}})["problems"] == []
     exited = loaded.event("exited", node="a")
     assert (exited["code"], exited["expected"]) == (-signal.SIGKILL, False)
@@ -144,14 +144,14 @@ def test_idle_process_already_above_the_memory_limit_is_killed(loaded: Agent, tm
         assert loaded.event("exited", node="a")["code"] == -signal.SIGKILL
     usage = loaded.ask("usage")["a"]
     assert usage["memory_limit"] <= 40 << 20
-    assert said(tmp_path, "a") == ["full"]
+    assert log_lines(tmp_path, "a") == ["full"]
     assert loaded.change(2)["problems"] == []
-    assert wait_for(lambda: said(tmp_path, "a") == ["full"] * 2, 15)
+    assert wait_for(lambda: log_lines(tmp_path, "a") == ["full"] * 2, 15)
 
 
 def test_lowering_the_memory_limit_kills_a_process_that_exceeds_it(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, IDLE.replace("CHILDREN", "0"))
-    assert wait_for(lambda: said(tmp_path, "a") == ["full"])
+    assert wait_for(lambda: log_lines(tmp_path, "a") == ["full"])
     assert loaded.change(1, {"limits": {"a": {"memory": 200 << 20}}})["problems"] == []
     loaded.listen(0.5)
     assert loaded.members("a")
@@ -161,7 +161,7 @@ def test_lowering_the_memory_limit_kills_a_process_that_exceeds_it(loaded: Agent
 
 def test_shared_memory_is_counted_once(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, IDLE.replace("CHILDREN", "4"))
-    assert wait_for(lambda: said(tmp_path, "a") == ["full"] * 5)
+    assert wait_for(lambda: log_lines(tmp_path, "a") == ["full"] * 5)
     assert loaded.change(1, {"limits": {"a": {"memory": 200 << 20}}})["problems"] == []
     loaded.listen(0.7)
     assert len(loaded.members("a")) == 5
@@ -185,16 +185,18 @@ def test_full_disk_makes_the_nodes_own_writes_fail(who: str, anyones_folder: Pat
         os.chmod(tmp_path / "a", 0o777)
         (tmp_path / "a" / "before").write_text("set up")
         agent.ask("start", nodes=["a"])
-        assert wait_for(lambda: said(tmp_path, "a")[-1:] and said(tmp_path, "a")[-1].startswith("ok"))
+        assert wait_for(
+            lambda: log_lines(tmp_path, "a")[-1:] and log_lines(tmp_path, "a")[-1].startswith("ok")
+        )
         assert agent.ask("usage")["a"]["disk"]["written"] is True
         assert agent.change(1, {"limits": {"a": {"disk_full": True}}})["problems"] == []
         full = "No space left on device"
-        assert wait_for(lambda: said(tmp_path, "a")[-1] == full)
+        assert wait_for(lambda: log_lines(tmp_path, "a")[-1] == full)
         time.sleep(0.5)
         usage = agent.ask("usage")["a"]["disk"]
         assert (usage["written"], usage["why"], usage["free"]) == (False, full, 0)
         assert agent.change(2)["problems"] == []
-        assert wait_for(lambda: said(tmp_path, "a")[-1].startswith("ok"))
+        assert wait_for(lambda: log_lines(tmp_path, "a")[-1].startswith("ok"))
         assert agent.ask("usage")["a"]["disk"]["written"] is True
         assert agent.ask("bye") == {"left": []}
         agent.process.wait(10)
@@ -206,28 +208,30 @@ def test_full_disk_makes_the_nodes_own_writes_fail(who: str, anyones_folder: Pat
 
 def test_slow_disk_throttles_the_nodes_own_writes(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, WRITING, disk={"bytes": 256 << 20, "slow": True})
-    assert wait_for(lambda: len(said(tmp_path, "a")) > 3)
+    assert wait_for(lambda: len(log_lines(tmp_path, "a")) > 3)
     assert loaded.change(1, {"limits": {"a": {"disk_bytes_s": 200_000}}})["problems"] == []
-    seen = len(said(tmp_path, "a"))
-    assert wait_for(lambda: len(said(tmp_path, "a")) > seen + 3, 20)
-    took = [float(line.split()[1]) for line in said(tmp_path, "a")[seen + 1 :]]
+    seen = len(log_lines(tmp_path, "a"))
+    assert wait_for(lambda: len(log_lines(tmp_path, "a")) > seen + 3, 20)
+    took = [float(line.split()[1]) for line in log_lines(tmp_path, "a")[seen + 1 :]]
     assert min(took) > 0.4  # 131072 bytes
     assert (speeds(loaded, 200_000)[1] or 1 << 30) < 240_000  # together with the node's own
     assert loaded.change(2)["problems"] == []
-    seen = len(said(tmp_path, "a"))
-    assert wait_for(lambda: len(said(tmp_path, "a")) > seen + 8, 20)
-    assert float(said(tmp_path, "a")[-1].split()[1]) < 0.4
+    seen = len(log_lines(tmp_path, "a"))
+    assert wait_for(lambda: len(log_lines(tmp_path, "a")) > seen + 8, 20)
+    assert float(log_lines(tmp_path, "a")[-1].split()[1]) < 0.4
     loaded.change(3, {"limits": {"a": {"disk_full": True}}})
-    assert wait_for(lambda: said(tmp_path, "a")[-1] == "No space left on device")
+    assert wait_for(lambda: log_lines(tmp_path, "a")[-1] == "No space left on device")
     loaded.change(4)
-    assert wait_for(lambda: said(tmp_path, "a")[-1].startswith("ok"))
+    assert wait_for(lambda: log_lines(tmp_path, "a")[-1].startswith("ok"))
     loaded.close()
     assert wait_for(lambda: not any(str(tmp_path) in line for line in _loops()))
 
 
-def speeds(agent: Agent, asked: int) -> tuple[int | None, int | None, str | None]:
-    """What ``usage`` measures of node a's disk: flushed, as a program sees it, why not."""
-    disk = agent.ask("usage", speeds={"a": asked})["a"]["disk"]
+def speeds(agent: Agent, speed: int) -> tuple[int | None, int | None, str | None]:
+    """Return the disk speeds that ``usage`` measures for node a: flushed, as a program sees it, and any
+    failure.
+    """
+    disk = agent.ask("usage", speeds={"a": speed})["a"]["disk"]
     return disk["bytes_s"], disk["accepts_bytes_s"], disk["why"]
 
 
@@ -239,27 +243,27 @@ def test_measured_disk_speed_matches_the_speed_that_a_program_gets(
     others = [subprocess.Popen([sys.executable, "-c", BUSY]) for _ in range(busy)]
     try:
         run(loaded, tmp_path, STREAMING, disk={"bytes": 256 << 20, "slow": True})
-        assert wait_for(lambda: len(said(tmp_path, "a")) > 0, 20)
-        assert int(said(tmp_path, "a")[-1]) > 4 * MIB
+        assert wait_for(lambda: len(log_lines(tmp_path, "a")) > 0, 20)
+        assert int(log_lines(tmp_path, "a")[-1]) > 4 * MIB
         before, _, _ = speeds(loaded, MIB)
         assert before is not None
         assert before > 1.5 * MIB
         assert loaded.ask("usage", speeds={"a": MIB})["a"]["disk_limit"] is None
         assert loaded.change(1, {"limits": {"a": {"disk_bytes_s": MIB}}})["problems"] == []
-        seen = len(said(tmp_path, "a"))
+        seen = len(log_lines(tmp_path, "a"))
         for _ in range(3):
             _, accepted, why = speeds(loaded, MIB)
             assert accepted is not None, why
             assert accepted <= 1.2 * MIB
             time.sleep(1)
         assert loaded.ask("usage")["a"]["disk_limit"] == MIB
-        assert wait_for(lambda: len(said(tmp_path, "a")) > seen + 2, 30)
-        assert max(map(int, said(tmp_path, "a")[seen + 1 :])) <= 1.2 * MIB
+        assert wait_for(lambda: len(log_lines(tmp_path, "a")) > seen + 2, 30)
+        assert max(map(int, log_lines(tmp_path, "a")[seen + 1 :])) <= 1.2 * MIB
         assert loaded.change(2)["problems"] == []
         assert max(speeds(loaded, MIB)[0] or 0 for _ in range(2)) > 1.5 * MIB
-        seen = len(said(tmp_path, "a"))
-        assert wait_for(lambda: len(said(tmp_path, "a")) > seen + 2, 30)
-        assert int(said(tmp_path, "a")[-1]) > 4 * MIB
+        seen = len(log_lines(tmp_path, "a"))
+        assert wait_for(lambda: len(log_lines(tmp_path, "a")) > seen + 2, 30)
+        assert int(log_lines(tmp_path, "a")[-1]) > 4 * MIB
     finally:
         for other in others:
             other.kill()
@@ -271,8 +275,8 @@ def test_disk_speed_is_not_measured_if_the_test_write_would_be_too_large(
 ) -> None:
     run(loaded, tmp_path, "import time; time.sleep(100)", disk={"bytes": 16 << 20, "slow": True})
     assert speeds(loaded, MIB)[0]
-    for asked, words in ((16 << 20, "too little free space"), (1 << 30, "above 128 MiB/s")):
-        flushed, accepted, why = speeds(loaded, asked)
+    for speed, words in ((16 << 20, "too little free space"), (1 << 30, "above 128 MiB/s")):
+        flushed, accepted, why = speeds(loaded, speed)
         assert (flushed, accepted) == (None, None)
         assert words in (why or "")
     assert loaded.ask("usage")["a"]["disk"]["bytes_s"] is None
@@ -316,10 +320,10 @@ def test_usage_is_measured_again_if_limits_change_during_the_measurement(
     """Otherwise a write that sped up after the heal would be reported as fast during the fault."""
     run(loaded, tmp_path, "import time; time.sleep(100)", disk={"bytes": 64 << 20, "slow": True})
     loaded.change(1, {"limits": {"a": {"disk_bytes_s": 50_000}}})
-    asked = loaded.send("usage", speeds={"a": 50_000})
+    request_id = loaded.send("usage", speeds={"a": 50_000})
     time.sleep(0.1)
     began = loaded.change(2)
-    usage = loaded.reply(asked)["a"]
+    usage = loaded.reply(request_id)["a"]
     assert usage["at"] > began["at"]
     assert usage["disk"]["bytes_s"] > 60_000
 

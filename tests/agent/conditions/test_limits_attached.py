@@ -26,8 +26,8 @@ MARK = "seatrial."
 
 @pytest.fixture
 def network() -> Iterator[ExternalNetwork]:
-    with ExternalNetwork(2) as made:
-        yield made
+    with ExternalNetwork(2) as external:
+        yield external
 
 
 @pytest.fixture
@@ -48,7 +48,7 @@ def agent(network: ExternalNetwork, alone: FoundAgent) -> FoundAgent:
 
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[Path]:
-    """A file system on a loop device, made by somebody else."""
+    """An external file system on a loop device."""
     image, folder = tmp_path / "image", tmp_path / "disk"
     folder.mkdir()
     with image.open("wb") as file:
@@ -121,7 +121,7 @@ def test_killed_agent_leaves_no_cgroups_files_or_mount_changes(
 
 
 def _of_session(leader: int) -> list[int]:
-    """The daemon and everybody whom it started, its watcher too."""
+    """Return the daemon and all processes that it started, including its watcher."""
     found = [leader]
     for name in filter(str.isdecimal, os.listdir("/proc")):
         try:

@@ -63,8 +63,8 @@ class Wires:
     def engine(self) -> int:
         """The host's pid of the delay engine: the port of its first socket is its pid."""
         rows = Path(f"/proc/{self.pid}/net/netfilter/nfnetlink_queue").read_text().split("\n")
-        ours = [row.split() for row in rows if row.split()[:1] == [str(BULK)]]
-        return host_pid(self.agent, int(ours[0][1]))
+        own_rows = [row.split() for row in rows if row.split()[:1] == [str(BULK)]]
+        return host_pid(self.agent, int(own_rows[0][1]))
 
     def kernel(self) -> Snapshot:
         """The switch and all nodes."""
@@ -80,9 +80,9 @@ class Wires:
 
 @pytest.fixture
 def wires(agent: Agent) -> Iterator[Wires]:
-    made = Wires(agent)
-    yield made
-    made.close()
+    instance = Wires(agent)
+    yield instance
+    instance.close()
 
 
 needs_engine = pytest.mark.skipif(
@@ -91,7 +91,7 @@ needs_engine = pytest.mark.skipif(
 )
 
 
-def within_chance(share: float, chance: float, count: int) -> bool:
+def within_binomial_bounds(share: float, chance: float, count: int) -> bool:
     """Whether a share of ``count`` trials is where the chance puts it, but once in 10 000."""
     return abs(share - chance) <= 3.9 * math.sqrt(chance * (1 - chance) / count)
 
@@ -128,7 +128,7 @@ def test_jitter_spreads_delays_and_reorders_packets(wires: Wires) -> None:
 def test_loss_drops_the_configured_fraction_in_one_direction(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"loss": 0.2}))
     seen = wires.send("n1", "n2", 1000, every_s=0.0005)
-    assert within_chance(seen.lost, 0.2, seen.sent)
+    assert within_binomial_bounds(seen.lost, 0.2, seen.sent)
     assert seen.doubled == 0
     assert wires.send("n2", "n1").lost == 0
 
@@ -142,7 +142,7 @@ def test_duplication_copies_the_configured_fraction_of_packets(wires: Wires) -> 
     wires.hold(("n1", "n2", {"duplicate": 0.2, "delay_s": 0.02}))
     seen = wires.send("n1", "n2", 1000)
     assert seen.lost == 0
-    assert within_chance(seen.doubled, 0.2, seen.sent)
+    assert within_binomial_bounds(seen.doubled, 0.2, seen.sent)
     assert seen.corrupted == 0
     assert seen.delays[0] >= 0.02
 
@@ -151,7 +151,7 @@ def test_reordering_lets_the_configured_fraction_skip_the_delay(wires: Wires) ->
     wires.hold(("n1", "n2", {"delay_s": 0.1, "reorder": 0.25}))
     seen = wires.send("n1", "n2", 1000)
     assert seen.lost == 0
-    assert within_chance(sum(d < 0.09 for d in seen.delays) / 1000, 0.25, 1000)
+    assert within_binomial_bounds(sum(d < 0.09 for d in seen.delays) / 1000, 0.25, 1000)
     assert seen.overtaken > 0.3
 
 
@@ -159,7 +159,7 @@ def test_corruption_damages_the_configured_fraction_of_packets(wires: Wires) -> 
     wires.hold(("n1", "n2", {"corrupt": 0.2}))
     seen = wires.send("n1", "n2", 1000, every_s=0.0005, size=500)
     # One bit anywhere behind the IP header: some hit that of UDP, and the packet is thrown away.
-    assert within_chance(seen.corrupted + seen.lost, 0.2, seen.sent)
+    assert within_binomial_bounds(seen.corrupted + seen.lost, 0.2, seen.sent)
     assert seen.corrupted > 0.1
 
 
@@ -217,7 +217,7 @@ def test_combined_impairments_apply_together_per_direction(wires: Wires) -> None
     )
     seen = wires.send("n1", "n2", 600, every_s=0.002)
     assert seen.delays[0] >= 0.05
-    assert within_chance(seen.lost, 0.3, seen.sent)
+    assert within_binomial_bounds(seen.lost, 0.3, seen.sent)
     assert 0.02 <= wires.send("n2", "n1").delays[0] < 0.05
 
 
@@ -311,8 +311,8 @@ def test_random_impairment_changes_leave_no_kernel_state_behind(wires: Wires, se
 
 
 def test_loopback_and_switch_traffic_is_not_shaped(wires: Wires) -> None:
-    everybody = {"blocks": [wires.lab.names], "shaped": [[0, 0, {"loss": 1.0}]]}
-    wires.agent.change(1000, {"links": everybody})
+    all_links = {"blocks": [wires.lab.names], "shaped": [[0, 0, {"loss": 1.0}]]}
+    wires.agent.change(1000, {"links": all_links})
     for name, to in (
         ("n1", "127.0.0.1"),
         ("n1", wires.lab.addresses["n1"]),
@@ -341,7 +341,7 @@ def test_tcp_stream_survives_loss_and_corruption(wires: Wires) -> None:
 
 
 def throughput(wires: Wires, total: float) -> float:
-    """Bits a second of a TCP stream of so many bytes from n1 to n2; every byte is compared."""
+    """Measure the bits per second of a TCP stream from n1 to n2, and compare every byte."""
     server = wires.lab.socket("n2", socket.SOCK_STREAM, 7001)
     client = wires.lab.socket("n1", socket.SOCK_STREAM)
     block = bytes(range(256)) * 256
@@ -459,12 +459,12 @@ def test_nfqueue_engine_exits_with_its_agent(wires: Wires) -> None:
 
 
 def test_unknown_nodes_unknown_blocks_and_invalid_loss_are_rejected(wires: Wires) -> None:
-    for links, said in (
+    for links, message in (
         ({"blocks": [["n9"]], "shaped": [[0, 0, {"loss": 0.1}]]}, "there is no node 'n9'"),
         ({"blocks": [["n1"]], "shaped": [[0, 3, {"loss": 0.1}]]}, "not in 'blocks'"),
         ({"blocks": [["n1"]], "shaped": [[0, 0, {"loss": 2}]]}, "2 is not a valid loss"),
     ):
-        with pytest.raises(Refused, match=said):
+        with pytest.raises(Refused, match=message):
             wires.agent.ask("reconcile", generation=50, changes=[{"at": 0, "state": {"links": links}}])
 
 
@@ -496,10 +496,10 @@ def test_thousands_of_links_are_reshaped_within_half_a_second(agent: Agent) -> N
 
 def test_nft_can_list_the_link_shaping_table(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.01}))
-    said = subprocess.run(
+    result = subprocess.run(
         ["nsenter", f"--net=/proc/{wires.pid}/ns/net", "nft", "list", "table", "inet", TABLE],
         capture_output=True,
         text=True,
         check=True,
     )
-    assert wires.lab.addresses["n2"] in said.stdout
+    assert wires.lab.addresses["n2"] in result.stdout

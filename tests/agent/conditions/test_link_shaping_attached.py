@@ -36,8 +36,8 @@ ONLY_RATES = ShapingSupport(netem="", htb="", nfqueue="", queue="", mixes=True)
 
 @pytest.fixture
 def network() -> Iterator[ExternalNetwork]:
-    with ExternalNetwork(3) as made:
-        yield made
+    with ExternalNetwork(3) as external:
+        yield external
 
 
 @pytest.fixture
@@ -113,8 +113,8 @@ def test_full_duplication_delivers_every_packet_exactly_twice(
 
 def test_loopback_traffic_is_not_shaped(network: ExternalNetwork, agent: FoundAgent) -> None:
     agent.attach(network)
-    everybody = {"blocks": [["n1", "n2", "n3"]], "shaped": [[0, 0, {"loss": 1.0}]]}
-    agent.change(1, {"links": everybody})
+    all_links = {"blocks": [["n1", "n2", "n3"]], "shaped": [[0, 0, {"loss": 1.0}]]}
+    agent.change(1, {"links": all_links})
     assert network.ask("n1", "n1")
     assert network.ask("n1", "n2", 0.3) is None
 
@@ -224,12 +224,12 @@ class Trees:
         )
         self.shape.renew(60, time.monotonic())
 
-    def hold(self, wanted: dict[str, Any] | None) -> list[str]:
-        said: list[list[str]] = []
-        self.shape.hold(wanted, self.shape.prepare(wanted), 0.0, said.append)
-        while not said:
+    def hold(self, desired: dict[str, Any] | None) -> list[str]:
+        problems: list[list[str]] = []
+        self.shape.hold(desired, self.shape.prepare(desired), 0.0, problems.append)
+        while not problems:
             self.loop.step(0.1)
-        return said[0]
+        return problems[0]
 
     def turn(self, seconds: float) -> None:
         until = time.monotonic() + seconds
@@ -244,9 +244,9 @@ class Trees:
 
 @pytest.fixture
 def trees(network: ExternalNetwork) -> Iterator[Trees]:
-    made = Trees(network)
-    yield made
-    made.close()
+    instance = Trees(network)
+    yield instance
+    instance.close()
 
 
 def rate_of(seen: Arrivals, size: int) -> float:

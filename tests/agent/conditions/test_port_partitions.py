@@ -50,7 +50,7 @@ class Stream:
             self.far = listening.accept()[0]
 
     def passes(self, within_s: float = 0.4) -> bool:
-        """Whether a byte comes through now, or one that was under way."""
+        """Return whether a new or in-flight byte arrives."""
         self.near.send(b"x")
         came = bool(select.select([self.far], [], [], within_s)[0])
         return came and bool(self.far.recv(64))
@@ -106,13 +106,13 @@ def test_port_cuts_and_full_cuts_apply_together(lab: Lab) -> None:
 
 @pytest.mark.lab
 def test_invalid_port_cuts_are_rejected_with_a_reason(lab: Lab) -> None:
-    for ports, said in (
+    for ports, message in (
         (["p2p"], "none of n1, n2 has a port 'p2p'"),
         ([], "'ports' must be a list"),
         ([70000], "70000 is not a valid port"),
         ("p2p", "'ports' must be a list"),
     ):
-        with pytest.raises(Refused, match=said):
+        with pytest.raises(Refused, match=message):
             lab.agent.change(1, cut(("n1", "n2"), ports=ports))
     with pytest.raises(Refused, match="a node group that is not in 'blocks'"):
         lab.agent.change(1, {"port_cuts": {"blocks": [["n1"]], "cut": [[0, 1, [P2P]]]}})
@@ -129,8 +129,8 @@ def test_invalid_port_is_rejected_when_the_node_is_created(agent: Agent) -> None
 
 @pytest.fixture(params=[False, True, "only"], ids=["ipv4", "both", "ipv6"])
 def network(request: pytest.FixtureRequest) -> Iterator[ExternalNetwork]:
-    with ExternalNetwork(3, ipv6=request.param) as made:
-        yield made
+    with ExternalNetwork(3, ipv6=request.param) as external:
+        yield external
 
 
 @pytest.mark.root
@@ -165,11 +165,11 @@ def test_port_cut_between_hosts_resolves_the_port_names_of_remote_nodes() -> Non
     with ExternalNetwork(2) as network, FoundAgent() as east, FoundAgent() as west:
         for agent, own, other in ((east, "n1", "n2"), (west, "n2", "n1")):
             agent.attach(network, own)
-            told = {
+            remote = {
                 "peers": {other: network.addresses[other]},
                 "ports": {other: {"p2p": network.ports[other]}},
             }
-            agent.ask("peers", **told)
+            agent.ask("peers", **remote)
         # What n1 asks still arrives at n2: only the answers come from the port that is cut.
         assert network.ask("n1", "n2")
         east.change(1, cut(("n2", "n1"), ports=["p2p"]))

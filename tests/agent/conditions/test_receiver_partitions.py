@@ -29,14 +29,14 @@ BEATS = 9
 
 @pytest.fixture(params=[False, True, "only"], ids=["ipv4", "both", "ipv6"])
 def network(request: pytest.FixtureRequest) -> Iterator[ExternalNetwork]:
-    with ExternalNetwork(4, ipv6=request.param) as made:
-        yield made
+    with ExternalNetwork(4, ipv6=request.param) as external:
+        yield external
 
 
 @pytest.fixture
-def plain() -> Iterator[ExternalNetwork]:
-    with ExternalNetwork(4) as made:
-        yield made
+def ipv4_network() -> Iterator[ExternalNetwork]:
+    with ExternalNetwork(4) as external:
+        yield external
 
 
 @pytest.fixture
@@ -62,11 +62,11 @@ def nft_inside(network: ExternalNetwork, name: str, *commands: bytes) -> None:
 
 
 def has_table(network: ExternalNetwork, name: str) -> bool:
-    def look() -> bool:
+    def check() -> bool:
         with contextlib.closing(nft.Nft()) as table:
             return table.has_table("seatrial", family=FAMILY)
 
-    return bool(network.inside(name, look))
+    return bool(network.inside(name, check))
 
 
 def test_partition_into_halves_is_applied_and_fully_removed(
@@ -87,13 +87,15 @@ def test_partition_into_halves_is_applied_and_fully_removed(
     assert differences(before, network.snapshot()) == []
 
 
-def test_bye_removes_an_active_partition_immediately(plain: ExternalNetwork, agent: FoundAgent) -> None:
-    before = plain.snapshot()
-    agent.attach(plain)
-    agent.change(1, halves(plain.names))
-    assert differences(before, plain.snapshot())
+def test_bye_removes_an_active_partition_immediately(
+    ipv4_network: ExternalNetwork, agent: FoundAgent
+) -> None:
+    before = ipv4_network.snapshot()
+    agent.attach(ipv4_network)
+    agent.change(1, halves(ipv4_network.names))
+    assert differences(before, ipv4_network.snapshot())
     assert agent.ask("bye") == {"left": []}
-    assert differences(before, plain.snapshot()) == []
+    assert differences(before, ipv4_network.snapshot()) == []
 
 
 def test_one_way_cut_installs_rules_only_at_the_receiver(network: ExternalNetwork, agent: FoundAgent) -> None:
@@ -103,54 +105,56 @@ def test_one_way_cut_installs_rules_only_at_the_receiver(network: ExternalNetwor
     assert [n for n in network.names if has_table(network, n)] == ["n2"]
 
 
-def test_new_partition_replaces_the_previous_one(plain: ExternalNetwork, agent: FoundAgent) -> None:
-    agent.attach(plain)
+def test_new_partition_replaces_the_previous_one(ipv4_network: ExternalNetwork, agent: FoundAgent) -> None:
+    agent.attach(ipv4_network)
     agent.change(1, cuts([["n1"], ["n2"]], (0, 1), (1, 0)))
-    agent.change(2, cuts([plain.names], (0, 0)))
-    assert plain.reach() == set()
+    agent.change(2, cuts([ipv4_network.names], (0, 0)))
+    assert ipv4_network.reach() == set()
     agent.change(3, cuts([["n3"], ["n2"]], (0, 1), (1, 0)))
-    assert plain.reach() == plain.everything() - {("n2", "n3"), ("n3", "n2")}
+    assert ipv4_network.reach() == ipv4_network.everything() - {("n2", "n3"), ("n3", "n2")}
 
 
 def test_changes_sent_in_advance_take_effect_at_their_scheduled_time(
-    plain: ExternalNetwork, agent: FoundAgent
+    ipv4_network: ExternalNetwork, agent: FoundAgent
 ) -> None:
-    agent.attach(plain)
+    agent.attach(ipv4_network)
     at = agent.ask("hello")["now"] + 0.4
     changes = [
-        {"at": at, "key": "a", "state": halves(plain.names), "events": []},
+        {"at": at, "key": "a", "state": halves(ipv4_network.names), "events": []},
         {"at": at + 1.0, "key": "b", "state": {}, "events": []},
     ]
     agent.ask("reconcile", generation=1, changes=changes)
-    assert has_table(plain, "n1")
-    assert plain.reach(patience_s=0.1) == plain.everything()
+    assert has_table(ipv4_network, "n1")
+    assert ipv4_network.reach(timeout_s=0.1) == ipv4_network.everything()
     began = agent.event("began", key="a")
     assert began["done"] - at < 0.2
-    assert plain.reach(patience_s=0.2) == plain.everything() - across(plain)
+    assert ipv4_network.reach(timeout_s=0.2) == ipv4_network.everything() - across(ipv4_network)
     agent.event("began", key="b")
-    assert plain.reach() == plain.everything()
+    assert ipv4_network.reach() == ipv4_network.everything()
 
 
-def test_loopback_traffic_is_never_cut(plain: ExternalNetwork, agent: FoundAgent) -> None:
-    agent.attach(plain)
-    agent.change(1, cuts([plain.names], (0, 0)))
-    assert plain.ask("n1", "n1")
-    gets = [{"key": n, "node": n, "port": plain.ports[n], "path": "/"} for n in plain.names]
+def test_loopback_traffic_is_never_cut(ipv4_network: ExternalNetwork, agent: FoundAgent) -> None:
+    agent.attach(ipv4_network)
+    agent.change(1, cuts([ipv4_network.names], (0, 0)))
+    assert ipv4_network.ask("n1", "n1")
+    gets = [{"key": n, "node": n, "port": ipv4_network.ports[n], "path": "/"} for n in ipv4_network.names]
     answers = agent.ask("fetch", eye=True, gets=gets)
-    assert {k: v["status"] for k, v in answers.items()} == dict.fromkeys(plain.names, 200)
+    assert {k: v["status"] for k, v in answers.items()} == dict.fromkeys(ipv4_network.names, 200)
 
 
 def test_established_connection_stalls_during_a_partition_and_resumes_after_heal(
-    plain: ExternalNetwork, agent: FoundAgent
+    ipv4_network: ExternalNetwork, agent: FoundAgent
 ) -> None:
-    agent.attach(plain)
-    server = plain.inside("n4", lambda: socket.create_server((plain.addresses["n4"][0], 7777)))
-    client = plain.inside("n1", lambda: socket.create_connection((plain.addresses["n4"][0], 7777), 2))
+    agent.attach(ipv4_network)
+    server = ipv4_network.inside("n4", lambda: socket.create_server((ipv4_network.addresses["n4"][0], 7777)))
+    client = ipv4_network.inside(
+        "n1", lambda: socket.create_connection((ipv4_network.addresses["n4"][0], 7777), 2)
+    )
     with server, client, server.accept()[0] as stream:
         stream.settimeout(0.4)
         client.send(b"before")
         assert stream.recv(64) == b"before"
-        agent.change(1, halves(plain.names))
+        agent.change(1, halves(ipv4_network.names))
         client.send(b"during")
         with pytest.raises(TimeoutError):
             stream.recv(64)
@@ -165,8 +169,8 @@ def test_established_connection_stalls_during_a_partition_and_resumes_after_heal
 @pytest.fixture
 def mixed() -> Iterator[ExternalNetwork]:
     """n1 and n2 share a namespace, n3 and n4 have their own."""
-    with ExternalNetwork(4, shared=2) as made:
-        yield made
+    with ExternalNetwork(4, shared=2) as external:
+        yield external
 
 
 def test_only_declared_ports_are_cut_in_a_shared_namespace(mixed: ExternalNetwork, agent: FoundAgent) -> None:
@@ -277,18 +281,18 @@ def test_ssh_connection_variable_is_parsed_into_client_address_and_server_port(
 
 
 def test_nftables_table_of_another_run_is_reported_and_left_unchanged(
-    plain: ExternalNetwork, agent: FoundAgent
+    ipv4_network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     mine = nft.table("seatrial", family=FAMILY, note="run of-somebody-else")
-    nft_inside(plain, "n2", mine)
-    before = plain.snapshot()
-    agent.attach(plain)
+    nft_inside(ipv4_network, "n2", mine)
+    before = ipv4_network.snapshot()
+    agent.attach(ipv4_network)
     with pytest.raises(
         Refused, match=r"namespace of n2 already has an nftables table 'seatrial' \(run of-somebody-else"
     ):
-        agent.change(1, halves(plain.names))
+        agent.change(1, halves(ipv4_network.names))
     agent.ask("bye")
-    assert differences(before, plain.snapshot()) == []
+    assert differences(before, ipv4_network.snapshot()) == []
 
 
 @pytest.mark.parametrize(
@@ -304,77 +308,79 @@ def test_nftables_table_of_another_run_is_reported_and_left_unchanged(
     ],
 )
 def test_externally_removed_rules_are_reported_and_not_repaired(
-    plain: ExternalNetwork, agent: FoundAgent, damage: list[bytes], detail: str
+    ipv4_network: ExternalNetwork, agent: FoundAgent, damage: list[bytes], detail: str
 ) -> None:
-    agent.attach(plain)
-    agent.change(1, halves(plain.names))
-    nft_inside(plain, "n3", *damage)
+    agent.attach(ipv4_network)
+    agent.change(1, halves(ipv4_network.names))
+    nft_inside(ipv4_network, "n3", *damage)
     lapsed = agent.event("lapsed", what="cuts")
     assert detail in lapsed["detail"]
     assert lapsed["to"] is None
     agent.listen(0.3)
     if "rules" not in detail:
         open_again = {("n1", "n3"), ("n2", "n3")}
-        assert plain.reach() == (plain.everything() - across(plain)) | open_again
+        assert ipv4_network.reach() == (ipv4_network.everything() - across(ipv4_network)) | open_again
     agent.change(2, cuts([["n1"], ["n3"]], (0, 1)))  # a new order is carried out in full
-    assert plain.reach() == plain.everything() - {("n1", "n3")}
+    assert ipv4_network.reach() == ipv4_network.everything() - {("n1", "n3")}
 
 
-def test_unrelated_nftables_table_is_ignored_and_preserved(plain: ExternalNetwork, agent: FoundAgent) -> None:
-    agent.attach(plain)
-    agent.change(1, halves(plain.names))
-    nft_inside(plain, "n1", nft.table("theirs"), nft.chain("theirs", "c", nft.HOOK_FORWARD, 0))
+def test_unrelated_nftables_table_is_ignored_and_preserved(
+    ipv4_network: ExternalNetwork, agent: FoundAgent
+) -> None:
+    agent.attach(ipv4_network)
+    agent.change(1, halves(ipv4_network.names))
+    nft_inside(ipv4_network, "n1", nft.table("theirs"), nft.chain("theirs", "c", nft.HOOK_FORWARD, 0))
     agent.listen(0.4)
     agent.change(2)
     agent.ask("bye")
     assert not [e for e in agent.events if e["event"] == "lapsed"]
-    assert "table ip theirs" in plain.snapshot()["namespaces"][plain.netns["n1"]]["nft"]
+    assert "table ip theirs" in ipv4_network.snapshot()["namespaces"][ipv4_network.netns["n1"]]["nft"]
 
 
 # --- when nobody of ours is there
 
 
 def test_partition_expires_with_the_lease_even_if_the_agent_is_stopped(
-    plain: ExternalNetwork, agent: FoundAgent
+    ipv4_network: ExternalNetwork, agent: FoundAgent
 ) -> None:
-    agent.attach(plain)
+    agent.attach(ipv4_network)
     agent.ask("renew", lease=1)
-    agent.change(1, halves(plain.names))
+    agent.change(1, halves(ipv4_network.names))
     os.kill(agent.pid, signal.SIGSTOP)
     try:
-        assert plain.reach(patience_s=0.2) != plain.everything()
-        assert wait_for(lambda: plain.reach(patience_s=0.2) == plain.everything(), 5)
+        assert ipv4_network.reach(timeout_s=0.2) != ipv4_network.everything()
+        assert wait_for(lambda: ipv4_network.reach(timeout_s=0.2) == ipv4_network.everything(), 5)
     finally:
         os.kill(agent.pid, signal.SIGCONT)
     assert agent.event("lease")["left"] == []
 
 
 def test_tables_of_a_killed_agent_are_removed_using_its_undo_records(
-    plain: ExternalNetwork, agent: FoundAgent
+    ipv4_network: ExternalNetwork, agent: FoundAgent
 ) -> None:
-    before = plain.snapshot()
-    agent.attach(plain)
-    agent.change(1, halves(plain.names))
-    assert differences(before, plain.snapshot())
+    before = ipv4_network.snapshot()
+    agent.attach(ipv4_network)
+    agent.change(1, halves(ipv4_network.names))
+    assert differences(before, ipv4_network.snapshot())
     os.kill(agent.pid, signal.SIGKILL)
-    assert wait_for(lambda: not any(has_table(plain, n) for n in plain.names), 10)
+    assert wait_for(lambda: not any(has_table(ipv4_network, n) for n in ipv4_network.names), 10)
     healed = agent.heal()
     assert healed["left"] == []
-    assert differences(before, plain.snapshot()) == []
+    assert differences(before, ipv4_network.snapshot()) == []
 
 
 def test_undo_record_never_removes_the_table_of_another_run(
-    plain: ExternalNetwork, agent: FoundAgent
+    ipv4_network: ExternalNetwork, agent: FoundAgent
 ) -> None:
-    agent.attach(plain)
+    agent.attach(ipv4_network)
     agent.change(1, cuts([["n1"], ["n2"]], (0, 1)))
     other = nft.table("seatrial", family=FAMILY, note="run other")
     os.kill(agent.pid, signal.SIGSTOP)
-    nft_inside(plain, "n2", nft.delete_table("seatrial", family=FAMILY), other)
+    nft_inside(ipv4_network, "n2", nft.delete_table("seatrial", family=FAMILY), other)
     os.kill(agent.pid, signal.SIGKILL)
     time.sleep(0.5)
     assert agent.heal()["left"] == []
-    assert has_table(plain, "n2")
+    assert has_table(ipv4_network, "n2")
 
 
 def test_partitioning_fifty_namespaces_takes_under_half_a_second(agent: FoundAgent) -> None:
@@ -411,13 +417,13 @@ def test_partitioning_fifty_namespaces_takes_under_half_a_second(agent: FoundAge
 
 
 def test_ipv6_link_local_addresses_do_not_bypass_a_partition(
-    plain: ExternalNetwork, agent: FoundAgent
+    ipv4_network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     """Every link carries IPv6 as well as IPv4, with addresses that the scenario does not declare."""
     places = {"n1": "fe80::1:1", "n2": "fe80::1:2"}
     for name, address in places.items():
         more = ("addr", "add", f"{address}/64", "dev", "eth0", "nodad")
-        subprocess.run(["ip", "-n", plain.netns[name], *more], check=True)
+        subprocess.run(["ip", "-n", ipv4_network.netns[name], *more], check=True)
 
     def bound(address: str) -> socket.socket:
         sock = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
@@ -426,15 +432,15 @@ def test_ipv6_link_local_addresses_do_not_bypass_a_partition(
         return sock
 
     def passes() -> bool:
-        link = plain.inside("n1", lambda: socket.if_nametoindex("eth0"))
-        one, other = (plain.inside(n, lambda n=n: bound(places[n])) for n in ("n1", "n2"))
+        link = ipv4_network.inside("n1", lambda: socket.if_nametoindex("eth0"))
+        one, other = (ipv4_network.inside(n, lambda n=n: bound(places[n])) for n in ("n1", "n2"))
         with one, other, contextlib.suppress(TimeoutError):
             one.sendto(b"x", (places["n2"], 6, 0, link))
             return other.recv(8) == b"x"
         return False
 
     assert wait_for(passes, 3)
-    agent.attach(plain)
+    agent.attach(ipv4_network)
     agent.change(1, cuts([["n1"], ["n2"]], (0, 1)))
     assert not passes()
     agent.change(2)

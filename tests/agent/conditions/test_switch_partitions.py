@@ -59,8 +59,8 @@ def test_new_partition_replaces_the_previous_one(lab: Lab) -> None:
 
 
 def test_loopback_and_switch_traffic_is_never_cut(lab: Lab) -> None:
-    everybody = [NAMES]
-    lab.agent.change(1, cuts(everybody, (0, 0)))
+    all_nodes = [NAMES]
+    lab.agent.change(1, cuts(all_nodes, (0, 0)))
     assert lab.reach() == set()
     for node, to in (("n1", "127.0.0.1"), ("n1", lab.addresses["n1"]), ("@switch", lab.addresses["n2"])):
         assert answers(lab.agent, node, to), (node, to)
@@ -154,10 +154,10 @@ def shared_lab():
     from tests.builders.agent_client import Agent
 
     with Agent() as agent:
-        made = Lab(agent, 6)
+        lab = Lab(agent, 6)
         agent.ask("renew", lease=600)
-        yield made
-        made.close()
+        yield lab
+        lab.close()
 
 
 subsets = st.sets(st.sampled_from(NAMES), min_size=1).map(frozenset)
@@ -172,5 +172,5 @@ def test_reachability_matches_the_model_for_random_partitions(shared_lab: Lab, r
         model = model.with_cut(sources, targets)
     began = shared_lab.agent.change(next(generation), model.describe())
     assert began["problems"] == []
-    wanted = {(a, b) for a, b in shared_lab.everything() if not model.is_cut(a, b)}
-    assert shared_lab.reach(wanted) == wanted
+    expected = {(a, b) for a, b in shared_lab.everything() if not model.is_cut(a, b)}
+    assert shared_lab.reach(expected) == expected

@@ -105,11 +105,11 @@ def test_containers_are_found_under_the_cgroup_names_of_each_runtime(
     (top / "cgroup.procs").touch()
     (tmp_path / ("pids/x" if tree else "cgroup.controllers")).touch()
     (group / "cgroup.procs").write_text(f"{sleeper.pid}\n")
-    beside = group.parent / f"crio-conmon-{ID}.scope"
-    beside.mkdir()
-    (beside / "cgroup.procs").write_text(f"{os.getppid()}\n")
-    ways = [("container", ID, group)] + ([("pod", UID, group.parent)] if "pod" in path else [])
-    for way, name, folder in ways:
+    sibling = group.parent / f"crio-conmon-{ID}.scope"
+    sibling.mkdir()
+    (sibling / "cgroup.procs").write_text(f"{os.getppid()}\n")
+    lookups = [("container", ID, group)] + ([("pod", UID, group.parent)] if "pod" in path else [])
+    for way, name, folder in lookups:
         found = find(Description(way, name), ExcludedProcesses())
         assert found.main
         assert (found.main.pid, found.group) == (sleeper.pid, str(folder))
@@ -138,18 +138,18 @@ def test_kill_pause_and_skew_do_not_affect_the_sandbox_process(agent: FoundAgent
             assert agent.event("clock", node="n1")["pids"] == [network.pids["n1"]]
             assert status(network.pids["n1"]) in "Tt"
             assert [status(p.pid) for p in others] == ["S"] * len(others)
-            assert seen(agent) == {"n1": "stopped", "n2": "running"}
+            assert observed_states(agent) == {"n1": "stopped", "n2": "running"}
             agent.change(2, {"status": {"n1": {"is": "down", "signal": "kill"}}})
             assert agent.event("down", node="n1")["gone"] == [network.pids["n1"]]
             assert [alive(p.pid) for p in others] == [True] * len(others)
-            assert seen(agent) == {"n1": "none", "n2": "running"}
+            assert observed_states(agent) == {"n1": "none", "n2": "running"}
         finally:
             aside.kill()
             aside.wait()
 
 
-def seen(agent: FoundAgent) -> dict[str, str]:
-    """What the eye sees of the nodes' processes."""
+def observed_states(agent: FoundAgent) -> dict[str, str]:
+    """Return the nodes' process states as the monitor reports them."""
     return dict(agent.ask("processes", eye=True)["nodes"])
 
 
@@ -159,9 +159,14 @@ def test_pod_without_containers_is_down_but_keeps_its_namespace_and_faults(agent
         network.end("n1")
         found = agent.ask("attach", nodes=described(network))["nodes"]["n1"]
         inode = os.stat(f"/run/netns/{network.netns['n1']}").st_ino
-        nobody = {"pids": [], "since": None}
-        assert found == {"addresses": network.addresses["n1"], "netns": inode, "shared": False, **nobody}
-        assert seen(agent) == {"n1": "none", "n2": "running"}
+        no_processes = {"pids": [], "since": None}
+        assert found == {
+            "addresses": network.addresses["n1"],
+            "netns": inode,
+            "shared": False,
+            **no_processes,
+        }
+        assert observed_states(agent) == {"n1": "none", "n2": "running"}
         agent.change(1, cuts([["n1"], ["n2"]], (0, 1)) | {"status": {"n1": {"is": "paused"}}})
         assert network.reach() == {("n2", "n1")}
         network.start("n1", wait=False)
@@ -180,7 +185,7 @@ def test_containers_that_share_a_namespace_are_distinguished_by_cgroup(agent: Fo
         agent.change(1, {"status": {"n1": {"is": "down", "signal": "kill"}}})
         agent.event("down", node="n1")
         assert alive(network.pids["n2"])
-        assert seen(agent) == {"n1": "none", "n2": "running"}
+        assert observed_states(agent) == {"n1": "none", "n2": "running"}
 
 
 @pytest.mark.root
@@ -229,7 +234,7 @@ def test_active_faults_are_reapplied_to_a_replacement_container(agent: FoundAgen
         assert place["netns"] == os.stat(f"/run/netns/{network.netns['n1']}").st_ino
         assert 0 < place["leaked_s"] < 2.0
         assert status(network.pids["n1"]) in "Tt"
-        assert seen(agent)["n1"] == "stopped"
+        assert observed_states(agent)["n1"] == "stopped"
         assert network.reach() == network.everything() - {("n1", "n2"), ("n2", "n1")}
         agent.change(2, {"clocks": {"n1": {"offset_s": 3600.0}}})
         agent.event("resumed", node="n1")
@@ -281,7 +286,7 @@ def test_container_detached_from_its_node_is_restored_to_its_original_state(agen
         place = agent.event("place", node="n1")
         assert (place["pids"], place["netns"], place["leaked_s"]) == ([], 0, 0.0)
         assert wait_for(lambda: network.ask("n3", "n1") is not None and abs(ahead_s(network, "n1")) < 5)
-        assert seen(agent)["n1"] == "none"
+        assert observed_states(agent)["n1"] == "none"
         spaces = lambda: network.snapshot()["namespaces"][network.netns["n1"]]  # noqa: E731
         assert spaces() == before["namespaces"][network.netns["n1"]]
         agent.ask("refind", nodes={"n1": network.find("n1")})

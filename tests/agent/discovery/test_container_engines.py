@@ -19,14 +19,14 @@ PODMAN = {"Id": ID, "HostConfig": {"AutoRemove": True, "LogConfig": {"Type": "k8
 
 @pytest.fixture
 def client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Makes a client that knows one container, or says why not."""
+    """Create a fake container CLI that knows one container, or fails with a message."""
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
     monkeypatch.delenv("DOCKER_HOST", raising=False)
 
     def make(name: str, answer: object) -> None:
         known = isinstance(answer, dict)
-        said = f"echo '{json.dumps([answer])}'" if known else f"echo '{answer}' >&2; exit 1"
-        (tmp_path / name).write_text(f"#!/bin/sh\n{said}\n")
+        script = f"echo '{json.dumps([answer])}'" if known else f"echo '{answer}' >&2; exit 1"
+        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / name).chmod(0o755)
 
     return make

@@ -24,8 +24,8 @@ pytestmark = pytest.mark.root
 
 @pytest.fixture(scope="module")
 def network() -> Iterator[ExternalNetwork]:
-    with ExternalNetwork(3, ipv6=True) as made:
-        yield made
+    with ExternalNetwork(3, ipv6=True) as external:
+        yield external
 
 
 @pytest.fixture
@@ -34,8 +34,8 @@ def agent() -> Iterator[FoundAgent]:
         yield started
 
 
-def nobody() -> ExcludedProcesses:
-    """Our own session is foreign to nobody's node."""
+def no_foreign_session() -> ExcludedProcesses:
+    """Exclude no session from the lookup."""
     return ExcludedProcesses()
 
 
@@ -44,7 +44,7 @@ def command_of(network: ExternalNetwork, name: str) -> str:
 
 
 def test_node_is_found_by_pid_file(network: ExternalNetwork) -> None:
-    found = find(Description("pidfile", str(network.pidfiles["n1"])), nobody())
+    found = find(Description("pidfile", str(network.pidfiles["n1"])), no_foreign_session())
     assert found.main
     assert found.main.pid == network.pids["n1"]
 
@@ -52,15 +52,15 @@ def test_node_is_found_by_pid_file(network: ExternalNetwork) -> None:
 def test_node_is_found_by_full_or_relative_cgroup_path(network: ExternalNetwork) -> None:
     folder = network.group("n2")
     for name in (folder, "/" + os.path.basename(folder), os.path.basename(folder)):
-        found = find(Description("cgroup", name), nobody())
+        found = find(Description("cgroup", name), no_foreign_session())
         assert found.main
         assert (found.main.pid, found.group) == (network.pids["n2"], folder)
 
 
 def test_node_is_found_by_network_namespace_name(network: ExternalNetwork) -> None:
     name = network.netns["n3"]
-    assert find(Description("netns", name), nobody()).namespace == f"/run/netns/{name}"
-    assert find(Description("netns", f"/run/netns/{name}"), nobody()).main is None
+    assert find(Description("netns", name), no_foreign_session()).namespace == f"/run/netns/{name}"
+    assert find(Description("netns", f"/run/netns/{name}"), no_foreign_session()).main is None
 
 
 def test_lookup_by_command_returns_the_root_of_the_matching_process_tree() -> None:
@@ -72,7 +72,7 @@ def test_lookup_by_command_returns_the_root_of_the_matching_process_tree() -> No
         assert wait_for(
             lambda: len(Path(f"/proc/{shell.pid}/task/{shell.pid}/children").read_text().split()) == 1
         )
-        found = find(Description("command", mark), nobody())
+        found = find(Description("command", mark), no_foreign_session())
         assert found.main
         assert found.main.pid == shell.pid
     finally:
@@ -82,7 +82,7 @@ def test_lookup_by_command_returns_the_root_of_the_matching_process_tree() -> No
 
 def test_ambiguous_command_pattern_is_rejected_with_the_matching_pids(network: ExternalNetwork) -> None:
     with pytest.raises(ValueError, match="matches 3 processes") as refused:
-        find(Description("command", rf"external_network\.py n\d .* {network.mark}$"), nobody())
+        find(Description("command", rf"external_network\.py n\d .* {network.mark}$"), no_foreign_session())
     assert all(str(pid) in str(refused.value) for pid in network.pids.values())
 
 
@@ -98,13 +98,13 @@ def test_ambiguous_command_pattern_is_rejected_with_the_matching_pids(network: E
 )
 def test_lookup_of_a_missing_target_raises_not_found(way: str, value: str, text: str) -> None:
     with pytest.raises(NotFound, match=text):
-        find(Description(way, value), nobody())
+        find(Description(way, value), no_foreign_session())
 
 
 @pytest.mark.skipif(os.path.isdir("/run/systemd/system"), reason="systemd runs here")
 def test_unit_lookup_reports_that_systemd_is_not_running() -> None:
     with pytest.raises(NotFound, match=r"unit geth.service cannot be looked up: systemd is not running"):
-        find(Description("unit", "geth.service"), nobody())
+        find(Description("unit", "geth.service"), no_foreign_session())
 
 
 def test_stale_or_invalid_pid_file_raises_not_found(tmp_path: Path) -> None:
@@ -118,7 +118,7 @@ def test_stale_or_invalid_pid_file_raises_not_found(tmp_path: Path) -> None:
     ):
         file.write_text(text)
         with pytest.raises(NotFound, match=why):
-            find(Description("pidfile", str(file)), nobody())
+            find(Description("pidfile", str(file)), no_foreign_session())
 
 
 def test_fifo_oversized_and_binary_pid_files_raise_not_found(tmp_path: Path) -> None:
@@ -127,7 +127,7 @@ def test_fifo_oversized_and_binary_pid_files_raise_not_found(tmp_path: Path) -> 
     (tmp_path / "bytes").write_bytes(bytes(range(256)))
     for name in ("pipe", "huge", "bytes", "/dev/zero"):
         with pytest.raises(NotFound, match="contains no process ID"):
-            find(Description("pidfile", str(tmp_path / name)), nobody())
+            find(Description("pidfile", str(tmp_path / name)), no_foreign_session())
 
 
 def test_catastrophically_slow_command_pattern_times_out() -> None:
@@ -137,7 +137,7 @@ def test_catastrophically_slow_command_pattern_times_out() -> None:
     try:
         assert wait_for(lambda: "a" * 60 in Path(f"/proc/{sleeper.pid}/cmdline").read_text()), "not begun"
         with pytest.raises(ValueError, match="takes more than 2 s; simplify"):
-            find(Description("command", r"a(a|a)*\$"), nobody())
+            find(Description("command", r"a(a|a)*\$"), no_foreign_session())
     finally:
         sleeper.kill()
         sleeper.wait()
@@ -146,7 +146,7 @@ def test_catastrophically_slow_command_pattern_times_out() -> None:
 def test_root_cgroup_is_rejected_as_a_node() -> None:
     for name in (".", "/sys/fs/cgroup/pids", "/sys/fs/cgroup/pids/"):
         with pytest.raises(ValueError, match="contains every process"):
-            find(Description("cgroup", name), nobody())
+            find(Description("cgroup", name), no_foreign_session())
 
 
 @pytest.mark.parametrize(
@@ -160,7 +160,7 @@ def test_invalid_find_descriptions_are_rejected(raw: dict[str, object]) -> None:
 @pytest.mark.parametrize("value", ["a/b", ".."])
 def test_namespace_names_with_path_components_are_rejected(value: str) -> None:
     with pytest.raises(ValueError, match="is not a valid network namespace name"):
-        find(Description("netns", value), nobody())
+        find(Description("netns", value), no_foreign_session())
 
 
 # --- attach
@@ -189,8 +189,8 @@ def test_attach_returns_the_addresses_pids_and_namespace_of_each_node(
 def test_attach_lists_all_missing_nodes_and_attaches_none(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
-    ways = [{"netns": "nowhere"}, {"pidfile": str(network.pidfiles["n2"])}, {"pidfile": "/nowhere"}]
-    nodes = [{"name": f"a{i}", "find": way} for i, way in enumerate(ways)]
+    lookups = [{"netns": "nowhere"}, {"pidfile": str(network.pidfiles["n2"])}, {"pidfile": "/nowhere"}]
+    nodes = [{"name": f"a{i}", "find": way} for i, way in enumerate(lookups)]
     with pytest.raises(Refused, match=r"a0: .*nowhere.*; a2: ") as refused:
         agent.ask("attach", nodes=nodes)
     assert refused.value.kind == "missing"
@@ -257,7 +257,7 @@ def test_a_process_that_connects_to_the_agent_is_not_counted_as_a_node(
     assert refused.value.kind == "missing"
     sleeper = subprocess.Popen(["sleep", "1000"], start_new_session=True)
     try:
-        foreign = nobody()
+        foreign = no_foreign_session()
         foreign.serve(sleeper.pid)
         known = all_processes(foreign)
         assert not {sleeper.pid, os.getpid(), os.getppid()} & known.keys()
@@ -317,15 +317,15 @@ def test_systemd_unit_is_resolved_to_its_cgroup_once(
     systemctl.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setattr("faults.agent.discovery.lookup._SYSTEMD", str(tmp_path))
-    found = find(Description("unit", "geth.service"), nobody())
+    found = find(Description("unit", "geth.service"), no_foreign_session())
     assert found.main
     assert (found.main.pid, found.group) == (network.pids["n1"], group)
     with pytest.raises(NotFound, match=r"unit other\.service is not running"):
-        find(Description("unit", "other.service"), nobody())
+        find(Description("unit", "other.service"), no_foreign_session())
     place = NodeLocation("n1", Description("unit", "geth.service"))
     place.update(found)
     systemctl.unlink()  # it is not asked again
-    again = place.discover(nobody())
+    again = place.discover(no_foreign_session())
     assert again
     assert again.main == found.main
     place.leave()

@@ -44,7 +44,7 @@ class Fault(NamedTuple):
 
 
 class Others(NamedTuple):
-    """What somebody else does right after a moment."""
+    """External interference that happens right after a scheduled change."""
 
     moment: int
     what: str
@@ -69,8 +69,8 @@ others = st.builds(
 
 @pytest.fixture(scope="module", params=[False, True], ids=["ipv4", "both"])
 def network(request: pytest.FixtureRequest) -> Iterator[ExternalNetwork]:
-    with ExternalNetwork(COUNT, ipv6=request.param) as made:
-        yield made
+    with ExternalNetwork(COUNT, ipv6=request.param) as external:
+        yield external
 
 
 def model_at(drawn: list[Fault], moment: int) -> NetworkModel:
@@ -86,9 +86,9 @@ def stopped(network: ExternalNetwork, name: str) -> bool:
 
 
 def agrees(network: ExternalNetwork, model: NetworkModel) -> bool:
-    wanted = {(a, b) for a, b in network.everything() if not model.is_cut(a, b)}
+    expected = {(a, b) for a, b in network.everything() if not model.is_cut(a, b)}
     paused = {n for n in NAMES if model.status_of(n).status == Status.PAUSED}
-    return network.reach(patience_s=0.12) == wanted and {n for n in NAMES if stopped(network, n)} == paused
+    return network.reach(timeout_s=0.12) == expected and {n for n in NAMES if stopped(network, n)} == paused
 
 
 def disturb(network: ExternalNetwork, who: Others) -> None:
@@ -100,7 +100,7 @@ def disturb(network: ExternalNetwork, who: Others) -> None:
 
 
 def without_identity(snapshot: dict) -> dict:
-    """Without what a replaced process or namespace must differ in: pids, times of starting, link numbers."""
+    """Remove what differs after a replacement: PIDs, start times and interface indexes."""
     processes = {
         name: [{k: v for k, v in row.items() if k not in ("pid", "started")} for row in rows]
         for name, rows in snapshot["processes"].items()
@@ -133,11 +133,14 @@ def test_kernel_state_matches_the_model_under_random_faults(
             model = model_at(drawn, moment)
             began = agent.change(moment + 1, model.describe())
             assert began["problems"] == []
-            assert wait_for(lambda wanted=model: agrees(network, wanted), 2), (moment, model.describe())
+            assert wait_for(lambda model_now=model: agrees(network, model_now), 2), (moment, model.describe())
             for who in by_others:
                 if who.moment == moment:
                     disturb(network, who)
-                    assert wait_for(lambda wanted=model: agrees(network, wanted), 3), (who, model.describe())
+                    assert wait_for(lambda model_now=model: agrees(network, model_now), 3), (
+                        who,
+                        model.describe(),
+                    )
         agent.change(MOMENTS + 1, NetworkModel(NAMES).describe())
         assert wait_for(lambda: agrees(network, NetworkModel(NAMES)), 2)
         lapsed = [e for e in agent.events if e["event"] == "lapsed"]

@@ -21,8 +21,8 @@ Pair = tuple[FoundAgent, FoundAgent]
 
 @pytest.fixture
 def network() -> Iterator[ExternalNetwork]:
-    with ExternalNetwork(4) as made:
-        yield made
+    with ExternalNetwork(4) as external:
+        yield external
 
 
 @pytest.fixture
@@ -109,8 +109,8 @@ def test_a_connection_between_hosts_is_reset_at_both_ends(network: ExternalNetwo
         happens = event([["n1"], ["n3"]], (0, 1))
         for agent in hosts:
             agent.ask("reconcile", generation=1, changes=[{"at": at, "state": {}, "events": happens}])
-        told = [agent.event("reset") for agent in hosts]
-        assert sum(one["destroyed"] for one in told) >= 1
+        resets = [agent.event("reset") for agent in hosts]
+        assert sum(one["destroyed"] for one in resets) >= 1
         assert all(map(is_broken, hit))
         assert passes(spared)
     finally:
@@ -154,9 +154,9 @@ def test_sending_host_reports_the_period_in_which_it_sent_all_heartbeats(hosts: 
 def test_reachability_scan_reports_a_cut_at_the_receiving_host(network: ExternalNetwork, hosts: Pair) -> None:
     change(hosts, 1, {"cuts": {"blocks": [["n1"], ["n3"]], "cut": [[0, 1]]}})
     at = time.monotonic() + 1.0
-    asked = [(agent, agent.send("sweep", eye=True, at=at, mark=7)) for agent in hosts]
+    request_id = [(agent, agent.send("sweep", eye=True, at=at, mark=7)) for agent in hosts]
     missing = []
-    for agent, number in asked:
+    for agent, number in request_id:
         reach = agent.reply(number)["reach"]
         blocks = reach["blocks"]
         assert sorted(n for b in blocks for n in b) == network.names

@@ -24,8 +24,8 @@ HOUR_NS = 3600 * 10**9
 
 @pytest.fixture
 def network() -> Iterator[ExternalNetwork]:
-    with ExternalNetwork(3) as made:
-        yield made
+    with ExternalNetwork(3) as external:
+        yield external
 
 
 @pytest.fixture
@@ -113,10 +113,10 @@ def test_late_supervisor_takes_over_from_the_process_that_the_agent_started(
     agent.change(1, down("n1"))
     agent.event("down", node="n1")
     agent.change(2)
-    ours = agent.event("started", node="n1", why="heal")["pid"]
-    assert wait_for(lambda: (network.ask("n2", "n1", 0.3) or {}).get("pid") == ours)
+    restarted_pid = agent.event("started", node="n1", why="heal")["pid"]
+    assert wait_for(lambda: (network.ask("n2", "n1", 0.3) or {}).get("pid") == restarted_pid)
     network.supervise("n1")  # it finds the port taken as long as ours lives
-    assert wait_for(lambda: not alive(ours))
+    assert wait_for(lambda: not alive(restarted_pid))
     assert wait_for(lambda: (network.ask("n2", "n1", 0.3) or {}).get("pid") == network.pids["n1"])
     assert wait_for(lambda: [m["pid"] for m in agent.members("n1")] == [network.pids["n1"]])
 
@@ -129,15 +129,15 @@ def test_unrelated_child_of_the_nodes_launcher_is_not_mistaken_for_a_restart(
     agent.change(1, down("n1"))
     agent.event("down", node="n1")
     agent.change(2)
-    ours = agent.event("started", node="n1", why="heal")["pid"]
-    beside = subprocess.Popen(["ip", "netns", "exec", network.netns["n1"], "sleep", "1000"])
+    restarted_pid = agent.event("started", node="n1", why="heal")["pid"]
+    bystander = subprocess.Popen(["ip", "netns", "exec", network.netns["n1"], "sleep", "1000"])
     try:
-        assert wait_for(lambda: beside.pid in [m["pid"] for m in agent.members("n1")])
+        assert wait_for(lambda: bystander.pid in [m["pid"] for m in agent.members("n1")])
         agent.listen(1.0)
-        assert alive(ours)
+        assert alive(restarted_pid)
     finally:
-        beside.kill()
-        beside.wait()
+        bystander.kill()
+        bystander.wait()
 
 
 def test_supervisor_restart_outside_a_fault_is_reported(network: ExternalNetwork, agent: FoundAgent) -> None:

@@ -29,12 +29,12 @@ pytestmark = pytest.mark.root
 
 @pytest.fixture
 def host(tmp_path: Path) -> Iterator[Host]:
-    with Host(tmp_path / "state") as made:
-        yield made
+    with Host(tmp_path / "state") as instance:
+        yield instance
 
 
 def problem(host: Host, client_fd: int) -> None:
-    """Make the daemon say an event: a line that is no request."""
+    """Make the daemon emit an event, by sending an invalid request line."""
     os.write(client_fd, b"no request\n")
 
 
@@ -101,20 +101,20 @@ def test_daemon_is_detached_from_the_terminal_session_and_process_group(host: Ho
 
 
 def test_closing_the_terminal_stops_the_relay_but_not_the_daemon(host: Host) -> None:
-    ours, theirs = os.openpty()
+    near_end, far_end = os.openpty()
     argv = [sys.executable, "-I", "-S", str(AGENT), "attach", "--state", str(host.state), "--run", RUN]
-    relay = subprocess.Popen(["setsid", "--ctty", *argv], stdin=theirs, stdout=theirs, stderr=theirs)
-    os.close(theirs)
-    os.write(ours, json.dumps({"id": 1, "do": "hello", "run": RUN}).encode() + b"\n")
-    said = b""
-    while b'"ok"' not in said:
-        assert ready(ours, 10), said
-        said += os.read(ours, 4096)
+    relay = subprocess.Popen(["setsid", "--ctty", *argv], stdin=far_end, stdout=far_end, stderr=far_end)
+    os.close(far_end)
+    os.write(near_end, json.dumps({"id": 1, "do": "hello", "run": RUN}).encode() + b"\n")
+    output = b""
+    while b'"ok"' not in output:
+        assert ready(near_end, 10), output
+        output += os.read(near_end, 4096)
     daemon = host.daemon()
     host.processes()
-    os.write(ours, b"\x03")  # Ctrl-C
+    os.write(near_end, b"\x03")  # Ctrl-C
     time.sleep(0.3)
-    os.close(ours)
+    os.close(near_end)
     relay.wait(10)
     assert lives(daemon)
     assert host.client().greeting["resumed"] is True
@@ -129,14 +129,14 @@ def test_daemon_exits_when_it_has_no_client_and_no_active_fault(host: Host) -> N
 def test_daemon_heals_and_exits_on_sigterm_and_persists_its_events(host: Host) -> None:
     client = host.client()
     os.kill(host.daemon(), signal.SIGTERM)
-    told = client.event("problem")
-    assert "SIGTERM" in told["text"]
+    event = client.event("problem")
+    assert "SIGTERM" in event["text"]
     assert client.process.wait(10) == 0
     assert host.ended()
-    again = host.client(seen=told["seq"] - 1)
+    again = host.client(seen=event["seq"] - 1)
     assert again.greeting["resumed"] is False
-    assert again.event("problem")["seq"] == told["seq"]
-    assert again.event("began", key="SIGTERM")["seq"] == told["seq"] + 1
+    assert again.event("problem")["seq"] == event["seq"]
+    assert again.event("began", key="SIGTERM")["seq"] == event["seq"] + 1
 
 
 def test_events_of_a_previous_run_are_not_sent_to_another_run(host: Host) -> None:

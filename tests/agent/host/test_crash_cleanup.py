@@ -33,7 +33,7 @@ HOUR = 3_600_000_000_000
 
 
 class Victims:
-    """Three programs that we did not start: one of glibc, one static of musl, one that a child helps."""
+    """Three external programs: one with glibc, one static with musl, and one with a child process."""
 
     def __init__(self, folder: Path) -> None:
         child = "import os, time; os.fork(); time.sleep(1000)"
@@ -48,7 +48,7 @@ class Victims:
             file.write_text(str(self.nodes[name].pid))
 
     def attach(self, client: Client) -> None:
-        """Take them in hand."""
+        """Attach the agent to the programs."""
         rows = [
             {
                 "name": name,
@@ -63,7 +63,7 @@ class Victims:
         client.ask("attach", nodes=rows)
 
     def pids(self) -> list[int]:
-        """All of them, the child too."""
+        """Return all PIDs, including the child's."""
         found = []
         for name in filter(str.isdecimal, os.listdir("/proc")):
             try:
@@ -75,7 +75,10 @@ class Victims:
         return found
 
     def tables(self, of: str = "abc") -> str:
-        """All packet filter rules where they live. Who asks inside a paused node is paused with it."""
+        """Return the nftables rules of the nodes' namespaces.
+
+        A command run inside a paused node is paused too.
+        """
         return "".join(
             subprocess.run(
                 ["nsenter", f"--net=/proc/{n.pid}/ns/net", "nft", "list", "ruleset"],
@@ -86,7 +89,7 @@ class Victims:
         )
 
     def spoilt(self) -> list[str]:
-        """What is not as it was before us."""
+        """Return the differences from the state before the agent attached."""
         found = [f"{n} was killed" for n, v in self.nodes.items() if start_ticks(v.pid) != self.began[n]]
         found += [f"{p} is stopped" for p in self.pids() if state(p) in "Tt"]
         found += [f"{p} has another vDSO, or is traced" for p in self.pids() if not untouched(p)]
@@ -109,20 +112,20 @@ def state(pid: int) -> str:
 
 @pytest.fixture(scope="module")
 def victims(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Victims]:
-    made = Victims(tmp_path_factory.mktemp("victims"))
-    assert wait_for(lambda: len(made.pids()) == 4)
-    yield made
-    made.close()
+    instance = Victims(tmp_path_factory.mktemp("victims"))
+    assert wait_for(lambda: len(instance.pids()) == 4)
+    yield instance
+    instance.close()
 
 
 @pytest.fixture
 def host(tmp_path: Path) -> Iterator[Host]:
-    with Host(tmp_path / "state") as made:
-        yield made
+    with Host(tmp_path / "state") as instance:
+        yield instance
 
 
 def bad() -> dict[str, Any]:
-    """Paused, bent and cut."""
+    """Apply a pause, a clock skew and a partition."""
     clock = {"offset_s": 3600.0, "drifts": [], "strobes": [], "frozen_since": None}
     return {
         "status": {"c": {"is": "paused", "signal": "kill", "wipe": False}},
@@ -183,7 +186,7 @@ def test_killed_watchdog_is_reported_and_replaced(host: Host, victims: Victims) 
 
 
 def kill_all(host: Host) -> None:
-    """Daemon, watcher, keeper and eye; none has the time to act."""
+    """Kill the daemon, watcher, clock tracer and monitor before any of them can react."""
     found = host.processes()
     for pid in found.values():
         os.kill(pid, signal.SIGSTOP)
@@ -264,8 +267,8 @@ def test_heal_skips_a_daemon_whose_client_is_reconnecting(host: Host, victims: V
     )
     time.sleep(1.5)
     client = host.client()
-    said, _ = healing.communicate(timeout=60)
-    assert json.loads(said)["holder"]["client"] is True
+    output, _ = healing.communicate(timeout=60)
+    assert json.loads(output)["holder"]["client"] is True
     assert client.greeting["pid"] == daemon == host.daemon()
     assert victims.spoilt() != []
 
@@ -327,8 +330,8 @@ def test_faults_are_refused_without_side_effects_when_the_state_disk_is_full(
             began = client.change(1, {part: bad()[part] for part in ("status", "clocks")})
             text = "; ".join(began["problems"])
             assert "the clock of a: the undo record cannot be written" in text
-            told = client.event("problem", node="c")
-            assert "c was not paused: the undo record cannot be written" in told["text"]
+            event = client.event("problem", node="c")
+            assert "c was not paused: the undo record cannot be written" in event["text"]
             assert victims.spoilt() == []
             assert "seatrial" not in victims.tables()
             (disk / "filler").unlink()
@@ -346,7 +349,7 @@ def fill(path: Path) -> None:
 
 
 def one_kill(host: Host, victims: Victims, draw: random.Random) -> str:
-    """Begin something, kill something at a random moment, let whoever is to undo it do so."""
+    """Apply a fault, kill an agent process at a random time, and wait for the cleanup."""
     client = host.client()
     victims.attach(client)
     client.ask("renew", lease=60)
@@ -448,19 +451,19 @@ def test_corrupt_undo_records_do_not_block_the_valid_ones(tmp_path: Path) -> Non
 def test_undo_log_stays_consistent_after_a_kill_during_a_write(tmp_path: Path) -> None:
     draw = random.Random(SEED)
     for _ in range(30):
-        told, tell = os.pipe()
+        read_fd, write_fd = os.pipe()
         pid = os.fork()
         if pid == 0:
             undo = UndoLog(str(tmp_path))
             while True:
                 number = undo.record_undo("stopped", filler="x" * 3000)
-                os.write(tell, b"%d\n" % number)
-        os.close(tell)
+                os.write(write_fd, b"%d\n" % number)
+        os.close(write_fd)
         time.sleep(draw.uniform(0.001, 0.02))
         kill(pid)
         os.waitpid(pid, 0)
-        with open(told, "rb") as said:
-            numbers = [int(line) for line in said.read().splitlines()]
+        with open(read_fd, "rb") as pipe:
+            numbers = [int(line) for line in pipe.read().splitlines()]
         rows = read_open(str(tmp_path))
         assert {r["n"] for r in rows} >= set(numbers)
         assert all(len(r["filler"]) == 3000 for r in rows)

@@ -23,10 +23,10 @@ def session() -> Iterator[Path]:
     mount = next((m for m in mounts if (m / "cgroup.controllers").exists()), None)
     if mount is None:
         pytest.skip("there are no control groups of version 2 here")
-    made = mount / f"user.slice/user-{os.getpid()}.slice/session-1.scope"
-    made.mkdir(parents=True)
-    yield made
-    for group in (made, made.parent, made.parent.parent):
+    cgroup = mount / f"user.slice/user-{os.getpid()}.slice/session-1.scope"
+    cgroup.mkdir(parents=True)
+    yield cgroup
+    for group in (cgroup, cgroup.parent, cgroup.parent.parent):
         with contextlib.suppress(OSError):  # others may have one of theirs in it
             group.rmdir()
 
@@ -40,5 +40,5 @@ from faults.agent.host.login_session import leave_session
 {leave_session.__name__ + "()" if leaves else ""}
 print(open("/proc/self/cgroup").read())
 """
-    said = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
-    assert (session.name in said) is not leaves
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
+    assert (session.name in result) is not leaves

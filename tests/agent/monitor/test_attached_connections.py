@@ -42,9 +42,9 @@ while kept.recv(99):
 
 
 class Peers:
-    """Two programs that do not say from where they talk: the second is connected to the first, all the time.
+    """Two programs that bind no source address; the second stays connected to the first.
 
-    ``places``: for each the namespace in which it lives, and its own address there.
+    ``places`` has the namespace and address of each.
     """
 
     def __init__(self, folder, *places):

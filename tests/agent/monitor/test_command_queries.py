@@ -15,16 +15,16 @@ pytestmark = [
 
 @pytest.fixture
 def lab():
-    made = Lab(2)
-    yield made
-    made.close()
+    instance = Lab(2)
+    yield instance
+    instance.close()
 
 
-def run(eye, *words, node="n0", timeout=10.0, **more):
+def run(monitor, *words, node="n0", timeout=10.0, **more):
     gets = [{"key": "it", "node": node, "command": list(words), **more}]
-    said = eye.ask("fetch", gets=gets, timeout=timeout)["it"]
-    del said["at"]
-    return said
+    response = monitor.ask("fetch", gets=gets, timeout=timeout)["it"]
+    del response["at"]
+    return response
 
 
 def children(pid):
@@ -32,11 +32,11 @@ def children(pid):
         return file.read().split()
 
 
-def test_command_runs_in_the_nodes_network_namespace(eye):
+def test_command_runs_in_the_nodes_network_namespace(monitor):
     for i in (0, 1):
-        said = run(eye, "ip", "-o", "-4", "addr", "show", "dev", "eth0", node=f"n{i}")
-        assert said["status"] == 200
-        assert address(i) in said["body"]
+        response = run(monitor, "ip", "-o", "-4", "addr", "show", "dev", "eth0", node=f"n{i}")
+        assert response["status"] == 200
+        assert address(i) in response["body"]
     assert "eth0" not in os.popen("ip -o addr show dev lo").read()
 
 
@@ -55,44 +55,44 @@ def test_command_runs_in_the_nodes_network_namespace(eye):
         ("cat; pwd", {"status": 200, "body": "/tmp\n"}),
     ],
 )
-def test_command_result_reports_its_output_or_failure(eye, script, seen):
+def test_command_result_reports_its_output_or_failure(monitor, script, seen):
     timeout = 0.5 if "yes >" in script else 10
-    said = run(eye, "sh", "-c", script, env={"SECRET": "s3"}, cwd="/tmp", timeout=timeout)
-    assert said == seen
+    response = run(monitor, "sh", "-c", script, env={"SECRET": "s3"}, cwd="/tmp", timeout=timeout)
+    assert response == seen
 
 
-def test_missing_program_or_working_directory_fails_only_that_query(eye):
-    said = run(eye, "no-such-program")
-    assert said == {"status": 0, "why": "no-such-program cannot be run: No such file or directory"}
-    assert run(eye, "true", cwd="/no/such/folder")["status"] == 0
-    assert run(eye, "true")["status"] == 200
+def test_missing_program_or_working_directory_fails_only_that_query(monitor):
+    response = run(monitor, "no-such-program")
+    assert response == {"status": 0, "why": "no-such-program cannot be run: No such file or directory"}
+    assert run(monitor, "true", cwd="/no/such/folder")["status"] == 0
+    assert run(monitor, "true")["status"] == 200
 
 
-def test_timed_out_command_is_killed_with_all_its_descendants(eye, tmp_path):
+def test_timed_out_command_is_killed_with_all_its_descendants(monitor, tmp_path):
     """Detached descendants are killed too, and no zombies remain."""
     beats = tmp_path / "beats"
     detached = f"setsid sh -c 'while :; do echo >>{beats}; sleep 0.02; done' & sleep 60"
-    assert run(eye, "sh", "-c", detached, timeout=0.5)["why"] == "timeout"
+    assert run(monitor, "sh", "-c", detached, timeout=0.5)["why"] == "timeout"
     end = time.monotonic() + 5
-    while children(eye.pid) and time.monotonic() < end:
+    while children(monitor.pid) and time.monotonic() < end:
         time.sleep(0.02)
-    assert children(eye.pid) == []
+    assert children(monitor.pid) == []
     size = beats.stat().st_size
     assert size > 0
     time.sleep(0.2)
     assert beats.stat().st_size == size
 
 
-def test_background_processes_are_killed_when_the_command_exits(eye, tmp_path):
+def test_background_processes_are_killed_when_the_command_exits(monitor, tmp_path):
     beats = tmp_path / "beats"
     left = f"setsid sh -c 'while :; do echo >>{beats}; sleep 0.02; done' & sleep 0.2; echo done"
-    assert run(eye, "sh", "-c", left)["body"] == "done\n"
+    assert run(monitor, "sh", "-c", left)["body"] == "done\n"
     size = beats.stat().st_size
     time.sleep(0.2)
     assert beats.stat().st_size == size
 
 
-def test_slow_command_delays_only_its_first_sample(eye):
+def test_slow_command_delays_only_its_first_sample(monitor):
     """Each command runs at its own interval, and its result is reported when it arrives."""
     quick = {"key": "quick", "node": "n0", "command": ["date", "+%N"]}
     slow = {
@@ -102,25 +102,25 @@ def test_slow_command_delays_only_its_first_sample(eye):
         "every": 1.0,
         "timeout": 3,
     }
-    eye.ask("observe", every=0.2, fetch=[quick, slow])
-    samples = [eye.event("sample") for _ in range(20)]
-    told = [s["answers"].get("slow") for s in samples]
-    assert 2 <= told.count(True) <= 5
-    assert told.count(True) + told.count(None) == len(told)
+    monitor.ask("observe", every=0.2, fetch=[quick, slow])
+    samples = [monitor.event("sample") for _ in range(20)]
+    responses = [s["answers"].get("slow") for s in samples]
+    assert 2 <= responses.count(True) <= 5
+    assert responses.count(True) + responses.count(None) == len(responses)
     assert sum(s["answers"].get("quick") is True for s in samples) >= 15
     held_up = [s for s in samples if s["took_s"] > 0.17]
     assert len(held_up) <= 8
 
 
-def test_running_commands_are_killed_when_observation_stops(lab, eye):
-    eye.ask("observe", every=0.1, fetch=[{"node": "n0", "command": ["sleep", "60"], "timeout": 60}])
-    while not children(eye.pid):
+def test_running_commands_are_killed_when_observation_stops(lab, monitor):
+    monitor.ask("observe", every=0.1, fetch=[{"node": "n0", "command": ["sleep", "60"], "timeout": 60}])
+    while not children(monitor.pid):
         time.sleep(0.01)
-    eye.ask("observe", every=None)
+    monitor.ask("observe", every=None)
     end = time.monotonic() + 5
-    while children(eye.pid) and time.monotonic() < end:
+    while children(monitor.pid) and time.monotonic() < end:
         time.sleep(0.01)
-    assert children(eye.pid) == []
+    assert children(monitor.pid) == []
 
 
 @pytest.mark.parametrize(
@@ -137,15 +137,15 @@ def test_running_commands_are_killed_when_observation_stops(lab, eye):
         {"command": ["date"], "timeout": 0},
     ],
 )
-def test_invalid_command_queries_are_rejected(eye, wrong):
-    assert eye.refused("fetch", gets=[{"key": "it", "node": "n0", **wrong}])["kind"] == "refused"
+def test_invalid_command_queries_are_rejected(monitor, wrong):
+    assert monitor.refused("fetch", gets=[{"key": "it", "node": "n0", **wrong}])["kind"] == "refused"
 
 
-def test_query_command_is_not_counted_as_a_process_of_the_node(eye):
+def test_query_command_is_not_counted_as_a_process_of_the_node(monitor):
     """Neither are the children that it starts in a new session."""
     words = ["sh", "-c", "setsid sleep 60 & sleep 60"]
-    number = eye.send("fetch", gets=[{"key": "it", "node": "n0", "command": words}], timeout=1.0)
+    number = monitor.send("fetch", gets=[{"key": "it", "node": "n0", "command": words}], timeout=1.0)
     end = time.monotonic() + 0.9
     while time.monotonic() < end:
-        assert eye.ask("processes")["nodes"]["n0"] == "none"
-    assert eye.reply(number)["ok"]["it"]["why"] == "timeout"
+        assert monitor.ask("processes")["nodes"]["n0"] == "none"
+    assert monitor.reply(number)["ok"]["it"]["why"] == "timeout"

@@ -20,9 +20,9 @@ AT = "2026-01-01T00:00:00.123456789"
 
 @pytest.fixture
 def lab() -> Iterator[Lab]:
-    made = Lab(1)
-    yield made
-    made.close()
+    instance = Lab(1)
+    yield instance
+    instance.close()
 
 
 def by_docker(text: str, stream: str = "stdout") -> str:
@@ -55,13 +55,13 @@ def test_runtime_log_line_is_parsed_into_stream_text_and_end_flag(
     assert (said.stream, said.text.decode(), said.ends) == entry
 
 
-def told(eye, count: int) -> list[tuple[str, str]]:
-    return [(e["pattern"], e["text"]) for e in (eye.event("line") for _ in range(count))]
+def matched_lines(monitor, count: int) -> list[tuple[str, str]]:
+    return [(e["pattern"], e["text"]) for e in (monitor.event("line") for _ in range(count))]
 
 
 @pytest.mark.lab
 @lab_needed
-def test_patterns_match_reassembled_lines_without_runtime_metadata(lab, eye, tmp_path):
+def test_patterns_match_reassembled_lines_without_runtime_metadata(lab, monitor, tmp_path):
     log = tmp_path / "0.log"
     long = "x" * (container_logs.DOCKER_PIECE - 4)
     log.write_text(
@@ -74,22 +74,22 @@ def test_patterns_match_reassembled_lines_without_runtime_metadata(lab, eye, tmp
         f"{AT}Z stderr P last wor\n"
     )
     patterns = {"panic": "^panic: state$", "any": "std|F |2026", "fatal": "xfatal$", "last": "^last wor"}
-    eye.ask("tail", files={"n0": str(log)}, patterns=patterns)
-    assert told(eye, 3) == [
+    monitor.ask("tail", files={"n0": str(log)}, patterns=patterns)
+    assert matched_lines(monitor, 3) == [
         ("panic", "panic: state"),
         ("fatal", excerpt(long, 500)),
         ("last", "last wor"),  # as of a program that died
     ]
     with log.open("a") as file:
         file.write(f"{AT}Z stderr F ds\n{AT}Z stderr F last worries\n")
-    assert told(eye, 1) == [("last", "last worries")]
-    assert not [e for e in eye.listen(UNENDED_S + 0.5) if e["event"] == "line"]
+    assert matched_lines(monitor, 1) == [("last", "last worries")]
+    assert not [e for e in monitor.listen(UNENDED_S + 0.5) if e["event"] == "line"]
 
 
 @pytest.mark.root
 @pytest.mark.lab
 @lab_needed
-def test_log_symlinks_are_resolved_relative_to_the_host_root(lab, eye, tmp_path):
+def test_log_symlinks_are_resolved_relative_to_the_host_root(lab, monitor, tmp_path):
     """This models cri-dockerd, which uses absolute symlinks, on a host with its logs on another disk."""
     pod, kept = tmp_path / "disk/log/pods/net_v-0_uid/node", tmp_path / "var/lib/docker/containers/c"
     pod.mkdir(parents=True)
@@ -99,8 +99,8 @@ def test_log_symlinks_are_resolved_relative_to_the_host_root(lab, eye, tmp_path)
     (pod / "0.log").symlink_to("/var/lib/docker/containers/c/c-json.log")
     with inside(tmp_path) as root:
         files = {"n0": f"{root}/var/log/pods/net_v-0_uid/*/*.log"}
-        assert eye.ask("tail", files=files, patterns={"up": "^up$"}) == {"absent": []}
-        assert told(eye, 1) == [("up", "up")]
+        assert monitor.ask("tail", files=files, patterns={"up": "^up$"}) == {"absent": []}
+        assert matched_lines(monitor, 1) == [("up", "up")]
         (pod / "round.log").symlink_to("/disk/log/pods/net_v-0_uid/node/round.log")
         assert container_logs.resolve_symlinks(f"{root}/disk/log/pods/net_v-0_uid/node/round.log").endswith(
             "round.log"
@@ -109,7 +109,7 @@ def test_log_symlinks_are_resolved_relative_to_the_host_root(lab, eye, tmp_path)
 
 
 class inside:
-    """A process whose root is this folder; gives the path below which others find it."""
+    """Start a process with this folder as its root, and yield the path to that root from outside."""
 
     def __init__(self, folder: Path) -> None:
         self._ready, ready = os.pipe()
@@ -136,11 +136,11 @@ class inside:
 
 @pytest.mark.lab
 @lab_needed
-def test_excerpts_and_crash_lines_need_no_pattern(lab, eye, tmp_path):
+def test_excerpts_and_crash_lines_need_no_pattern(lab, monitor, tmp_path):
     (log := tmp_path / "0.log").write_text(f"{AT}Z stdout F before the run\n")
-    eye.ask("tail", files={"n0": str(log)}, patterns={}, keep=3000, **{"from": "end"})
+    monitor.ask("tail", files={"n0": str(log)}, patterns={}, keep=3000, **{"from": "end"})
     with log.open("a") as file:
         file.write(f"{AT}Z stdout F up\n{AT}Z stderr F panic: state\n")
-    entries = eye.ask("logs", excerpts=True)["excerpts"]["n0"]
+    entries = monitor.ask("logs", excerpts=True)["excerpts"]["n0"]
     assert [line for entry in entries for line in entry["text"]] == ["up", "panic: state"]
-    assert eye.ask("crash_line", node="n0", file=str(log)) == {"text": "panic: state"}
+    assert monitor.ask("crash_line", node="n0", file=str(log)) == {"text": "panic: state"}

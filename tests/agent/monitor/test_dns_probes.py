@@ -18,17 +18,17 @@ pytestmark = [
 
 
 def serve():
-    """Knows good.example, says of everything else that there is no such name, is silent of quiet.example, and
-    hears only the third time of slow.example.
+    """Resolve good.example, ignore quiet.example, answer slow.example on the third query, and return NXDOMAIN
+    otherwise.
     """
     sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     sock.bind((address(1), 53))
-    heard: dict[bytes, int] = {}
+    query_counts: dict[bytes, int] = {}
     while True:
         data, who = sock.recvfrom(512)
         name = data[12:-4]
-        heard[name] = heard.get(name, 0) + 1
-        if b"quiet" in name or (b"slow" in name and heard[name] < 3):
+        query_counts[name] = query_counts.get(name, 0) + 1
+        if b"quiet" in name or (b"slow" in name and query_counts[name] < 3):
             continue
         code = 0 if b"good" in name or b"slow" in name else 3
         sock.sendto(data[:2] + struct.pack(">HHHHH", 0x8180 | code, 1, 0, 0, 0) + data[12:], who)
@@ -36,24 +36,24 @@ def serve():
 
 @pytest.fixture
 def lab():
-    made = Lab(2)
-    made.fork(1, serve)
-    yield made
-    made.close()
+    instance = Lab(2)
+    instance.fork(1, serve)
+    yield instance
+    instance.close()
 
 
-def until_served(eye):
+def until_served(monitor):
     end = time.monotonic() + 5
-    while not eye.ask("resolve", node="n0", hosts=["good.example"], server=address(1), timeout=0.3)[
+    while not monitor.ask("resolve", node="n0", hosts=["good.example"], server=address(1), timeout=0.3)[
         "good.example"
     ]["answered"]:
         assert time.monotonic() < end
 
 
-def test_any_dns_response_counts_as_answered_and_reports_its_outcome(eye):
-    until_served(eye)
+def test_any_dns_response_counts_as_answered_and_reports_its_outcome(monitor):
+    until_served(monitor)
     hosts = ["good.example", "no.example", "quiet.example", "slow.example"]
-    found = eye.ask("resolve", node="n0", hosts=hosts, server=f"{address(1)}:53", timeout=0.6)
+    found = monitor.ask("resolve", node="n0", hosts=hosts, server=f"{address(1)}:53", timeout=0.6)
     assert list(found) == hosts
     assert found["good.example"] == {"answered": True, "why": "ok"}
     assert found["no.example"] == {"answered": True, "why": "no such name"}
@@ -61,20 +61,20 @@ def test_any_dns_response_counts_as_answered_and_reports_its_outcome(eye):
     assert found["slow.example"] == {"answered": True, "why": "ok"}
 
 
-def test_monitor_serves_dns_probes_on_loopback_if_no_server_is_given(lab, eye):
+def test_monitor_serves_dns_probes_on_loopback_if_no_server_is_given(lab, monitor):
     def ask():
-        return eye.ask("resolve", node="n0", hosts=["api.example", "other.example"], timeout=0.3)
+        return monitor.ask("resolve", node="n0", hosts=["api.example", "other.example"], timeout=0.3)
 
     lab.cut((0, 1), (1, 0))
     assert ask() == {h: {"answered": True, "why": "ok"} for h in ("api.example", "other.example")}
-    drops_answers_about(lab, 0, b"\3api\7example\0")
+    drop_responses_for(lab, 0, b"\3api\7example\0")
     found = ask()
     assert found["api.example"] == {"answered": False, "why": "timeout"}
     assert found["other.example"]["answered"]
 
 
-def drops_answers_about(lab, i, name):
-    """With the packet filter's own words: what comes from port 53 and has the name in its question."""
+def drop_responses_for(lab, i, name):
+    """Add an nftables rule that drops packets from port 53 with this name in their question section."""
     match = f"@th,{8 * 20},{8 * len(name)} 0x{name.hex()}"  # behind the heads of UDP and DNS
     lab.inside(
         i,
@@ -89,21 +89,21 @@ def drops_answers_about(lab, i, name):
     )
 
 
-def test_missing_or_unreachable_dns_server_is_reported_as_unanswered(lab, eye):
+def test_missing_or_unreachable_dns_server_is_reported_as_unanswered(lab, monitor):
     def ask(server):
-        return eye.ask("resolve", node="n0", hosts=["good.example"], server=server, timeout=0.3)[
+        return monitor.ask("resolve", node="n0", hosts=["good.example"], server=server, timeout=0.3)[
             "good.example"
         ]
 
     assert ask(f"{address(0)}:53") == {"answered": False, "why": "no DNS server is listening"}
-    until_served(eye)
+    until_served(monitor)
     lab.cut((0, 1))
     assert ask(address(1)) == {"answered": False, "why": "timeout"}
     lab.heal((0, 1))
     assert ask(address(1))["answered"]
 
 
-def test_invalid_resolve_request_is_rejected_with_a_reason(eye):
+def test_invalid_resolve_request_is_rejected_with_a_reason(monitor):
     for fields, words in (
         ({"node": "who", "hosts": ["a.example"]}, "'who'"),
         ({"node": "n0", "hosts": []}, "hosts"),
@@ -112,7 +112,7 @@ def test_invalid_resolve_request_is_rejected_with_a_reason(eye):
         ({"node": "n0", "hosts": ["a.example"], "server": "dns.example"}, "dns.example"),
         ({"node": "n0"}, "'hosts'"),
     ):
-        assert words in eye.refused("resolve", **{"server": "127.0.0.1", **fields})["error"]
+        assert words in monitor.refused("resolve", **{"server": "127.0.0.1", **fields})["error"]
 
 
 def test_server_addresses_are_parsed_and_host_names_encoded():

@@ -77,18 +77,18 @@ def test_the_counters_of_a_live_process_are_read_and_an_exited_one_is_left_out()
 
 @pytest.fixture
 def lab():
-    made = Lab(2)
-    yield made
-    made.close()
+    instance = Lab(2)
+    yield instance
+    instance.close()
 
 
 @pytest.mark.lab
 @pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here")
-def test_the_monitor_reports_its_own_suspension(eye):
-    eye.ask("observe", every=0.5, processes=True)
+def test_the_monitor_reports_its_own_suspension(monitor):
+    monitor.ask("observe", every=0.5, processes=True)
     stopped = time.monotonic()
-    os.kill(eye.pid, signal.SIGSTOP)
+    os.kill(monitor.pid, signal.SIGSTOP)
     time.sleep(1.0)
-    os.kill(eye.pid, signal.SIGCONT)
-    stalls = [event for event in eye.listen(1.0) if event["event"] == "host_stall"]
+    os.kill(monitor.pid, signal.SIGCONT)
+    stalls = [event for event in monitor.listen(1.0) if event["event"] == "host_stall"]
     assert any(stall["from"] < stopped + 0.5 < stall["to"] for stall in stalls)

@@ -15,7 +15,7 @@ INTERIM = b"HTTP/1.1 100 Continue\r\n\r\n" + PLAIN
 
 
 def read(data, cuts=()):
-    """Feed the data cut at these places; nothing but the last piece completes the answer."""
+    """Feed the data split at these offsets. Only the last piece may complete the response."""
     answer = Response()
     places = [0, *sorted({c % len(data) for c in cuts} - {0}), len(data)]
     for begin, end in itertools.pairwise(places):

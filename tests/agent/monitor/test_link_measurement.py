@@ -11,7 +11,7 @@ import pytest
 from faults.agent.monitor.probes.flow_stats import HEAD, LEAST, Flow, packet, parse_header
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
 from faults.agent.reply import Refused
-from tests.agent.impaired_links import detour, loses, narrows, shown
+from tests.agent.impaired_links import detour, loses, narrows, pair_figures
 from tests.builders.monitor_lab import Lab, address, possible
 
 pytestmark = [
@@ -22,16 +22,16 @@ pytestmark = [
 
 @pytest.fixture
 def lab():
-    made = Lab(4)
-    yield made
-    made.close()
+    instance = Lab(4)
+    yield instance
+    instance.close()
 
 
-def test_healthy_link_shows_no_impairment(lab, eye):
-    found = eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=200, over=0.5)
+def test_healthy_link_shows_no_impairment(lab, monitor):
+    found = monitor.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=200, over=0.5)
     assert found["at"] < found["until"] < time.monotonic()
     for a, b in ((0, 1), (1, 0)):
-        one = shown(found, a, b)
+        one = pair_figures(found, a, b)
         assert (one["sent"], one["received"], one["duplicated"], one["corrupted"]) == (200, 200, 0, 0)
         assert (one["reordered"], one["rate_bit_s"], one["doubt"]) == (0, None, None)
         assert (
@@ -43,34 +43,36 @@ def test_healthy_link_shows_no_impairment(lab, eye):
         assert one["delay_s"]["median"] < 0.02
 
 
-def test_loss_is_measured_only_on_the_affected_pair_and_direction(lab, eye):
+def test_loss_is_measured_only_on_the_affected_pair_and_direction(lab, monitor):
     loses(lab, 0, 1, 0.3)
-    found = eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"], ["n2", "n1"]], count=400, over=1.0)
-    assert 0.2 < 1 - shown(found, 0, 1)["received"] / 400 < 0.4
-    assert shown(found, 1, 0)["received"] == shown(found, 2, 1)["received"] == 400
+    found = monitor.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"], ["n2", "n1"]], count=400, over=1.0)
+    assert 0.2 < 1 - pair_figures(found, 0, 1)["received"] / 400 < 0.4
+    assert pair_figures(found, 1, 0)["received"] == pair_figures(found, 2, 1)["received"] == 400
 
 
 @pytest.mark.root
-def test_delay_and_jitter_show_in_the_quantiles(lab, eye):
+def test_delay_and_jitter_show_in_the_quantiles(lab, monitor):
     detour(lab, 0, 1, lambda rng, n: [(0.05 + rng.uniform(-0.02, 0.02), False)])
-    found = eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=300, over=1.0)
-    delay = shown(found, 0, 1)["delay_s"]
-    assert shown(found, 0, 1)["received"] == 300
+    found = monitor.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=300, over=1.0)
+    delay = pair_figures(found, 0, 1)["delay_s"]
+    assert pair_figures(found, 0, 1)["received"] == 300
     assert 0.04 < delay["median"] < 0.07
     assert 0.005 < delay["p90"] - delay["median"] < 0.04
-    assert shown(found, 1, 0)["delay_s"]["median"] < 0.02
+    assert pair_figures(found, 1, 0)["delay_s"]["median"] < 0.02
 
 
 @pytest.mark.root
-def test_measurement_waits_for_delayed_packets_up_to_the_wait_limit(lab, eye):
+def test_measurement_waits_for_delayed_packets_up_to_the_wait_limit(lab, monitor):
     detour(lab, 0, 1, lambda rng, n: [(0.6, False)])
-    assert shown(eye.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1), 0, 1)["received"] == 20
-    short = eye.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1, wait=0.2)
-    assert shown(short, 0, 1)["received"] == 0
+    assert (
+        pair_figures(monitor.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1), 0, 1)["received"] == 20
+    )
+    short = monitor.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1, wait=0.2)
+    assert pair_figures(short, 0, 1)["received"] == 0
 
 
 @pytest.mark.root
-def test_duplicated_corrupted_and_reordered_packets_are_counted_separately(lab, eye):
+def test_duplicated_corrupted_and_reordered_packets_are_counted_separately(lab, monitor):
     def fate(rng, n):
         kind = n % 10
         if kind == 0:
@@ -78,7 +80,7 @@ def test_duplicated_corrupted_and_reordered_packets_are_counted_separately(lab, 
         return [(0.0 if kind == 1 else 0.05, kind in (2, 3))]
 
     detour(lab, 0, 1, fate)
-    one = shown(eye.ask("measure", pairs=[["n0", "n1"]], count=400, over=2.0), 0, 1)
+    one = pair_figures(monitor.ask("measure", pairs=[["n0", "n1"]], count=400, over=2.0), 0, 1)
     assert (one["sent"], one["received"]) == (400, 400)
     assert (one["duplicated"], one["corrupted"]) == (40, 80)
     assert 35 <= one["reordered"] <= 45
@@ -86,33 +88,33 @@ def test_duplicated_corrupted_and_reordered_packets_are_counted_separately(lab, 
 
 @pytest.mark.root
 @pytest.mark.parametrize(("rate", "bits"), [("256kbit", 256e3), ("2mbit", 2e6), ("20mbit", 20e6)])
-def test_measured_throughput_matches_the_rate_limit(lab, eye, rate, bits):
+def test_measured_throughput_matches_the_rate_limit(lab, monitor, rate, bits):
     narrows(lab, 1, rate, 20000 if bits > 5e6 else 3000)
-    found = eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=100, over=0.5, rate=bits)
-    one, other = shown(found, 0, 1), shown(found, 1, 0)
+    found = monitor.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=100, over=0.5, rate=bits)
+    one, other = pair_figures(found, 0, 1), pair_figures(found, 1, 0)
     assert 0.85 * bits < one["rate_bit_s"] < 1.1 * bits
     assert one["received"] == one["sent"]  # the steady stream does not fill it
     assert other["rate_bit_s"] > 1.3 * bits
     assert other["offered_bit_s"] > 1.3 * bits
 
 
-def test_rate_probe_sends_faster_to_compensate_for_loss(lab, eye):
+def test_rate_probe_sends_faster_to_compensate_for_loss(lab, monitor):
     loses(lab, 0, 1, 0.5)
-    one = shown(eye.ask("measure", pairs=[["n0", "n1"]], count=200, over=0.5, rate=2e6), 0, 1)
+    one = pair_figures(monitor.ask("measure", pairs=[["n0", "n1"]], count=200, over=0.5, rate=2e6), 0, 1)
     assert one["offered_bit_s"] > 4.5e6
     assert one["rate_bit_s"] > 2e6
 
 
-def test_monitor_receive_buffer_overflow_is_reported_as_a_warning(lab, eye):
-    number = eye.send("measure", pairs=[["n0", "n1"]], count=200, over=1.0)
+def test_monitor_receive_buffer_overflow_is_reported_as_a_warning(lab, monitor):
+    number = monitor.send("measure", pairs=[["n0", "n1"]], count=200, over=1.0)
     time.sleep(0.3)
     port = udp_port_of(lab, 1)
-    os.kill(eye.pid, signal.SIGSTOP)
+    os.kill(monitor.pid, signal.SIGSTOP)
     flood = lab.inside(2, lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
     for _ in range(12000):
         flood.sendto(b"x" * 1000, (address(1), port))
-    os.kill(eye.pid, signal.SIGCONT)
-    one = shown(eye.reply(number)["ok"], 0, 1)
+    os.kill(monitor.pid, signal.SIGCONT)
+    one = pair_figures(monitor.reply(number)["ok"], 0, 1)
     assert "overflowed" in one["doubt"]
     assert not one["counts_valid"]
     flood.close()
@@ -126,37 +128,39 @@ def udp_port_of(lab, i):
     return next(p for p in lab.inside(i, read) if p > 100)
 
 
-def test_delays_read_during_a_monitor_stall_are_excluded(lab, eye):
-    number = eye.send("measure", pairs=[["n0", "n1"]], count=200, over=1.0)
-    threading.Timer(0.3, os.kill, (eye.pid, signal.SIGSTOP)).start()
-    threading.Timer(0.6, os.kill, (eye.pid, signal.SIGCONT)).start()
-    one = shown(eye.reply(number)["ok"], 0, 1)
+def test_delays_read_during_a_monitor_stall_are_excluded(lab, monitor):
+    number = monitor.send("measure", pairs=[["n0", "n1"]], count=200, over=1.0)
+    threading.Timer(0.3, os.kill, (monitor.pid, signal.SIGSTOP)).start()
+    threading.Timer(0.6, os.kill, (monitor.pid, signal.SIGCONT)).start()
+    one = pair_figures(monitor.reply(number)["ok"], 0, 1)
     assert (one["sent"], one["received"], one["doubt"]) == (200, 200, None)
     assert one["delay_s"]["max"] < 0.25
 
 
-def test_a_cut_pair_receives_nothing(lab, eye):
+def test_a_cut_pair_receives_nothing(lab, monitor):
     lab.cut((0, 1))
-    one = shown(eye.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1, wait=0.1), 0, 1)
+    one = pair_figures(monitor.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1, wait=0.1), 0, 1)
     assert (one["sent"], one["received"]) == (20, 0)
     assert one["delay_s"] == {"min": None, "median": None, "p90": None, "max": None}
 
 
-def test_heartbeats_continue_during_a_measurement(lab, eye):
-    eye.ask("watch", pairs=[["n2", "n3"]])
-    eye.event("beat", lambda e: e["through"])
-    eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=400, over=0.5, rate=20e6)
-    assert not [e for e in eye.listen(0.4) if e["event"] == "beat"]
+def test_heartbeats_continue_during_a_measurement(lab, monitor):
+    monitor.ask("watch", pairs=[["n2", "n3"]])
+    monitor.event("beat", lambda e: e["through"])
+    monitor.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=400, over=0.5, rate=20e6)
+    assert not [e for e in monitor.listen(0.4) if e["event"] == "beat"]
 
 
-def test_measurement_fails_when_a_namespace_is_replaced(lab, eye):
-    number = eye.send("measure", pairs=[["n0", "n1"]], count=50, over=5.0)
+def test_measurement_fails_when_a_namespace_is_replaced(lab, monitor):
+    number = monitor.send("measure", pairs=[["n0", "n1"]], count=50, over=5.0)
     time.sleep(0.1)
     lab.renew(1)
-    eye.ask("nodes", nodes=lab.described(1))
-    reply = eye.reply(number)
+    monitor.ask("nodes", nodes=lab.described(1))
+    reply = monitor.reply(number)
     assert (reply["kind"], "replaced" in reply["error"]) == ("failed", True)
-    assert shown(eye.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1), 0, 1)["received"] == 20
+    assert (
+        pair_figures(monitor.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1), 0, 1)["received"] == 20
+    )
 
 
 @pytest.mark.parametrize(
@@ -171,17 +175,17 @@ def test_measurement_fails_when_a_namespace_is_replaced(lab, eye):
         ({}, "'pairs'"),
     ],
 )
-def test_invalid_measure_request_is_rejected_with_a_reason(eye, fields, words):
-    assert words in eye.refused("measure", **fields)["error"]
+def test_invalid_measure_request_is_rejected_with_a_reason(monitor, fields, words):
+    assert words in monitor.refused("measure", **fields)["error"]
 
 
 def test_probe_header_is_recovered_after_a_bit_flip():
     head = HEAD.pack(b"marked!!", 1, 2, 3.0)
     good = packet(head, 200)
     for place in range(LEAST):
-        bent = bytearray(good)
-        bent[place] ^= 4
-        assert parse_header(bytes(bent)) == head
+        corrupted = bytearray(good)
+        corrupted[place] ^= 4
+        assert parse_header(bytes(corrupted)) == head
     assert parse_header(b"\0" * 200) is None
     assert parse_header(b"short") is None
 
@@ -214,48 +218,48 @@ SLOW = {"blocks": [["n0"], ["n1", "n2", "n3"]], "pairs": [[0, 1, 0.5, 1]]}
 LOSSY = {"blocks": [["n0"], ["n1", "n2", "n3"]], "pairs": [[0, 1, 0.0, 12]]}
 
 
-def beats(eye, seconds):
-    return [(e["pair"], e["through"]) for e in eye.listen(seconds) if e["event"] == "beat"]
+def beats(monitor, seconds):
+    return [(e["pair"], e["through"]) for e in monitor.listen(seconds) if e["event"] == "beat"]
 
 
 @pytest.mark.root
-def test_delayed_link_within_its_tolerance_is_not_reported_as_cut(lab, eye):
+def test_delayed_link_within_its_tolerance_is_not_reported_as_cut(lab, monitor):
     detour(lab, 0, 1, lambda rng, n: [(0.4, False)])
-    eye.ask("watch", pairs=[["n0", "n1"]])
-    assert beats(eye, 0.8)[-1] == (["n0", "n1"], False)  # as long as nobody says that it is slow
-    assert eye.ask("sweep")["reach"]["cut"]
-    eye.ask("watch", pairs=[["n0", "n1"]], patience=SLOW)
-    assert beats(eye, 1.2) == [(["n0", "n1"], True)]
-    assert eye.ask("sweep")["reach"]["cut"] == []
+    monitor.ask("watch", pairs=[["n0", "n1"]])
+    assert beats(monitor, 0.8)[-1] == (["n0", "n1"], False)  # as long as nobody says that it is slow
+    assert monitor.ask("sweep")["reach"]["cut"]
+    monitor.ask("watch", pairs=[["n0", "n1"]], patience=SLOW)
+    assert beats(monitor, 1.2) == [(["n0", "n1"], True)]
+    assert monitor.ask("sweep")["reach"]["cut"] == []
     lab.cut((0, 1))
-    assert eye.event("beat", lambda e: not e["through"])["pair"] == ["n0", "n1"]
-    assert eye.ask("sweep")["reach"]["cut"]
+    assert monitor.event("beat", lambda e: not e["through"])["pair"] == ["n0", "n1"]
+    assert monitor.ask("sweep")["reach"]["cut"]
 
 
-def test_lossy_link_is_reported_as_cut_only_when_it_is_really_cut(lab, eye):
+def test_lossy_link_is_reported_as_cut_only_when_it_is_really_cut(lab, monitor):
     loses(lab, 0, 1, 0.3)
-    eye.ask("watch", pairs=[["n0", "n1"]], patience=LOSSY)
-    assert beats(eye, 2.0) == [(["n0", "n1"], True)]
+    monitor.ask("watch", pairs=[["n0", "n1"]], patience=LOSSY)
+    assert beats(monitor, 2.0) == [(["n0", "n1"], True)]
     for _ in range(10):
-        assert eye.ask("sweep")["reach"]["cut"] == []
+        assert monitor.ask("sweep")["reach"]["cut"] == []
     before = time.monotonic()
     lab.cut((0, 1))
-    lost = eye.event("beat")
+    lost = monitor.event("beat")
     assert lost["through"] is False
     # Dated by the first of the row; once in 15,000 times more than 8 before the cut are lost by chance.
     assert before - 0.4 < lost["since"] < before + 0.2
-    assert eye.ask("sweep")["reach"] == {"blocks": [["n0"], ["n1"], ["n2", "n3"]], "cut": [[0, 1]]}
+    assert monitor.ask("sweep")["reach"] == {"blocks": [["n0"], ["n1"], ["n2", "n3"]], "cut": [[0, 1]]}
 
 
 def test_probe_tolerances_apply_per_ordered_pair_of_blocks():
-    patience = ProbeTolerances({"blocks": [["a"], ["b", "c"]], "pairs": [[0, 1, 0.3, 5], [1, 1, 0.0, 2]]})
-    assert patience.of("a", "b") == (0.3, 5)
-    assert patience.of("b", "a") == (0.0, 1)
-    assert patience.of("b", "c") == (0.0, 2)
-    assert patience.of("a", "stranger") == (0.0, 1)
-    assert patience.slack(["a", "b"]) == 0.3
-    assert patience.slack(["b", "c"]) == 0.0
-    assert patience
+    tolerances = ProbeTolerances({"blocks": [["a"], ["b", "c"]], "pairs": [[0, 1, 0.3, 5], [1, 1, 0.0, 2]]})
+    assert tolerances.of("a", "b") == (0.3, 5)
+    assert tolerances.of("b", "a") == (0.0, 1)
+    assert tolerances.of("b", "c") == (0.0, 2)
+    assert tolerances.of("a", "stranger") == (0.0, 1)
+    assert tolerances.slack(["a", "b"]) == 0.3
+    assert tolerances.slack(["b", "c"]) == 0.0
+    assert tolerances
     assert not ProbeTolerances()
     for wrong in ({}, {"blocks": [], "pairs": [[0, 0, 0, 1]]}, {"blocks": [["a"]], "pairs": [[0, 0, -1, 1]]}):
         with pytest.raises(Refused):

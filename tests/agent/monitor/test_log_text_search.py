@@ -15,8 +15,8 @@ pytestmark = pytest.mark.quick
 CRI = "2026-01-01T00:00:00.1Z stdout F "
 
 
-def look(path: Path | str, text: str, start: int = 0) -> dict[str, Any]:
-    """To the end of the task."""
+def search(path: Path | str, text: str, start: int = 0) -> dict[str, Any]:
+    """Run the search task to completion."""
     task = search_log(str(path), text, start)
     while True:
         try:
@@ -34,22 +34,22 @@ def test_text_is_found_in_plain_docker_and_cri_logs(tmp_path: Path, by: str, tex
     line = {"itself": said, "docker": kept, "go": go, "cri": CRI + said}[by]
     log = tmp_path / "log"
     log.write_text(f"first\n{line}\nlast\n")
-    assert look(log, text)["found"] is True
-    assert look(log, "stdout") == {"found": False, "read": log.stat().st_size, "last": "last"}
+    assert search(log, text)["found"] is True
+    assert search(log, "stdout") == {"found": False, "read": log.stat().st_size, "last": "last"}
 
 
 def test_search_resumes_at_its_offset_and_includes_an_unterminated_line(tmp_path: Path) -> None:
     log = tmp_path / "log"
     log.write_text("ready\nhalf a li")
-    former = look(log, "line")
+    former = search(log, "line")
     assert (former["found"], former["read"]) == (False, len("ready\n"))
-    assert look(log, "ready", former["read"])["found"] is False
-    assert look(log, "a li", former["read"])["found"] is True
+    assert search(log, "ready", former["read"])["found"] is False
+    assert search(log, "a li", former["read"])["found"] is True
     with log.open("a") as more:
         more.write("ne\n")
-    assert look(log, "a line", former["read"])["found"] is True
+    assert search(log, "a line", former["read"])["found"] is True
     log.write_text("ready\n")
-    assert look(log, "ready", 400)["found"] is True, "a log that is shorter now is another one"
+    assert search(log, "ready", 400)["found"] is True, "a log that is shorter now is another one"
 
 
 def test_files_matching_a_glob_are_searched_as_one_log(
@@ -60,7 +60,7 @@ def test_files_matching_a_glob_are_searched_as_one_log(
         (tmp_path / f"{number}.log").write_text(f"start {number} of it\n")
     every = tmp_path / "*.log"
     before = len("start 1 of it\n")
-    assert look(every, "start 1 of", before)["found"] is False
-    assert look(every, "start 2 of", before)["found"] is True
-    assert look(every, "no") == {"found": False, "read": 3 * before + 1, "last": "start 10 of it"}
-    assert look(tmp_path / "none", "x", 5) == {"found": False, "read": 0, "last": ""}
+    assert search(every, "start 1 of", before)["found"] is False
+    assert search(every, "start 2 of", before)["found"] is True
+    assert search(every, "no") == {"found": False, "read": 3 * before + 1, "last": "start 10 of it"}
+    assert search(tmp_path / "none", "x", 5) == {"found": False, "read": 0, "last": ""}

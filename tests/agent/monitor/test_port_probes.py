@@ -17,18 +17,18 @@ pytestmark = [
     pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
 ]
 P2P = 7000
-WAYS = ["tcp to", "tcp from", "udp to", "udp from"]
+PROBE_KINDS = ["tcp to", "tcp from", "udp to", "udp from"]
 
 
 @pytest.fixture
 def lab():
-    made = Lab(4)
-    yield made
-    made.close()
+    instance = Lab(4)
+    yield instance
+    instance.close()
 
 
 def drop(lab: Lab, protocol: int, place: int, port: int, *, undo: bool = False) -> None:
-    """Somebody's rule in the switch: segments with this port at this place of their head do not pass."""
+    """Add an external rule to the switch that drops segments with this port at this header offset."""
 
     def act() -> None:
         table = nft.Nft()
@@ -44,15 +44,15 @@ def drop(lab: Lab, protocol: int, place: int, port: int, *, undo: bool = False) 
     lab.inside(-1, act)
 
 
-def watch(lab: Lab, eye: MonitorClient) -> None:
-    eye.ask("nodes", nodes=lab.described(), ports={"n0": {"p2p": 6999}, "n1": {"p2p": P2P}})
-    assert eye.ask("watch", pairs=[["n0", "n1"]], ports=[["n0", "n1", "p2p"]]) == {"pairs": 2}
-    came = {(e.get("way"), *e["pair"], e["through"]) for e in heard(eye)}
-    assert came == {(way, "n0", "n1", True) for way in (None, *WAYS)}
+def watch(lab: Lab, monitor: MonitorClient) -> None:
+    monitor.ask("nodes", nodes=lab.described(), ports={"n0": {"p2p": 6999}, "n1": {"p2p": P2P}})
+    assert monitor.ask("watch", pairs=[["n0", "n1"]], ports=[["n0", "n1", "p2p"]]) == {"pairs": 2}
+    came = {(e.get("way"), *e["pair"], e["through"]) for e in heartbeat_events(monitor)}
+    assert came == {(way, "n0", "n1", True) for way in (None, *PROBE_KINDS)}
 
 
-def heard(eye: MonitorClient) -> list[dict]:
-    return [e for e in eye.listen(1.0) if e["event"] in ("beat", "port_beat")]
+def heartbeat_events(monitor: MonitorClient) -> list[dict]:
+    return [e for e in monitor.listen(1.0) if e["event"] in ("beat", "port_beat")]
 
 
 @pytest.mark.parametrize(
@@ -64,12 +64,16 @@ def heard(eye: MonitorClient) -> list[dict]:
         ("udp from", UDP, 0, 6999),
     ],
 )
-def test_each_protocol_and_direction_is_probed_independently(lab, eye, way, protocol, place, port):
-    watch(lab, eye)
+def test_each_protocol_and_direction_is_probed_independently(lab, monitor, way, protocol, place, port):
+    watch(lab, monitor)
     drop(lab, protocol, place, port)
-    assert [(e["event"], e["way"], e["through"]) for e in heard(eye)] == [("port_beat", way, False)]
+    assert [(e["event"], e["way"], e["through"]) for e in heartbeat_events(monitor)] == [
+        ("port_beat", way, False)
+    ]
     drop(lab, protocol, place, port, undo=True)
-    assert [(e["event"], e["way"], e["through"]) for e in heard(eye)] == [("port_beat", way, True)]
+    assert [(e["event"], e["way"], e["through"]) for e in heartbeat_events(monitor)] == [
+        ("port_beat", way, True)
+    ]
 
 
 def test_cross_host_port_probes_are_reported_by_the_receiving_host(lab):
@@ -77,29 +81,32 @@ def test_cross_host_port_probes_are_reported_by_the_receiving_host(lab):
     here, there = MonitorClient(), MonitorClient()
     here.ask("nodes", nodes=lab.described(0), far={"n1": [address(1)]}, ports=ports)
     there.ask("nodes", nodes=lab.described(1), far={"n0": [address(0)]}, ports=ports)
-    for eye in (here, there):
-        eye.ask("watch", pairs=[], ports=[["n0", "n1", "p2p"]], mark=7)
-    assert {(e["way"], e["through"]) for e in heard(there) if e["through"]} == {(way, True) for way in WAYS}
+    for monitor in (here, there):
+        monitor.ask("watch", pairs=[], ports=[["n0", "n1", "p2p"]], mark=7)
+    assert {(e["way"], e["through"]) for e in heartbeat_events(there) if e["through"]} == {
+        (way, True) for way in PROBE_KINDS
+    }
     drop(lab, TCP, 2, P2P)
-    assert [(e["way"], e["through"]) for e in heard(there)] == [("tcp to", False)]
-    assert heard(here) == []
+    assert [(e["way"], e["through"]) for e in heartbeat_events(there)] == [("tcp to", False)]
+    assert heartbeat_events(here) == []
     assert (here.close(), there.close()) == (0, 0)
 
 
-def test_program_listening_on_the_port_receives_no_probes(lab, eye):
+def test_program_listening_on_the_port_receives_no_probes(lab, monitor):
     stream = lab.inside(1, lambda: socket.create_server((address(1), P2P)))
     packets = lab.inside(1, lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
     lab.inside(1, lambda: packets.bind((address(1), P2P)))
-    watch(lab, eye)
-    eye.listen(0.5)
+    watch(lab, monitor)
+    monitor.listen(0.5)
     assert select.select([stream, packets], [], [], 0)[0] == []
     stream.close()
     packets.close()
 
 
-def test_port_that_neither_node_declares_is_rejected(lab, eye):
+def test_port_that_neither_node_declares_is_rejected(lab, monitor):
     assert (
-        "neither n0 nor n1 has a port" in eye.refused("watch", pairs=[], ports=[["n0", "n1", "p2p"]])["error"]
+        "neither n0 nor n1 has a port"
+        in monitor.refused("watch", pairs=[], ports=[["n0", "n1", "p2p"]])["error"]
     )
 
 

@@ -26,9 +26,9 @@ ALL = ["n0", "n1", "n2", "n3"]
 
 @pytest.fixture
 def lab():
-    made = Lab(4)
-    yield made
-    made.close()
+    instance = Lab(4)
+    yield instance
+    instance.close()
 
 
 def connect(lab, a, b, port=4000):
@@ -38,110 +38,110 @@ def connect(lab, a, b, port=4000):
     return listening, near, listening.accept()[0]
 
 
-def beat(eye, a, b, through):
-    return eye.event("beat", lambda e: e["pair"] == [a, b] and e["through"] is through)
+def beat(monitor, a, b, through):
+    return monitor.event("beat", lambda e: e["pair"] == [a, b] and e["through"] is through)
 
 
-def test_heartbeats_detect_a_one_way_cut_with_its_start_and_end_times(lab, eye):
-    assert eye.ask("watch", pairs=[["n0", "n1"], ["n1", "n0"]]) == {"pairs": 2}
-    beat(eye, "n0", "n1", True)
-    beat(eye, "n1", "n0", True)
+def test_heartbeats_detect_a_one_way_cut_with_its_start_and_end_times(lab, monitor):
+    assert monitor.ask("watch", pairs=[["n0", "n1"], ["n1", "n0"]]) == {"pairs": 2}
+    beat(monitor, "n0", "n1", True)
+    beat(monitor, "n1", "n0", True)
     before = time.monotonic()
     lab.cut((0, 1))
-    lost = beat(eye, "n0", "n1", False)
+    lost = beat(monitor, "n0", "n1", False)
     assert before < lost["since"] < lost["at"]
     cut = time.monotonic()
     lab.heal((0, 1))
-    back = beat(eye, "n0", "n1", True)
+    back = beat(monitor, "n0", "n1", True)
     assert cut < back["since"] < back["at"]
-    assert not [e for e in eye.listen(0.3) if e["event"] == "beat"]  # the other way nothing happened
+    assert not [e for e in monitor.listen(0.3) if e["event"] == "beat"]  # the other way nothing happened
 
 
-def test_slow_heartbeats_see_a_cut_and_are_no_gap_in_observation(lab, eye):
-    eye.ask("watch", pairs=[["n0", "n1"]])
-    beat(eye, "n0", "n1", True)
-    eye.ask("silence", cut=[], slow=True)
-    events = eye.listen(2.3)
+def test_slow_heartbeats_see_a_cut_and_are_no_gap_in_observation(lab, monitor):
+    monitor.ask("watch", pairs=[["n0", "n1"]])
+    beat(monitor, "n0", "n1", True)
+    monitor.ask("silence", cut=[], slow=True)
+    events = monitor.listen(2.3)
     blind = [e for e in events if e["event"] == "blind"]
     assert not blind or any(e["event"] == "host_stall" for e in events)
     lab.cut((0, 1))
-    beat(eye, "n0", "n1", False)
-    eye.ask("silence", cut=[])
+    beat(monitor, "n0", "n1", False)
+    monitor.ask("silence", cut=[])
     lab.heal((0, 1))
-    beat(eye, "n0", "n1", True)
+    beat(monitor, "n0", "n1", True)
 
 
-def test_one_way_cut_fails_tcp_probes_both_ways_but_the_scan_shows_its_direction(lab, eye):
+def test_one_way_cut_fails_tcp_probes_both_ways_but_the_scan_shows_its_direction(lab, monitor):
     listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
     back = lab.inside(0, lambda: socket.create_server(("", 4000)))
     lab.cut((0, 1))
-    assert not eye.ask("probe", node="n0", to=address(1), port=4000, kind="tcp", timeout=0.3)["open"]
-    assert not eye.ask("probe", node="n1", to=address(0), port=4000, kind="tcp", timeout=0.3)["open"]
-    assert eye.ask("sweep", nodes=["n0", "n1"])["reach"] == {"blocks": [["n0"], ["n1"]], "cut": [[0, 1]]}
+    assert not monitor.ask("probe", node="n0", to=address(1), port=4000, kind="tcp", timeout=0.3)["open"]
+    assert not monitor.ask("probe", node="n1", to=address(0), port=4000, kind="tcp", timeout=0.3)["open"]
+    assert monitor.ask("sweep", nodes=["n0", "n1"])["reach"] == {"blocks": [["n0"], ["n1"]], "cut": [[0, 1]]}
     listening.close()
     back.close()
 
 
-def test_reachability_scan_reports_exactly_the_cut_links(lab, eye):
-    assert eye.ask("sweep")["reach"] == {"blocks": [ALL], "cut": []}
+def test_reachability_scan_reports_exactly_the_cut_links(lab, monitor):
+    assert monitor.ask("sweep")["reach"] == {"blocks": [ALL], "cut": []}
     lab.cut((0, 2), (0, 3), (1, 2), (1, 3), (3, 0))
-    assert eye.ask("sweep")["reach"] == {
+    assert monitor.ask("sweep")["reach"] == {
         "blocks": [["n0"], ["n1"], ["n2"], ["n3"]],
         "cut": [[0, 2], [0, 3], [1, 2], [1, 3], [3, 0]],
     }
-    assert eye.ask("sweep", nodes=["n1", "n0"])["reach"] == {"blocks": [["n0", "n1"]], "cut": []}
+    assert monitor.ask("sweep", nodes=["n1", "n0"])["reach"] == {"blocks": [["n0", "n1"]], "cut": []}
     lab.heal((3, 0))
-    reach = eye.ask("sweep")["reach"]
+    reach = monitor.ask("sweep")["reach"]
     assert reach == {"blocks": [["n0", "n1"], ["n2", "n3"]], "cut": [[0, 1]]}
 
 
-def test_node_whose_interface_is_down_is_reported_as_cut_both_ways(lab, eye):
+def test_node_whose_interface_is_down_is_reported_as_cut_both_ways(lab, monitor):
     lab.link(2, "down")
-    assert eye.ask("sweep")["reach"] == {
+    assert monitor.ask("sweep")["reach"] == {
         "blocks": [["n0", "n1", "n3"], ["n2"]],
         "cut": [[0, 1], [1, 0]],
     }
 
 
-def test_stray_packets_on_the_probe_ports_are_ignored(lab, eye):
-    eye.ask("watch", pairs=[["n0", "n1"]])
-    beat(eye, "n0", "n1", True)
-    eye.ask("sweep")
+def test_stray_packets_on_the_probe_ports_are_ignored(lab, monitor):
+    monitor.ask("watch", pairs=[["n0", "n1"]])
+    beat(monitor, "n0", "n1", True)
+    monitor.ask("sweep")
     lab.cut((0, 1))
     stray = lab.inside(2, lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
     for size in (0, 1, 7, 8, 16, 100):
         stray.sendto(bytes(size), (address(1), 9))
         stray.sendto(bytes(size), (address(1), 19))
-    beat(eye, "n0", "n1", False)
-    assert eye.ask("sweep")["reach"]["cut"] == [[0, 1]]
+    beat(monitor, "n0", "n1", False)
+    assert monitor.ask("sweep")["reach"]["cut"] == [[0, 1]]
     stray.close()
 
 
-def test_monitor_stall_is_not_reported_as_a_cut(lab, eye):
-    eye.ask("watch", pairs=[["n0", "n1"]])
-    beat(eye, "n0", "n1", True)
+def test_monitor_stall_is_not_reported_as_a_cut(lab, monitor):
+    monitor.ask("watch", pairs=[["n0", "n1"]])
+    beat(monitor, "n0", "n1", True)
     flood = lab.inside(2, lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
-    os.kill(eye.pid, signal.SIGSTOP)
+    os.kill(monitor.pid, signal.SIGSTOP)
     for _ in range(2000):
         flood.sendto(b"x" * 64, (address(1), 9))  # the receiver's buffer is full when the eye goes on
     time.sleep(0.6)
-    os.kill(eye.pid, signal.SIGCONT)
-    assert not [e for e in eye.listen(0.8) if e["event"] == "beat"]
+    os.kill(monitor.pid, signal.SIGCONT)
+    assert not [e for e in monitor.listen(0.8) if e["event"] == "beat"]
     flood.close()
 
 
-def test_long_monitor_stall_emits_a_blind_event(lab, eye):
-    eye.ask("watch", pairs=[["n0", "n1"]])
-    beat(eye, "n0", "n1", True)
-    eye.listen(0.3)
+def test_long_monitor_stall_emits_a_blind_event(lab, monitor):
+    monitor.ask("watch", pairs=[["n0", "n1"]])
+    beat(monitor, "n0", "n1", True)
+    monitor.listen(0.3)
     began = time.monotonic()
-    os.kill(eye.pid, signal.SIGSTOP)
+    os.kill(monitor.pid, signal.SIGSTOP)
     time.sleep(1.5)
-    os.kill(eye.pid, signal.SIGCONT)
-    told = [e for e in eye.listen(0.8) if e["event"] == "blind"]
-    assert len(told) == 1
-    assert began - 0.3 < told[0]["from"] < began + 0.5
-    assert told[0]["to"] - told[0]["from"] > 1.0
+    os.kill(monitor.pid, signal.SIGCONT)
+    matching_events = [e for e in monitor.listen(0.8) if e["event"] == "blind"]
+    assert len(matching_events) == 1
+    assert began - 0.3 < matching_events[0]["from"] < began + 0.5
+    assert matching_events[0]["to"] - matching_events[0]["from"] > 1.0
 
 
 def test_heartbeats_in_flight_during_a_stall_get_a_grace_period(lab, monkeypatch):
@@ -181,37 +181,37 @@ def test_heartbeats_in_flight_during_a_stall_get_a_grace_period(lab, monkeypatch
     in_thread(story)
 
 
-def test_cut_that_starts_during_a_monitor_stall_is_still_detected(lab, eye):
-    eye.ask("watch", pairs=[["n0", "n1"]])
-    beat(eye, "n0", "n1", True)
-    os.kill(eye.pid, signal.SIGSTOP)
+def test_cut_that_starts_during_a_monitor_stall_is_still_detected(lab, monitor):
+    monitor.ask("watch", pairs=[["n0", "n1"]])
+    beat(monitor, "n0", "n1", True)
+    os.kill(monitor.pid, signal.SIGSTOP)
     lab.cut((0, 1))
     time.sleep(0.5)
-    os.kill(eye.pid, signal.SIGCONT)
-    assert beat(eye, "n0", "n1", False)
+    os.kill(monitor.pid, signal.SIGCONT)
+    assert beat(monitor, "n0", "n1", False)
 
 
-def test_monitoring_resumes_after_a_nodes_namespace_is_replaced(lab, eye):
-    eye.ask("watch", pairs=[["n0", "n1"]])
-    beat(eye, "n0", "n1", True)
-    eye.ask("sweep")
+def test_monitoring_resumes_after_a_nodes_namespace_is_replaced(lab, monitor):
+    monitor.ask("watch", pairs=[["n0", "n1"]])
+    beat(monitor, "n0", "n1", True)
+    monitor.ask("sweep")
     lab.renew(1)
-    beat(eye, "n0", "n1", False)
-    eye.ask("nodes", nodes=lab.described(1))
-    beat(eye, "n0", "n1", True)
-    assert eye.ask("sweep")["reach"] == {"blocks": [ALL], "cut": []}
-    assert eye.ask("sockets")["listening"]["n1"] == []
+    beat(monitor, "n0", "n1", False)
+    monitor.ask("nodes", nodes=lab.described(1))
+    beat(monitor, "n0", "n1", True)
+    assert monitor.ask("sweep")["reach"] == {"blocks": [ALL], "cut": []}
+    assert monitor.ask("sockets")["listening"]["n1"] == []
 
 
-def test_heartbeat_port_already_in_use_is_named_in_the_error(lab, eye):
+def test_heartbeat_port_already_in_use_is_named_in_the_error(lab, monitor):
     taken = lab.inside(1, lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
     taken.bind((address(1), 9))
-    error = eye.refused("watch", pairs=[["n0", "n1"]])
+    error = monitor.refused("watch", pairs=[["n0", "n1"]])
     assert error["kind"] == "failed"
     assert "n1" in error["error"]
     assert "port 9" in error["error"]
     taken.close()
-    assert eye.ask("watch", pairs=[["n0", "n1"]]) == {"pairs": 1}
+    assert monitor.ask("watch", pairs=[["n0", "n1"]]) == {"pairs": 1}
 
 
 @pytest.mark.parametrize(
@@ -230,30 +230,30 @@ def test_heartbeat_port_already_in_use_is_named_in_the_error(lab, eye):
         ({"do": "nodes", "nodes": [{"name": "x", "address": "1.2.3.4", "ns": "/no"}]}, "missing", "/no"),
     ],
 )
-def test_invalid_request_is_rejected_with_a_kind_and_a_reason(eye, request_, kind, words):
-    error = eye.refused(**request_)
+def test_invalid_request_is_rejected_with_a_kind_and_a_reason(monitor, request_, kind, words):
+    error = monitor.refused(**request_)
     assert error["kind"] == kind
     assert words in error["error"]
 
 
-def test_socket_graph_matches_the_open_connections_and_listeners(lab, eye):
-    made = [connect(lab, 0, 1), connect(lab, 2, 1, 4001), connect(lab, 3, 0, 4002)]
+def test_socket_graph_matches_the_open_connections_and_listeners(lab, monitor):
+    sockets = [connect(lab, 0, 1), connect(lab, 2, 1, 4001), connect(lab, 3, 0, 4002)]
     six = lab.inside(
         2, lambda: socket.create_server(("::", 4003), family=socket.AF_INET6, dualstack_ipv6=True)
     )
     near = lab.inside(3, lambda: socket.create_connection((address(2), 4003), 5))
-    made.append((six, near, six.accept()[0]))
+    sockets.append((six, near, six.accept()[0]))
     here = lab.inside(0, lambda: socket.create_server(("127.0.0.1", 4004)))
     local = lab.inside(0, lambda: socket.create_connection(("127.0.0.1", 4004)))
-    made[0][1].sendall(b"x" * 100)
-    made[0][2].recv(100, socket.MSG_WAITALL)
-    seen = eye.ask("sockets")
+    sockets[0][1].sendall(b"x" * 100)
+    sockets[0][2].recv(100, socket.MSG_WAITALL)
+    seen = monitor.ask("sockets")
     assert [e[:2] for e in seen["edges"]] == [["n0", "n1"], ["n0", "n3"], ["n1", "n2"], ["n2", "n3"]]
     assert seen["half"] == []
     assert seen["edges"][0][3] == 101  # the connection's beginning counts as a byte
     assert seen["listening"] == {"n0": [4002, 4004], "n1": [4000, 4001], "n2": [4003], "n3": []}
-    assert eye.ask("sockets", nodes=["n1", "n2"])["edges"][0][:2] == ["n1", "n2"]
-    for sock in [s for three in made for s in three] + [here, local]:
+    assert monitor.ask("sockets", nodes=["n1", "n2"])["edges"][0][:2] == ["n1", "n2"]
+    for sock in [s for three in sockets for s in three] + [here, local]:
         sock.close()
 
 
@@ -297,48 +297,48 @@ def second(lab):
 
 
 @pytest.mark.parametrize("which", range(3))
-def test_connections_are_detected_on_any_address_of_a_node(lab, eye, second, which):
+def test_connections_are_detected_on_any_address_of_a_node(lab, monitor, second, which):
     """This includes addresses that are declared while the connection is already open."""
     here, there = SECOND[0][which], SECOND[1][which]
     family = socket.AF_INET6 if ":" in there else socket.AF_INET
     listening = lab.inside(1, lambda: socket.create_server((there, 4000), family=family))
     near = lab.inside(0, lambda: socket.create_connection((there, 4000), 5, (here, 0)))
     far = listening.accept()[0]
-    assert eye.ask("sockets")["edges"] == []
-    eye.ask("watch", pairs=[["n0", "n1"]])
-    assert eye.event("beat")["through"]
-    eye.ask("nodes", nodes=second)
-    assert [e[:2] for e in eye.ask("sockets")["edges"]] == [["n0", "n1"]]
+    assert monitor.ask("sockets")["edges"] == []
+    monitor.ask("watch", pairs=[["n0", "n1"]])
+    assert monitor.event("beat")["through"]
+    monitor.ask("nodes", nodes=second)
+    assert [e[:2] for e in monitor.ask("sockets")["edges"]] == [["n0", "n1"]]
     of = {"blocks": [["n0"], ["n1"]], "cut": [[0, 1]]}
     port = f"{near.getsockname()[1]}.{which + 1}"
-    keys = [stream[:3] for stream in eye.ask("streams", of=of)["streams"]]
+    keys = [stream[:3] for stream in monitor.ask("streams", of=of)["streams"]]
     assert keys == [["n0", "n1", f"{port}>4000.{which + 1}"], ["n1", "n0", f"4000.{which + 1}>{port}"]]
-    assert not [e for e in eye.listen(0.3) if e["event"] == "beat"]  # watched on without a gap
+    assert not [e for e in monitor.listen(0.3) if e["event"] == "beat"]  # watched on without a gap
     for sock in (listening, near, far):
         sock.close()
 
 
-def test_connections_with_the_same_ports_on_two_networks_are_distinct(lab, eye, second):
+def test_connections_with_the_same_ports_on_two_networks_are_distinct(lab, monitor, second):
     """This happens with programs that connect from their listening port."""
-    eye.ask("nodes", nodes=second)
-    made = []
+    monitor.ask("nodes", nodes=second)
+    sockets = []
     for which in (0, 2):
         here, there = SECOND[0][which], SECOND[1][which]
         family = socket.AF_INET6 if ":" in there else socket.AF_INET
         listening = lab.inside(1, lambda at=there, f=family: socket.create_server((at, 4000), family=f))
         near = lab.inside(0, lambda to=there, at=here: socket.create_connection((to, 4000), 5, (at, 4000)))
-        made += [listening, near, listening.accept()[0]]
-    seen = eye.ask("streams", of={"blocks": [["n0"], ["n1"]], "cut": [[0, 1]]})["streams"]
+        sockets += [listening, near, listening.accept()[0]]
+    seen = monitor.ask("streams", of={"blocks": [["n0"], ["n1"]], "cut": [[0, 1]]})["streams"]
     assert len({(a, b, key) for a, b, key, _ in seen}) == 4
-    for sock in made:
+    for sock in sockets:
         sock.close()
 
 
-def test_proxy_that_relays_traffic_between_nodes_is_detected(eye, lab):
+def test_proxy_that_relays_traffic_between_nodes_is_detected(monitor, lab):
     """The nodes never see each other's address, so a cut would not separate them. n2 is the unmonitored
     proxy.
     """
-    eye.ask("nodes", nodes=[{"name": "n2", "ns": None}])
+    monitor.ask("nodes", nodes=[{"name": "n2", "ns": None}])
     behind = lab.inside(1, lambda: socket.create_server(("", 4000)))
     before = lab.inside(2, lambda: socket.create_server(("", 4001)))
     near = lab.inside(0, lambda: socket.create_connection((address(2), 4001), 5))
@@ -354,18 +354,18 @@ def test_proxy_that_relays_traffic_between_nodes_is_detected(eye, lab):
         from_near.sendall(to_far.recv(99))
         near.recv(99)
         time.sleep(0.1)
-        seen = eye.ask("streams", of=of)
+        seen = monitor.ask("streams", of=of)
         assert seen["streams"] == []
         assert [s[:2] for s in seen["relayed"]] == [["n0", "n1"]]
         sizes.append(seen["relayed"][0][3])
     assert sizes[1] == sizes[0] + 38
     far.sendall(b"what nobody passes on")
-    assert eye.ask("streams", of=of)["relayed"] == []
+    assert monitor.ask("streams", of=of)["relayed"] == []
     for sock in (behind, before, near, from_near, to_far, far):
         sock.close()
 
 
-def test_unix_socket_connections_between_nodes_are_reported(eye, lab, tmp_path):
+def test_unix_socket_connections_between_nodes_are_reported(monitor, lab, tmp_path):
     """Network faults do not affect such connections."""
     path = str(tmp_path / "socket")
 
@@ -383,21 +383,21 @@ def test_unix_socket_connections_between_nodes_are_reported(eye, lab, tmp_path):
             time.sleep(0.02)
         time.sleep(60)
 
-    def told(a, b):
-        return eye.ask("streams", of={"blocks": [[a], [b]], "cut": [[0, 1], [1, 0]]})["unix"]
+    def streams(a, b):
+        return monitor.ask("streams", of={"blocks": [[a], [b]], "cut": [[0, 1], [1, 0]]})["unix"]
 
     lab.fork(0, listen)
-    assert told("n0", "n1") == []
+    assert streams("n0", "n1") == []
     lab.fork(1, connect)
     end = time.monotonic() + 5
-    while told("n0", "n1") != [["n0", "n1"]]:
+    while streams("n0", "n1") != [["n0", "n1"]]:
         assert time.monotonic() < end
         time.sleep(0.05)
-    assert told("n1", "n2") == told("n0", "n2") == []
+    assert streams("n1", "n2") == streams("n0", "n2") == []
 
 
 @pytest.mark.skipif(shutil.which("nft") is None, reason="needs nft")
-def test_connection_through_a_dnat_published_port_is_an_edge(lab, eye):
+def test_connection_through_a_dnat_published_port_is_an_edge(lab, monitor):
     """The destination is rewritten in transit, so the client never sees its peer's real address."""
     rules = [
         "add table ip t",
@@ -410,9 +410,9 @@ def test_connection_through_a_dnat_published_port_is_an_edge(lab, eye):
     far = behind.accept()[0]
     near.sendall(b"x" * 100)
     time.sleep(0.1)
-    seen = eye.ask("sockets")
+    seen = monitor.ask("sockets")
     assert ([e[:2] for e in seen["edges"]], seen["half"]) == ([["n0", "n1"]], [])
-    streams = eye.ask("streams", of={"blocks": [["n0"], ["n1"]], "cut": [[0, 1]]})["streams"]
+    streams = monitor.ask("streams", of={"blocks": [["n0"], ["n1"]], "cut": [[0, 1]]})["streams"]
     assert {(a, b): acked > 99 for a, b, _, acked in streams} == {("n0", "n1"): True, ("n1", "n0"): False}
     for sock in (behind, near, far):
         sock.close()
@@ -429,41 +429,41 @@ def test_secondary_address_shared_by_several_nodes_identifies_none_of_them():
     assert node_of(known[socket.inet_pton(socket.AF_INET6, "fd00::2")]) == 2
 
 
-def test_connection_closed_at_only_one_end_is_reported_as_half_open(lab, eye):
+def test_connection_closed_at_only_one_end_is_reported_as_half_open(lab, monitor):
     listening, near, far = connect(lab, 0, 1)
     lab.cut((0, 1), (1, 0))
     far.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\0\0\0\0\0\0\0")
     far.close()  # its reset is lost in the cut
-    seen = eye.ask("sockets")
+    seen = monitor.ask("sockets")
     assert (seen["edges"], seen["half"]) == ([], [["n0", "n1"]])
     listening.close()
     near.close()
 
 
-def test_monitors_own_connections_are_not_edges(lab, eye):
+def test_monitors_own_connections_are_not_edges(lab, monitor):
     # A program that takes the connection and says nothing: the eye's question stays under way.
     listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
-    number = eye.send(
+    number = monitor.send(
         "fetch",
         gets=[{"key": "a", "node": "n0", "host": address(1), "port": 4000, "path": "/"}],
         timeout=0.5,
     )
     far = listening.accept()[0]
     assert far.recv(4) == b"GET "
-    seen = eye.ask("sockets")
+    seen = monitor.ask("sockets")
     assert (seen["edges"], seen["half"]) == ([], [])
-    assert eye.reply(number)["ok"]["a"]["why"] == "timeout"
+    assert monitor.reply(number)["ok"]["a"]["why"] == "timeout"
     far.close()
     listening.close()
 
 
-def test_established_streams_stall_during_a_cut_and_resume_after_it(lab, eye):
+def test_established_streams_stall_during_a_cut_and_resume_after_it(lab, monitor):
     listening, near, far = connect(lab, 0, 1)
     near.setblocking(False)
     of = {"blocks": [["n0"], ["n1", "n2"]], "cut": [[0, 1]]}
 
     def acked():
-        return {tuple(s[:2]): s[3] for s in eye.ask("streams", of=of)["streams"]}
+        return {tuple(s[:2]): s[3] for s in monitor.ask("streams", of=of)["streams"]}
 
     def push():
         near.send(b"x" * 1000)
@@ -475,7 +475,7 @@ def test_established_streams_stall_during_a_cut_and_resume_after_it(lab, eye):
     lab.cut((0, 1))
     stalled = push()
     assert push() == stalled
-    assert eye.ask("streams", of={"blocks": [["n0"], ["n2"]], "cut": [[0, 1], [1, 0]]})["streams"] == []
+    assert monitor.ask("streams", of={"blocks": [["n0"], ["n2"]], "cut": [[0, 1], [1, 0]]})["streams"] == []
     lab.heal((0, 1))
     end = time.monotonic() + 10
     while acked()["n0", "n1"] == stalled:
@@ -485,13 +485,13 @@ def test_established_streams_stall_during_a_cut_and_resume_after_it(lab, eye):
         sock.close()
 
 
-def test_tcp_probe_distinguishes_open_refused_and_timeout(lab, eye):
+def test_tcp_probe_distinguishes_open_refused_and_timeout(lab, monitor):
     listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
     ask = {"node": "n0", "to": "n1", "kind": "tcp"}
-    assert eye.ask("probe", port=4000, **ask) == {"open": True, "why": None}
-    assert eye.ask("probe", port=4001, **ask) == {"open": False, "why": "refused"}
+    assert monitor.ask("probe", port=4000, **ask) == {"open": True, "why": None}
+    assert monitor.ask("probe", port=4001, **ask) == {"open": False, "why": "refused"}
     lab.cut((1, 0))
-    assert eye.ask("probe", port=4000, timeout=0.2, **ask) == {"open": False, "why": "timeout"}
+    assert monitor.ask("probe", port=4000, timeout=0.2, **ask) == {"open": False, "why": "timeout"}
     listening.close()
 
 
@@ -506,16 +506,16 @@ def test_monitor_exits_and_frees_its_ports_at_end_of_input(lab):
 
 
 def test_monitor_exits_when_its_parent_dies():
-    ours, its = socket.socketpair()
+    client_end, its = socket.socketpair()
     middle = os.fork()
     if middle == 0:
         start(its)
         signal.pause()
     its.close()
-    ours.settimeout(10)
-    ours.sendall(b'{"id": 1, "do": "watch", "pairs": []}\n')
-    assert b'"ok"' in ours.recv(1000)
+    client_end.settimeout(10)
+    client_end.sendall(b'{"id": 1, "do": "watch", "pairs": []}\n')
+    assert b'"ok"' in client_end.recv(1000)
     os.kill(middle, signal.SIGKILL)
     os.waitpid(middle, 0)
-    assert ours.recv(1) == b""  # though this end is still open
-    ours.close()
+    assert client_end.recv(1) == b""  # though this end is still open
+    client_end.close()

@@ -12,7 +12,7 @@ from faults.agent.reply import Refused
 
 
 class Refusing(Sockets):
-    """The kernel answers the first question alone."""
+    """Simulates a kernel that serves only the first request."""
 
     asked = 0
 
@@ -58,12 +58,12 @@ class Counting(Sockets):
 
 def test_connections_of_many_nodes_are_read_less_often_while_nothing_changes(monkeypatch):
     monkeypatch.setattr(sampler, "CALM_S", 0.3)
-    loop, nodes, samples, asked = MonitorLoop(), Many(), [], []
+    loop, nodes, samples, requested = MonitorLoop(), Many(), [], []
     sockets = Counting(nodes)
 
     def emit(event):
         samples.append(event)
-        asked.append(sockets.asked)
+        requested.append(sockets.asked)
         if len(samples) == 30:
             observer.mark_changed()
         if len(samples) == 34:
@@ -82,7 +82,7 @@ def test_connections_of_many_nodes_are_read_less_often_while_nothing_changes(mon
     observer.observe(SamplingConfig(0.03, (), sockets=True))
     loop.run()
     loop.close()
-    assert asked[4] == 5, "the first samples have them all"
-    assert asked[29] - asked[19] == 5
-    assert asked[33] - asked[29] == 4, "something has changed"
+    assert requested[4] == 5, "the first samples have them all"
+    assert requested[29] - requested[19] == 5
+    assert requested[33] - requested[29] == 4, "something has changed"
     assert not [event for event in samples if "unread_s" in event]

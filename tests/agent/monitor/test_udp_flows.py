@@ -17,16 +17,16 @@ pytestmark = [
 
 @pytest.fixture
 def lab():
-    made = Lab(3)
-    yield made
-    made.close()
+    instance = Lab(3)
+    yield instance
+    instance.close()
 
 
 @pytest.fixture
 def monitor(lab):
-    made = MonitorClient(lab)
-    yield made
-    made.close()
+    client = MonitorClient(lab)
+    yield client
+    client.close()
 
 
 def observe(monitor, **udp):

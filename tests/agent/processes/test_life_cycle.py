@@ -32,7 +32,7 @@ def running(agent: Agent, *nodes: dict) -> dict[str, int]:
 
 
 def hiding(agent: Agent) -> int:
-    """Start node ``a`` and wait until all of its children are there; returns its pid."""
+    """Start node ``a``, wait for all its children, and return its PID."""
     pid = running(agent, node("a", "sh", "-c", HIDING), node("b"))["a"]
     assert wait_for(lambda: [m["comm"] for m in agent.members("a")].count("sleep") == 4)
     return pid
@@ -41,12 +41,12 @@ def hiding(agent: Agent) -> int:
 def test_kill_includes_detached_children(anyones: Agent) -> None:
     pid = hiding(anyones)
     before = {m["pid"] for m in anyones.members("a")}
-    theirs = [host_pid(anyones, p) for p in before]
+    host_pids = [host_pid(anyones, p) for p in before]
     anyones.change(1, status(a="down"))
     down = anyones.event("down", node="a")
     assert set(down["gone"]) == before
     assert 0 <= down["leaked_s"] < 5
-    assert not [p for p in theirs if Path(f"/proc/{p}/ns/net").exists()]
+    assert not [p for p in host_pids if Path(f"/proc/{p}/ns/net").exists()]
     assert anyones.members("a") == []
     assert len(anyones.members("b")) == 1
     exited = anyones.event("exited", node="a", pid=pid)
@@ -59,13 +59,13 @@ def test_kill_includes_detached_children(anyones: Agent) -> None:
 
 def test_pause_includes_detached_children(anyones: Agent) -> None:
     hiding(anyones)
-    everybody = {m["pid"] for m in anyones.members("a")}
+    all_pids = {m["pid"] for m in anyones.members("a")}
     anyones.change(1, status(a="paused"))
-    assert set(anyones.event("paused", node="a")["pids"]) == everybody
+    assert set(anyones.event("paused", node="a")["pids"]) == all_pids
     assert {m["state"] for m in anyones.members("a")} == {"T"}
     assert {m["state"] for m in anyones.members("b")} == {"S"}
     anyones.change(2)
-    assert set(anyones.event("resumed", node="a")["pids"]) == everybody
+    assert set(anyones.event("resumed", node="a")["pids"]) == all_pids
     assert wait_for(lambda: {m["state"] for m in anyones.members("a")} == {"S"})
 
 
@@ -127,8 +127,8 @@ def test_nodes_do_not_inherit_ignored_signals_from_the_agent() -> None:
     """The agent inherits ignored signals under nohup, or as a background job of a script."""
     with Agent(prefix=["env", "--ignore-signal=HUP,QUIT,INT,USR1"]) as agent:
         pid = host_pid(agent, running(agent, node("a"))["a"])
-        told = dict(line.split(":\t") for line in Path(f"/proc/{pid}/status").read_text().splitlines())
-        deaf = int(told["SigIgn"], 16) | int(told["SigBlk"], 16)
+        status = dict(line.split(":\t") for line in Path(f"/proc/{pid}/status").read_text().splitlines())
+        deaf = int(status["SigIgn"], 16) | int(status["SigBlk"], 16)
         # The C library keeps two signals to itself, which nobody can set.
         assert [s for s in signal.valid_signals() if deaf >> (s - 1) & 1] == []
         agent.change(1, {"status": {"a": {"is": "down", "signal": "quit", "wipe": False}}})
@@ -314,8 +314,8 @@ def test_process_started_by_exec_is_not_a_member_of_the_node(agent: Agent, tmp_p
 def test_command_returns_its_output_and_exit_code(agent: Agent, tmp_path: Path) -> None:
     agent.ask("create", nodes=[node("a")])
     log = tmp_path / "log"
-    said = agent.ask("command", argv=["sh", "-c", "echo out; echo err >&2; exit 3"], log=str(log))
-    assert said == {"code": 3, "out": "out\n"}
+    reply = agent.ask("command", argv=["sh", "-c", "echo out; echo err >&2; exit 3"], log=str(log))
+    assert reply == {"code": 3, "out": "out\n"}
     assert sorted(log.read_text().splitlines()) == ["err", "out"]
     much = agent.ask("command", argv=["sh", "-c", "head -c 300000 /dev/zero"], node="a")
     assert len(much["out"]) == 64 << 10

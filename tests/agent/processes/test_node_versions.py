@@ -40,9 +40,9 @@ def lines(tmp_path: Path, name: str = "a") -> list[str]:
     return path.read_text().splitlines() if path.exists() else []
 
 
-def ran(tmp_path: Path, *said: str, name: str = "a") -> bool:
+def ran(tmp_path: Path, *output: str, name: str = "a") -> bool:
     """Whether a node has been started so, in this order; waited for."""
-    return bool(wait_for(lambda: lines(tmp_path, name) == list(said)))
+    return bool(wait_for(lambda: lines(tmp_path, name) == list(output)))
 
 
 def started(agent: Agent, tmp_path: Path, *nodes: dict[str, Any]) -> dict[str, int]:

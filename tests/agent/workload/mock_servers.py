@@ -27,10 +27,7 @@ def answer(body: bytes, status: int = 200) -> bytes:
 
 
 class Server:
-    """Keeps the keys that are put, and seals what came into blocks.
-
-    Run by ``Lab.fork``: it lives in a process of its own.
-    """
+    """A server that stores keys and seals them into blocks. ``Lab.fork`` runs it in a separate process."""
 
     def __init__(self, host: str = "127.0.0.1") -> None:
         self._host = host
@@ -53,10 +50,10 @@ class Server:
             while (header := stream.readline().strip()) != b"":
                 if header.lower().startswith(b"content-length:"):
                     length = int(header.split(b":")[1])
-            said = self._say(path.decode(), stream.read(length), conn)
-            if said is None:
+            response = self._say(path.decode(), stream.read(length), conn)
+            if response is None:
                 return
-            conn.sendall(said)
+            conn.sendall(response)
 
     def _say(self, path: str, body: bytes, conn: socket.socket) -> bytes | None:
         name, _, rest = path[1:].partition("?")[0].partition("/")
@@ -104,23 +101,23 @@ class Server:
 
     def _call(self, call: dict[str, Any]) -> bytes:
         """Blocks as Bitcoin has them: a hash for a height, and a block for a hash, in hexadecimal."""
-        asked = call["params"][0]
-        if call["method"] == "getblockhash" and asked < len(self.blocks):
-            return answer(json.dumps({"result": f"0a{asked}", "error": None}).encode())
+        parameter = call["params"][0]
+        if call["method"] == "getblockhash" and parameter < len(self.blocks):
+            return answer(json.dumps({"result": f"0a{parameter}", "error": None}).encode())
         if call["method"] == "getblock":
-            block = b"".join(self.blocks[int(asked.removeprefix("0a"))]).hex()
+            block = b"".join(self.blocks[int(parameter.removeprefix("0a"))]).hex()
             return answer(json.dumps({"result": f"00{block}", "error": None}).encode())
         return answer(b'{"result": null, "error": {"code": -8, "message": "out of range"}}', 500)
 
 
 def numbers(text: str) -> list[int]:
-    """What ``0-3,7`` stands for."""
+    """Expand a text such as ``0-3,7``."""
     ends = [part.partition("-") for part in text.split(",") if part]
     return [n for first, _, last in ends for n in range(int(first), int(last or first) + 1)]
 
 
 class WorkloadEvents:
-    """All that was told of one load, put together."""
+    """The merged events of one workload."""
 
     def __init__(self, events: list[dict[str, Any]]) -> None:
         self.sent: dict[str, int] = {}
@@ -133,8 +130,8 @@ class WorkloadEvents:
         self.height: dict[str, int] = {}
         for event in events:
             if event["event"] == "load":
-                for node, news in event["nodes"].items():
-                    self._take(node, news)
+                for node, update in event["nodes"].items():
+                    self._take(node, update)
             elif event["event"] == "found" and "blocks" not in event:
                 if event.get("audit"):
                     self.found[event["node"]].clear()
@@ -144,48 +141,48 @@ class WorkloadEvents:
                         into[event["node"]][stream] += numbers(text)
                 self.height[event["node"]] = event.get("height")
 
-    def _take(self, node: str, news: dict[str, Any]) -> None:
-        assert news["sent"] >= self.sent.get(node, 0)
-        self.sent[node] = news["sent"]
-        for number, ms in zip(numbers(news["acked"]), news["ms"], strict=True):
+    def _take(self, node: str, update: dict[str, Any]) -> None:
+        assert update["sent"] >= self.sent.get(node, 0)
+        self.sent[node] = update["sent"]
+        for number, ms in zip(numbers(update["acked"]), update["ms"], strict=True):
             assert number not in self.acked[node]
             self.acked[node][number] = ms
         for what in ("refused", "unknown", "causes"):
-            for why, text in news.get(what, {}).items():
+            for why, text in update.get(what, {}).items():
                 getattr(self, what)[node] |= dict.fromkeys(numbers(text), why)
 
     def all(self, node: str) -> list[int]:
-        """Every number of which it was told what became of it."""
+        """Return the numbers of all requests with a reported outcome."""
         return sorted([*self.acked[node], *self.refused[node], *self.unknown[node]])
 
 
-def start(lab: Lab, eye: MonitorClient, i: int) -> int:
-    """A server in node i that is ready; its pid."""
+def start(lab: Lab, monitor: MonitorClient, i: int) -> int:
+    """Start a server in node i, wait until it is ready, and return its PID."""
     pid = lab.fork(i, Server())
     deadline = time.monotonic() + 5
     gets = [{"key": "it", "node": f"n{i}", "port": PORT, "path": "/status/200"}]
-    while eye.ask("fetch", gets=gets)["it"]["status"] != 200:
+    while monitor.ask("fetch", gets=gets)["it"]["status"] != 200:
         assert time.monotonic() < deadline
         time.sleep(0.02)
     return pid
 
 
 def begin(
-    eye: MonitorClient, *streams: dict[str, Any], rate: float = 100.0, timeout: float = 2.0, **more: Any
+    monitor: MonitorClient, *streams: dict[str, Any], rate: float = 100.0, timeout: float = 2.0, **more: Any
 ) -> float:
-    """Begin a load at so many requests a second, all streams together; when the first is due."""
+    """Start a workload with this total rate per second. Return when the first request is due."""
     asked = [{"stream": i, "phase": i / rate, "port": PORT, **one} for i, one in enumerate(streams)]
     at = time.monotonic() + 0.05
     order = {"prefix": PREFIX, "seed": 7, "at": at, "timeout": timeout, "streams": asked, **more}
-    eye.ask("load", load="it", every=max(1, len(asked)) / rate, **order)
+    monitor.ask("load", load="it", every=max(1, len(asked)) / rate, **order)
     return at
 
 
-def end(eye: MonitorClient) -> WorkloadEvents:
-    """Send no more; all that was told by then."""
-    sent = eye.ask("unload", load="it")["sent"]
-    told = WorkloadEvents(eye.events)
-    assert sent == {node: told.sent.get(node, 0) for node in sent}
+def end(monitor: MonitorClient) -> WorkloadEvents:
+    """Stop sending, and return the events reported so far."""
+    sent = monitor.ask("unload", load="it")["sent"]
+    recorded = WorkloadEvents(monitor.events)
+    assert sent == {node: recorded.sent.get(node, 0) for node in sent}
     for node, count in sent.items():
-        assert told.all(node) == list(range(count)), "each has settled, and once"
-    return told
+        assert recorded.all(node) == list(range(count)), "each has settled, and once"
+    return recorded

@@ -19,9 +19,9 @@ PUT = {"path": "/put/$key"}
 
 @pytest.fixture
 def lab():
-    made = Lab(3)
-    yield made
-    made.close()
+    instance = Lab(3)
+    yield instance
+    instance.close()
 
 
 def children(pid):
@@ -38,7 +38,7 @@ def ok(place, op, value):
 
 
 @pytest.mark.parametrize(
-    ("asked", "kind", "why"),
+    ("fields", "kind", "why"),
     [
         ({"path": "/status/201"}, "acked", None),
         ({"path": "/status/400"}, "refused", "status 400"),
@@ -62,158 +62,160 @@ def ok(place, op, value):
         ({**PUT, "port": PORT + 1}, "refused", "refused"),
     ],
 )
-def test_responses_are_classified_as_acked_refused_or_unknown(lab, eye, asked, kind, why):
-    start(lab, eye, 0)
-    begin(eye, {"node": "n0", **asked}, rate=50, timeout=0.3)
+def test_responses_are_classified_as_acked_refused_or_unknown(lab, monitor, fields, kind, why):
+    start(lab, monitor, 0)
+    begin(monitor, {"node": "n0", **fields}, rate=50, timeout=0.3)
     time.sleep(0.3)
-    told = end(eye)
-    assert told.sent["n0"] > 0
-    assert set(getattr(told, kind)["n0"]) == set(range(told.sent["n0"]))
+    recorded = end(monitor)
+    assert recorded.sent["n0"] > 0
+    assert set(getattr(recorded, kind)["n0"]) == set(range(recorded.sent["n0"]))
     if why is not None:
-        assert set(getattr(told, kind)["n0"].values()) == {why}
+        assert set(getattr(recorded, kind)["n0"].values()) == {why}
 
 
-def test_acknowledged_writes_are_found_by_key(lab, eye):
+def test_acknowledged_writes_are_found_by_key(lab, monitor):
     for i in (0, 1):
-        start(lab, eye, i)
+        start(lab, monitor, i)
     put = {"path": "/put", "post": {"key": "$key", "n": "$number", "word": "$word"}}
-    begin(eye, {"node": "n0", **put}, {"node": "n1", **PUT})
+    begin(monitor, {"node": "n0", **put}, {"node": "n1", **PUT})
     time.sleep(1)
-    told = end(eye)
-    assert told.sent["n0"] > 30
-    assert len(told.acked["n0"]) == told.sent["n0"]
-    of = {"0": f"0-{told.sent['n0'] - 1}", "1": "0"}
+    recorded = end(monitor)
+    assert recorded.sent["n0"] > 30
+    assert len(recorded.acked["n0"]) == recorded.sent["n0"]
+    of = {"0": f"0-{recorded.sent['n0'] - 1}", "1": "0"}
     ask = {"port": PORT, "path": "/get/$key", "ok": ok(["count"], "==", 1)}
     readers = [{"node": n, **ask} for n in ("n0", "n1", "n2")]
-    sought = eye.ask("seek", load="it", of=of, within=0.5, streams=readers)
-    assert sought == {"nodes": {"n0": True, "n1": True, "n2": "refused"}}
-    assert WorkloadEvents(eye.events).sent == told.sent, "nothing more was sent"
-    found = WorkloadEvents(eye.events).found
-    assert found == {"n0": {"0": list(range(told.sent["n0"]))}, "n1": {"1": [0]}}
+    read_back = monitor.ask("seek", load="it", of=of, within=0.5, streams=readers)
+    assert read_back == {"nodes": {"n0": True, "n1": True, "n2": "refused"}}
+    assert WorkloadEvents(monitor.events).sent == recorded.sent, "nothing more was sent"
+    found = WorkloadEvents(monitor.events).found
+    assert found == {"n0": {"0": list(range(recorded.sent["n0"]))}, "n1": {"1": [0]}}
 
 
-def test_read_back_retries_until_late_writes_appear(lab, eye):
+def test_read_back_retries_until_late_writes_appear(lab, monitor):
     """A server error is reported as an error, not as a missing key."""
-    start(lab, eye, 0)
-    begin(eye)
+    start(lab, monitor, 0)
+    begin(monitor)
     ask = {"node": "n0", "port": PORT, "path": "/get/$key", "ok": ok(["count"], "==", 1)}
-    number = eye.send("seek", load="it", of={"3": "7-8"}, within=10, streams=[ask])
+    number = monitor.send("seek", load="it", of={"3": "7-8"}, within=10, streams=[ask])
     time.sleep(0.3)
     put = {"key": "it", "node": "n0", "port": PORT}
     for i in (7, 8):
-        assert eye.ask("fetch", gets=[{**put, "path": f"/put/st3fa9c1s0003n{i:09d}"}])["it"]["status"] == 200
-    assert eye.reply(number)["ok"] == {"nodes": {"n0": True}}
-    assert WorkloadEvents(eye.events).found == {"n0": {"3": [7, 8]}}
+        assert (
+            monitor.ask("fetch", gets=[{**put, "path": f"/put/st3fa9c1s0003n{i:09d}"}])["it"]["status"] == 200
+        )
+    assert monitor.reply(number)["ok"] == {"nodes": {"n0": True}}
+    assert WorkloadEvents(monitor.events).found == {"n0": {"3": [7, 8]}}
     failing = {"node": "n0", "port": PORT, "path": "/status/500/$key"}
-    sought = eye.ask("seek", load="it", of={"3": "9"}, within=0.7, streams=[failing])
-    assert sought == {"nodes": {"n0": "status 500"}}
+    read_back = monitor.ask("seek", load="it", of={"3": "9"}, within=0.7, streams=[failing])
+    assert read_back == {"nodes": {"n0": "status 500"}}
     absent = {"node": "n0", "port": PORT, "path": "/status/404/$key"}
-    sought = eye.ask("seek", load="it", of={"3": "9"}, within=0.2, streams=[absent])
-    assert sought == {"nodes": {"n0": True}}
+    read_back = monitor.ask("seek", load="it", of={"3": "9"}, within=0.2, streams=[absent])
+    assert read_back == {"nodes": {"n0": True}}
 
 
-def test_stalled_node_does_not_slow_the_request_rate(lab, eye):
+def test_stalled_node_does_not_slow_the_request_rate(lab, monitor):
     """Latency counts from the scheduled time, including for requests that waited for a connection."""
-    pid = start(lab, eye, 0)
+    pid = start(lab, monitor, 0)
     every = 1 / 800
-    first = begin(eye, {"node": "n0", **PUT}, {"node": "n1", **PUT}, rate=1600, timeout=10)
+    first = begin(monitor, {"node": "n0", **PUT}, {"node": "n1", **PUT}, rate=1600, timeout=10)
     time.sleep(0.5)
     lab.kill(pid, signal.SIGSTOP)
     stopped = time.monotonic()
-    eye.event("load", lambda e: e["at"] > stopped)
+    monitor.event("load", lambda e: e["at"] > stopped)
     time.sleep(0.5)
-    before = eye.event("load", lambda e: e["at"] > stopped + 0.5)
+    before = monitor.event("load", lambda e: e["at"] > stopped + 0.5)
     goes_on = time.monotonic()
     os.kill(pid, signal.SIGCONT)
     assert before["nodes"]["n0"]["sent"] >= (stopped + 0.4 - first) / every
-    assert eye.ask("unload", load="it")["sent"]["n0"] >= (goes_on - first) / every - 1
-    told = WorkloadEvents(eye.events)
-    late = {n: ms for n, ms in told.acked["n0"].items() if stopped + 0.1 < first + n * every < goes_on}
+    assert monitor.ask("unload", load="it")["sent"]["n0"] >= (goes_on - first) / every - 1
+    recorded = WorkloadEvents(monitor.events)
+    late = {n: ms for n, ms in recorded.acked["n0"].items() if stopped + 0.1 < first + n * every < goes_on}
     assert len(late) > 256, "more than there are connections"
     assert all(first + n * every + ms / 1000 >= goes_on - 0.001 for n, ms in late.items())
 
 
-def test_load_generator_reports_its_own_lag(lab, eye):
+def test_load_generator_reports_its_own_lag(lab, monitor):
     """All requests that came due during the lag are still sent."""
-    start(lab, eye, 0)
-    first = begin(eye, {"node": "n0", **PUT}, rate=500, timeout=10)
-    eye.event("load")
-    (sender,) = children(eye.pid)
+    start(lab, monitor, 0)
+    first = begin(monitor, {"node": "n0", **PUT}, rate=500, timeout=10)
+    monitor.event("load")
+    (sender,) = children(monitor.pid)
     os.kill(sender, signal.SIGSTOP)
     time.sleep(1)
     os.kill(sender, signal.SIGCONT)
     resumed = time.monotonic()
-    late = eye.event("load", lambda e: e["at"] > resumed - 0.1)
+    late = monitor.event("load", lambda e: e["at"] > resumed - 0.1)
     assert late["late_s"] > 0.9, "already in the first event"
-    after = eye.event("load", lambda e: e["late_s"] < 0.9)
+    after = monitor.event("load", lambda e: e["late_s"] < 0.9)
     assert after["nodes"]["n0"]["sent"] >= (resumed - first) * 500
 
 
-def test_request_that_times_out_waiting_for_a_connection_counts_as_refused(lab, eye):
-    pid = start(lab, eye, 0)
+def test_request_that_times_out_waiting_for_a_connection_counts_as_refused(lab, monitor):
+    pid = start(lab, monitor, 0)
     lab.kill(pid, signal.SIGSTOP)
-    begin(eye, {"node": "n0", **PUT}, rate=4000, timeout=0.6)
+    begin(monitor, {"node": "n0", **PUT}, rate=4000, timeout=0.6)
     time.sleep(1)
-    told = end(eye)
-    assert set(told.unknown["n0"].values()) == {"timeout"}
-    assert set(told.refused["n0"].values()) == {"no connection was free"}
-    assert not told.acked["n0"]
+    recorded = end(monitor)
+    assert set(recorded.unknown["n0"].values()) == {"timeout"}
+    assert set(recorded.refused["n0"].values()) == {"no connection was free"}
+    assert not recorded.acked["n0"]
 
 
-def test_requests_are_refused_while_a_node_is_down_and_acked_after_its_restart(lab, eye):
-    pid = start(lab, eye, 0)
-    begin(eye, {"node": "n0", **PUT}, rate=200)
+def test_requests_are_refused_while_a_node_is_down_and_acked_after_its_restart(lab, monitor):
+    pid = start(lab, monitor, 0)
+    begin(monitor, {"node": "n0", **PUT}, rate=200)
     time.sleep(0.4)
     lab.kill(pid)
     time.sleep(0.4)
-    start(lab, eye, 0)
+    start(lab, monitor, 0)
     time.sleep(0.4)
-    told = end(eye)
-    refused = told.refused["n0"]
+    recorded = end(monitor)
+    refused = recorded.refused["n0"]
     assert set(refused.values()) == {"refused"}
-    assert min(told.acked["n0"]) < min(refused) < max(refused) < max(told.acked["n0"])
-    under_way = told.unknown["n0"]
+    assert min(recorded.acked["n0"]) < min(refused) < max(refused) < max(recorded.acked["n0"])
+    under_way = recorded.unknown["n0"]
     assert set(under_way.values()) <= {"reset"}
     assert all(n < min(refused) for n in under_way)
 
 
-def test_no_request_is_lost_if_the_server_closes_after_each_response(lab, eye):
-    start(lab, eye, 0)
-    begin(eye, {"node": "n0", "path": "/close/$key"}, rate=200)
+def test_no_request_is_lost_if_the_server_closes_after_each_response(lab, monitor):
+    start(lab, monitor, 0)
+    begin(monitor, {"node": "n0", "path": "/close/$key"}, rate=200)
     time.sleep(0.4)
-    told = end(eye)
-    assert len(told.acked["n0"]) == told.sent["n0"] > 20
+    recorded = end(monitor)
+    assert len(recorded.acked["n0"]) == recorded.sent["n0"] > 20
 
 
-def test_large_requests_with_fragmented_responses_are_acknowledged(lab, eye):
-    start(lab, eye, 0)
+def test_large_requests_with_fragmented_responses_are_acknowledged(lab, monitor):
+    start(lab, monitor, 0)
     long = "x" * 300_000
-    begin(eye, {"node": "n0", "path": "/pieces", "post": {"k": "$key", "long": long}}, rate=20, timeout=5)
+    begin(monitor, {"node": "n0", "path": "/pieces", "post": {"k": "$key", "long": long}}, rate=20, timeout=5)
     time.sleep(0.3)
-    told = end(eye)
-    assert len(told.acked["n0"]) == told.sent["n0"] > 2
+    recorded = end(monitor)
+    assert len(recorded.acked["n0"]) == recorded.sent["n0"] > 2
 
 
-def test_placeholders_in_requests_are_substituted(lab, eye):
+def test_placeholders_in_requests_are_substituted(lab, monitor):
     """The same seed gives the same words, and $number stays a JSON number."""
-    start(lab, eye, 0)
+    start(lab, monitor, 0)
     post = {
         "n": "$number",
         "key": "$key",
         "at $number": ["$word", "$key_base64", "$key_hex", "100%", "\x02key"],
     }
-    said = []
+    bodies = []
     for _ in range(2):
-        begin(eye, {"node": "n0", "path": "/put?$number", "post": post}, rate=100)
+        begin(monitor, {"node": "n0", "path": "/put?$number", "post": post}, rate=100)
         time.sleep(0.2)
-        end(eye)
-        eye.ask("drop", load="it")
-        eye.events.clear()
+        end(monitor)
+        monitor.ask("drop", load="it")
+        monitor.events.clear()
         gets = [{"key": "it", "node": "n0", "port": PORT, "path": "/puts"}]
-        said.append([json.loads(one) for one in json.loads(eye.ask("fetch", gets=gets)["it"]["body"])])
-    first = sorted(said[0], key=lambda put: put["n"])[:12]  # concurrent requests may arrive in any order
+        bodies.append([json.loads(one) for one in json.loads(monitor.ask("fetch", gets=gets)["it"]["body"])])
+    first = sorted(bodies[0], key=lambda put: put["n"])[:12]  # concurrent requests may arrive in any order
     in_hex = b"st3fa9c1s0000n000000011".hex()
-    assert sorted(said[1][len(said[0]) :], key=lambda put: put["n"])[:12] == first
+    assert sorted(bodies[1][len(bodies[0]) :], key=lambda put: put["n"])[:12] == first
     assert [one["n"] for one in first] == list(range(12))
     assert first[11]["at 11"][1:] == ["c3QzZmE5YzFzMDAwMG4wMDAwMDAwMTE=", in_hex, "100%", "$key"]
     assert len({one[f"at {one['n']}"][0] for one in first}) > 6
@@ -235,54 +237,56 @@ def test_placeholders_in_requests_are_substituted(lab, eye):
         {"walks": [{"node": "n0", "port": 1, "path": "/$height", "from": -1}]},
     ],
 )
-def test_invalid_or_duplicate_workloads_are_rejected(eye, wrong):
-    asked = {"load": "it", "prefix": "st3fa9c1", "every": 1, "streams": [], "walks": [], **wrong}
-    assert eye.refused("load", **asked)["kind"] == "refused"
-    eye.ask("load", **{**asked, "streams": [], "walks": [], "prefix": "st3", "every": 1, "timeout": 1})
-    assert eye.refused("load", **{**asked, "streams": [], "walks": []})["kind"] == "refused"
+def test_invalid_or_duplicate_workloads_are_rejected(monitor, wrong):
+    fields = {"load": "it", "prefix": "st3fa9c1", "every": 1, "streams": [], "walks": [], **wrong}
+    assert monitor.refused("load", **fields)["kind"] == "refused"
+    monitor.ask("load", **{**fields, "streams": [], "walks": [], "prefix": "st3", "every": 1, "timeout": 1})
+    assert monitor.refused("load", **{**fields, "streams": [], "walks": []})["kind"] == "refused"
 
 
-def test_requests_for_an_unknown_workload_fail_as_missing(eye):
+def test_requests_for_an_unknown_workload_fail_as_missing(monitor):
     for do in ("unload", "seek"):
-        assert eye.refused(do, load="it", of={})["kind"] == "missing"
-    begin(eye)
-    assert eye.refused("unload", load="other")["kind"] == "missing"
-    assert eye.refused("seek", load="it", of={"0": "5-1"})["kind"] == "refused"
-    eye.ask("drop", load="it")
-    assert eye.refused("unload", load="it")["kind"] == "missing"
+        assert monitor.refused(do, load="it", of={})["kind"] == "missing"
+    begin(monitor)
+    assert monitor.refused("unload", load="other")["kind"] == "missing"
+    assert monitor.refused("seek", load="it", of={"0": "5-1"})["kind"] == "refused"
+    monitor.ask("drop", load="it")
+    assert monitor.refused("unload", load="it")["kind"] == "missing"
 
 
-def test_workload_follows_a_node_to_its_new_namespace(lab, eye):
+def test_workload_follows_a_node_to_its_new_namespace(lab, monitor):
     """In-flight requests become unknown; later requests go to the new location."""
-    start(lab, eye, 0)
-    begin(eye, {"node": "n0", **PUT}, rate=100)
+    start(lab, monitor, 0)
+    begin(monitor, {"node": "n0", **PUT}, rate=100)
     time.sleep(0.3)
     lab.renew(0)
-    eye.ask("nodes", nodes=lab.described(0))
+    monitor.ask("nodes", nodes=lab.described(0))
     time.sleep(0.1)  # some find nobody who listens there yet
-    start(lab, eye, 0)
+    start(lab, monitor, 0)
     time.sleep(0.3)
-    eye.ask("nodes", nodes=[{**lab.described(0)[0], "away": True}])
+    monitor.ask("nodes", nodes=[{**lab.described(0)[0], "away": True}])
     time.sleep(0.1)
-    told = end(eye)
-    assert set(told.refused["n0"].values()) == {"refused", "unreachable"}
-    came_back = [n for n in told.acked["n0"] if n > min(told.refused["n0"])]
+    recorded = end(monitor)
+    assert set(recorded.refused["n0"].values()) == {"refused", "unreachable"}
+    came_back = [n for n in recorded.acked["n0"] if n > min(recorded.refused["n0"])]
     assert came_back
 
 
-def test_handed_over_stream_continues_at_the_given_request_number(lab, eye):
+def test_handed_over_stream_continues_at_the_given_request_number(lab, monitor):
     """Two workloads in one monitor process represent two hosts."""
-    start(lab, eye, 0)
-    at = begin(eye, {"node": "n0", **PUT}, rate=50)
-    eye.ask("hand_over", load="it", of={"n0": 20, "n9": 3})
+    start(lab, monitor, 0)
+    at = begin(monitor, {"node": "n0", **PUT}, rate=50)
+    monitor.ask("hand_over", load="it", of={"n0": 20, "n9": 3})
     stream = {"node": "n0", "stream": 0, "phase": 0.0, "number": 20, "port": PORT, **PUT}
-    eye.ask("load", load="it/1", prefix=PREFIX, at=at, every=0.02, timeout=2.0, streams=[stream])
+    monitor.ask("load", load="it/1", prefix=PREFIX, at=at, every=0.02, timeout=2.0, streams=[stream])
     time.sleep(0.8)
     for name in ("it", "it/1"):
-        eye.ask("unload", load=name)
-    told = {name: WorkloadEvents([e for e in eye.events if e.get("load") == name]) for name in ("it", "it/1")}
-    assert sorted(told["it"].acked["n0"]) == list(range(20))
-    after = sorted(told["it/1"].acked["n0"])
+        monitor.ask("unload", load=name)
+    recorded = {
+        name: WorkloadEvents([e for e in monitor.events if e.get("load") == name]) for name in ("it", "it/1")
+    }
+    assert sorted(recorded["it"].acked["n0"]) == list(range(20))
+    after = sorted(recorded["it/1"].acked["n0"])
     assert after == list(range(20, 20 + len(after)))
     assert len(after) > 10
-    assert max(told["it/1"].acked["n0"].values()) < 1000, "counted from when each was due"
+    assert max(recorded["it/1"].acked["n0"].values()) < 1000, "counted from when each was due"

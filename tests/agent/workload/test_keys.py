@@ -19,7 +19,7 @@ def key(stream, number):
     return (stream_prefix(PREFIX, stream) + b"%09d" % number).decode()
 
 
-def found(answer, coded=None):
+def keys_in(answer, coded=None):
     return sorted(key for key, _ in KeyFinder(PREFIX, coded).transactions(answer.encode()))
 
 
@@ -27,14 +27,14 @@ def test_keys_are_found_in_plain_text_and_base64():
     one, two = key(2, 17), key(9999, 999_999_999)
     assert one == "st3fa9c1s0002n000000017"
     plain = json.dumps({"txs": [f"{one}=5", {"k": two}]})
-    assert found(plain) == found(plain, "base64") == [(2, 17), (9999, 999_999_999)]
+    assert keys_in(plain) == keys_in(plain, "base64") == [(2, 17), (9999, 999_999_999)]
     texts = [f"{before}{one}={two}" for before in ("", "?", "??", "~~~")]
     for encode in (base64.b64encode, base64.urlsafe_b64encode):
         packed = [encode(text.encode()).decode() for text in texts]
         for written in (json.dumps(packed), json.dumps(packed).replace("/", "\\/").replace("+", "\\u002B")):
-            assert found(written) == []
-            assert found(written, "base64") == sorted([(2, 17), (9999, 999_999_999)] * 4)
-    assert found(json.dumps([base64.b64encode(one.encode()).decode().rstrip("=")]), "base64") == [(2, 17)]
+            assert keys_in(written) == []
+            assert keys_in(written, "base64") == sorted([(2, 17), (9999, 999_999_999)] * 4)
+    assert keys_in(json.dumps([base64.b64encode(one.encode()).decode().rstrip("=")]), "base64") == [(2, 17)]
 
 
 @pytest.mark.parametrize("write", [str, str.upper])
@@ -43,11 +43,11 @@ def test_keys_are_found_in_hexadecimal(write):
     one, two = key(2, 17), key(9999, 999_999_999)
     raw = write(f"{one}={two}".encode().hex())
     for text in (f"0x{raw}", f"f6a{raw}00", raw):
-        assert found(json.dumps([text])) == []
-        assert found(json.dumps([text]), "hex") == [(2, 17), (9999, 999_999_999)]
-    assert found(json.dumps([raw + raw]), "hex") == [(2, 17), (9999, 999_999_999)]
-    assert found(json.dumps([raw, raw]), "hex") == sorted([(2, 17), (9999, 999_999_999)] * 2)
-    assert found(json.dumps([one]), "hex") == [(2, 17)]
+        assert keys_in(json.dumps([text])) == []
+        assert keys_in(json.dumps([text]), "hex") == [(2, 17), (9999, 999_999_999)]
+    assert keys_in(json.dumps([raw + raw]), "hex") == [(2, 17), (9999, 999_999_999)]
+    assert keys_in(json.dumps([raw, raw]), "hex") == sorted([(2, 17), (9999, 999_999_999)] * 2)
+    assert keys_in(json.dumps([one]), "hex") == [(2, 17)]
 
 
 def test_unknown_encoding_is_rejected():
@@ -57,11 +57,11 @@ def test_unknown_encoding_is_rejected():
 
 def test_key_repeated_within_one_transaction_counts_once():
     one = key(0, 1)
-    assert found(json.dumps([f'{{"k": "{one}", "v": "{one}"}}'])) == [(0, 1)]
-    assert found(json.dumps([one, one])) == [(0, 1)] * 2
+    assert keys_in(json.dumps([f'{{"k": "{one}", "v": "{one}"}}'])) == [(0, 1)]
+    assert keys_in(json.dumps([one, one])) == [(0, 1)] * 2
     packed = base64.b64encode(f"{one}={one}".encode()).decode()
-    assert found(json.dumps([packed]), "base64") == [(0, 1)]
-    assert found(json.dumps([packed, packed]), "base64") == [(0, 1)] * 2
+    assert keys_in(json.dumps([packed]), "base64") == [(0, 1)]
+    assert keys_in(json.dumps([packed, packed]), "base64") == [(0, 1)] * 2
 
 
 K = key(0, 1)
@@ -80,7 +80,7 @@ K = key(0, 1)
     ],
 )
 def test_copies_are_counted_by_transaction_and_not_by_mention(block, copies):
-    assert found(json.dumps(block)) == [(0, 1)] * copies
+    assert keys_in(json.dumps(block)) == [(0, 1)] * copies
 
 
 @pytest.mark.parametrize(("stored", "intact"), [("=1", True), ("=2", False), ("=17", False), ("", False)])
@@ -91,7 +91,7 @@ def test_the_payload_in_a_block_is_compared(stored, intact):
 
 
 def test_keys_of_other_runs_are_ignored():
-    assert found(key(0, 1).replace("c1s", "c2s")) == []
+    assert keys_in(key(0, 1).replace("c1s", "c2s")) == []
 
 
 @given(st.sets(st.integers(0, 60)))

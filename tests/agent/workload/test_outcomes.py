@@ -84,7 +84,7 @@ def test_controls_check_both_ways_and_learn_the_error_for_a_missing_key(written,
     for second in range(10):
         control.advance(float(second))
     assert (reports[-1]["finds_written"], reports[-1]["rejects_unsent"]) == results
-    lookup.open_transport({"node": "n2"}, lambda key, at, said: outcomes.append(said[0])).ask(
+    lookup.open_transport({"node": "n2"}, lambda key, at, outcome: outcomes.append(outcome[0])).ask(
         (0, 5), b"", 0.0
     )
     assert outcomes == [afterwards]

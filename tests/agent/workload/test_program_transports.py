@@ -26,13 +26,13 @@ for line in sys.stdin:
 
 @pytest.fixture
 def lab():
-    made = Lab(2)
-    yield made
-    made.close()
+    instance = Lab(2)
+    yield instance
+    instance.close()
 
 
 def program(*lines):
-    """A program that does this for each line; ``key``, ``number`` and ``more`` are what it was told."""
+    """Build a client program that runs these lines per request, with ``key``, ``number`` and ``more`` set."""
     return [sys.executable, "-c", PROGRAM.format("\n    ".join(lines))]
 
 
@@ -46,93 +46,95 @@ def program(*lines):
         (None, "refused", "/no/such cannot be run: No such file or directory"),
     ],
 )
-def test_per_request_command_is_classified_by_its_exit_status(lab, eye, script, kind, why):
+def test_per_request_command_is_classified_by_its_exit_status(lab, monitor, script, kind, why):
     words = ["/no/such"] if script is None else ["sh", "-c", script]
-    begin(eye, {"node": "n0", "command": words}, rate=20, timeout=0.7)
+    begin(monitor, {"node": "n0", "command": words}, rate=20, timeout=0.7)
     time.sleep(0.3)
-    told = end(eye)
-    got = getattr(told, kind)["n0"]
-    assert len(got) == told.sent["n0"] > 2
+    recorded = end(monitor)
+    got = getattr(recorded, kind)["n0"]
+    assert len(got) == recorded.sent["n0"] > 2
     if why is not None:
         assert set(got.values()) <= {why, "timeout"}
         assert why in got.values()
-    assert set(told.causes["n0"].values()) == ({"client_failed"} if script is None else set())
+    assert set(recorded.causes["n0"].values()) == ({"client_failed"} if script is None else set())
 
 
-def test_command_gets_request_placeholders_and_runs_in_the_nodes_namespace(lab, eye, tmp_path):
-    told = tmp_path / "told"
-    script = f'echo "$0 $1 $(ip -o -4 addr show dev eth0)" >>{told}; exit 0'
-    begin(eye, {"node": "n1", "command": ["sh", "-c", script, "$key", "n=$number"]}, rate=10)
+def test_command_gets_request_placeholders_and_runs_in_the_nodes_namespace(lab, monitor, tmp_path):
+    marker = tmp_path / "told"
+    script = f'echo "$0 $1 $(ip -o -4 addr show dev eth0)" >>{marker}; exit 0'
+    begin(monitor, {"node": "n1", "command": ["sh", "-c", script, "$key", "n=$number"]}, rate=10)
     time.sleep(0.3)
-    sent = end(eye).sent["n1"]
-    lines = sorted(told.read_text().splitlines())
+    sent = end(monitor).sent["n1"]
+    lines = sorted(marker.read_text().splitlines())
     assert [line.split()[:2] for line in lines] == [[f"st3fa9c1s0000n{i:09d}", f"n={i}"] for i in range(sent)]
     assert all(address(1) in line for line in lines)
 
 
-def test_line_based_client_responses_are_classified_per_key(lab, eye):
+def test_line_based_client_responses_are_classified_per_key(lab, monitor):
     """Responses may arrive in any order."""
-    said = program(
+    client_program = program(
         "said = ['ok', 'refused no money', 'unknown perhaps', 'hm'][number % 4]",
         "print(key, said) if do == 'send' and int(more[0]) == number and len(more[1]) == 8 else None",
     )
-    begin(eye, {"node": "n0", "program": said}, rate=100, timeout=5)
+    begin(monitor, {"node": "n0", "program": client_program}, rate=100, timeout=5)
     time.sleep(1)
-    told = end(eye)
-    count = told.sent["n0"]
+    recorded = end(monitor)
+    count = recorded.sent["n0"]
     assert count > 30
-    assert sorted(told.acked["n0"]) == list(range(0, count, 4))
-    assert told.refused["n0"] == dict.fromkeys(range(1, count, 4), "no money")
-    assert {why for n, why in told.unknown["n0"].items() if n % 4 == 2} == {"perhaps"}
-    assert {why for n, why in told.unknown["n0"].items() if n % 4 == 3} == {"it said: hm"}
+    assert sorted(recorded.acked["n0"]) == list(range(0, count, 4))
+    assert recorded.refused["n0"] == dict.fromkeys(range(1, count, 4), "no money")
+    assert {why for n, why in recorded.unknown["n0"].items() if n % 4 == 2} == {"perhaps"}
+    assert {why for n, why in recorded.unknown["n0"].items() if n % 4 == 3} == {"it said: hm"}
 
 
-def test_client_that_responds_in_order_may_omit_the_key(lab, eye):
+def test_client_that_responds_in_order_may_omit_the_key(lab, monitor):
     """Responses stay aligned even after one arrives too late."""
-    said = program("time.sleep(0.8 if number == 2 else 0)", "print('refused', number)")
-    begin(eye, {"node": "n0", "program": said}, rate=20, timeout=0.4)
+    client_program = program("time.sleep(0.8 if number == 2 else 0)", "print('refused', number)")
+    begin(monitor, {"node": "n0", "program": client_program}, rate=20, timeout=0.4)
     time.sleep(1.8)
-    told = end(eye)
-    assert told.unknown["n0"][2] == "timeout"
-    assert len(told.refused["n0"]) > 3
-    assert all(why == str(n) for n, why in told.refused["n0"].items())
+    recorded = end(monitor)
+    assert recorded.unknown["n0"][2] == "timeout"
+    assert len(recorded.refused["n0"]) > 3
+    assert all(why == str(n) for n, why in recorded.refused["n0"].items())
 
 
-def test_client_that_exits_is_restarted(lab, eye):
+def test_client_that_exits_is_restarted(lab, monitor):
     """Its unanswered requests count as unknown, because they may have taken effect."""
-    said = program("if number == 30: sys.exit('dead')", "if number < 25 or number > 30: print(key, 'ok')")
-    begin(eye, {"node": "n0", "program": said}, rate=20, timeout=5)
+    client_program = program(
+        "if number == 30: sys.exit('dead')", "if number < 25 or number > 30: print(key, 'ok')"
+    )
+    begin(monitor, {"node": "n0", "program": client_program}, rate=20, timeout=5)
     time.sleep(3)
-    told = end(eye)
+    recorded = end(monitor)
     why = "the program has ended: exit code 1: dead"
-    assert {n: w for n, w in told.unknown["n0"].items() if n <= 30} == dict.fromkeys(range(25, 31), why)
-    assert {told.causes["n0"][n] for n in range(25, 31)} == {"client_failed"}
-    assert max(told.acked["n0"]) > 40
+    assert {n: w for n, w in recorded.unknown["n0"].items() if n <= 30} == dict.fromkeys(range(25, 31), why)
+    assert {recorded.causes["n0"][n] for n in range(25, 31)} == {"client_failed"}
+    assert max(recorded.acked["n0"]) > 40
 
 
 @pytest.mark.parametrize("words", [["/no/such"], ["sh", "-c", "exec <&-; sleep 60"]])
-def test_requests_count_as_refused_if_the_client_is_missing_or_closes_stdin(lab, eye, words):
-    begin(eye, {"node": "n0", "program": words}, rate=20, timeout=0.3)
+def test_requests_count_as_refused_if_the_client_is_missing_or_closes_stdin(lab, monitor, words):
+    begin(monitor, {"node": "n0", "program": words}, rate=20, timeout=0.3)
     time.sleep(0.6)
-    told = end(eye)
-    assert len(told.refused["n0"]) + len(told.unknown["n0"]) == told.sent["n0"] > 0
-    assert told.refused["n0"]
+    recorded = end(monitor)
+    assert len(recorded.refused["n0"]) + len(recorded.unknown["n0"]) == recorded.sent["n0"] > 0
+    assert recorded.refused["n0"]
 
 
-def test_client_program_can_read_keys_back(lab, eye):
+def test_client_program_can_read_keys_back(lab, monitor):
     finds = program("print(key, ['found', 'missing', 'twice'][number % 3] if do == 'find' else 'ok')")
-    begin(eye)
+    begin(monitor)
     reader = {"node": "n0", "program": finds}
-    sought = eye.ask("seek", load="it", of={"2": "0-8"}, within=0.5, streams=[reader])
-    assert sought == {"nodes": {"n0": True}}
-    told = WorkloadEvents(eye.events)
-    assert sorted(told.found["n0"]["2"]) == [0, 2, 3, 5, 6, 8]
-    assert sorted(told.twice["n0"]["2"]) == [2, 5, 8]
+    read_back = monitor.ask("seek", load="it", of={"2": "0-8"}, within=0.5, streams=[reader])
+    assert read_back == {"nodes": {"n0": True}}
+    recorded = WorkloadEvents(monitor.events)
+    assert sorted(recorded.found["n0"]["2"]) == [0, 2, 3, 5, 6, 8]
+    assert sorted(recorded.twice["n0"]["2"]) == [2, 5, 8]
 
 
-def of_load(eye):
-    """The process that sends the eye's loads, and all that it has started."""
-    found, queue = [], [eye.pid]
+def of_load(monitor):
+    """Return the monitor's load generator process and its descendants."""
+    found, queue = [], [monitor.pid]
     while queue:
         pid = queue.pop()
         with open(f"/proc/{pid}/task/{pid}/children") as file:
@@ -141,25 +143,25 @@ def of_load(eye):
     return found[1:]
 
 
-def test_killing_the_load_generator_leaves_no_client_processes(lab, eye):
+def test_killing_the_load_generator_leaves_no_client_processes(lab, monitor):
     """Detached descendants of the clients are killed too."""
-    assert of_load(eye) == []
+    assert of_load(monitor) == []
     stays = ["sh", "-c", "setsid sleep 60 & exec sleep 60"]
-    begin(eye, {"node": "n0", "program": stays}, {"node": "n1", "command": stays}, rate=10, timeout=60)
+    begin(monitor, {"node": "n0", "program": stays}, {"node": "n1", "command": stays}, rate=10, timeout=60)
     deadline = time.monotonic() + 5
-    while len(there := of_load(eye)) < 5:
+    while len(pids := of_load(monitor)) < 5:
         assert time.monotonic() < deadline
         time.sleep(0.02)
-    with open(f"/proc/{there[0]}/comm") as comm:
+    with open(f"/proc/{pids[0]}/comm") as comm:
         assert comm.read() == "seatrial-load\n"
-    os.kill(there[0], signal.SIGKILL)
-    assert eye.event("problem")["text"] == "the load generator has exited"
-    assert gone(there)
-    assert eye.refused("unload", load="it")["kind"] == "missing"
-    pid = start(lab, eye, 0)
-    begin(eye, {"node": "n0", "port": PORT, "path": "/put/$key"})
+    os.kill(pids[0], signal.SIGKILL)
+    assert monitor.event("problem")["text"] == "the load generator has exited"
+    assert all_exit(pids)
+    assert monitor.refused("unload", load="it")["kind"] == "missing"
+    pid = start(lab, monitor, 0)
+    begin(monitor, {"node": "n0", "port": PORT, "path": "/put/$key"})
     time.sleep(0.2)
-    assert end(eye).acked["n0"], "another is sent from a new process"
+    assert end(monitor).acked["n0"], "another is sent from a new process"
     lab.kill(pid)
 
 
@@ -170,15 +172,15 @@ def test_load_generator_exits_with_the_monitor_process(lab):
         client = MonitorClient(lab)
         begin(client, {"node": "n0", "program": ["sleep", "60"]}, rate=10)
         time.sleep(0.2)
-        there = of_load(client)
-        assert len(there) == 2
+        pids = of_load(client)
+        assert len(pids) == 2
         if killed:
             os.kill(client.pid, signal.SIGKILL)
         client.close()
-        assert gone(there)
+        assert all_exit(pids)
 
 
-def gone(pids):
+def all_exit(pids):
     """Whether all of these end soon."""
     deadline = time.monotonic() + 5
     while time.monotonic() < deadline:

@@ -15,22 +15,22 @@ pytestmark = [
 
 @pytest.fixture
 def lab():
-    made = Lab(3)
-    yield made
-    made.close()
+    instance = Lab(3)
+    yield instance
+    instance.close()
 
 
-def test_acknowledged_write_is_read_immediately_at_another_node(lab, eye):
+def test_acknowledged_write_is_read_immediately_at_another_node(lab, monitor):
     for i in (0, 1):
-        start(lab, eye, i)
+        start(lab, monitor, i)
     ok = {"place": ["count"], "op": "==", "value": 1}
     reads = [{"node": n, "port": PORT, "path": "/get/$key", "ok": ok} for n in ("n0", "n1", "n2")]
-    begin(eye, {"node": "n0", "path": "/put/$key"}, reads=reads)  # the others know nothing of it
+    begin(monitor, {"node": "n0", "path": "/put/$key"}, reads=reads)  # the others know nothing of it
     time.sleep(0.6)
-    told = end(eye)
-    read = [event for event in eye.events if event["event"] == "read" and "why" not in event]
+    recorded = end(monitor)
+    read = [event for event in monitor.events if event["event"] == "read" and "why" not in event]
     assert {event["node"] for event in read} == {"n1"}, "not where it was written, nor where nobody answers"
     assert all(not event["there"] for event in read)
     missing = {number for event in read for number in numbers(event["missing"]["0"])}
     assert missing
-    assert missing < set(told.acked["n0"])
+    assert missing < set(recorded.acked["n0"])

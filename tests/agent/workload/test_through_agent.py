@@ -38,13 +38,13 @@ def test_http_and_program_workloads_reach_the_nodes_of_an_agent(anyones):
     deadline = time.monotonic() + 15
     while time.monotonic() < deadline:
         anyones.listen(0.5)
-        told = WorkloadEvents(anyones.events)
-        if told.acked["a"] and told.acked["b"]:
+        recorded = WorkloadEvents(anyones.events)
+        if recorded.acked["a"] and recorded.acked["b"]:
             break
     sent = anyones.ask("unload", eye=True, load="it")["sent"]
-    told = WorkloadEvents(anyones.events)
-    assert {name: len(told.all(name)) for name in sent} == sent
-    assert told.acked["a"]
-    assert told.acked["b"]
+    recorded = WorkloadEvents(anyones.events)
+    assert {name: len(recorded.all(name)) for name in sent} == sent
+    assert recorded.acked["a"]
+    assert recorded.acked["b"]
     anyones.close()
     assert anyones.process.returncode == 0

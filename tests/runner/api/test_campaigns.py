@@ -26,12 +26,12 @@ class Trials(ScriptedTrials):
 
 @pytest.fixture
 def project(tmp_path, monkeypatch):
-    made = Project(tmp_path, lambda: "held")
+    instance = Project(tmp_path, lambda: "held")
     (tmp_path / "s.yaml").write_text(SCENARIO + "parameters: {a: 1}\nabout: case $a\n")
     (tmp_path / "gate.yaml").write_text("seatrial: 1\ngate: g\nscenarios: [{file: s.yaml, times: 3}]\n")
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(scheduler, "TrialProcesses", lambda *_, **__: Trials(made))
-    return made
+    monkeypatch.setattr(scheduler, "TrialProcesses", lambda *_, **__: Trials(instance))
+    return instance
 
 
 def during_second_trial(project, action):

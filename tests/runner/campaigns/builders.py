@@ -10,11 +10,11 @@ GOOD, BAD = "trials/devnet-kill-f", "trials/devnet-halves-forgets-peers"
 
 def gate(*series, held="1", **more):
     """A gate of series given as names or ``(name, times)``."""
-    made = [s if isinstance(s, Series) else Series(*_pair(s)) for s in series]
+    all_series = [s if isinstance(s, Series) else Series(*_pair(s)) for s in series]
     rules = Rules(
         Fraction(held), **{k: more.pop(k) for k in ("never", "inconclusive", "slower", "covers") if k in more}
     )
-    return Gate("test", tuple(made), rules, **more)
+    return Gate("test", tuple(all_series), rules, **more)
 
 
 def _pair(series):
@@ -43,7 +43,7 @@ def results(name, outcomes, *, undisturbed=False, recovered=(), first=1, **more)
 
 
 def put(file, old, new):
-    """Change what a file says."""
+    """Edit the contents of a file."""
     text = file.read_text()
     assert old in text
     file.write_text(text.replace(old, new, 1))

@@ -16,7 +16,7 @@ from tests.runner.campaigns.builders import BAD, GOOD, gate
 
 
 @pytest.fixture(scope="module")
-def made(tmp_path_factory):
+def stored_gate(tmp_path_factory):
     """A gate of two runs, one of them violated, which may be."""
     folder = tmp_path_factory.mktemp("gate")
     with tarfile.open(HERE / "87fb3c1" / "runs.tar.xz") as archive:
@@ -24,29 +24,29 @@ def made(tmp_path_factory):
         inside = [m for m in archive.getmembers() if m.name.rpartition("/")[0] in names]
         archive.extractall(folder, inside, filter="data")
     (folder / "runs").rename(folder / "trials")
-    asked = gate("good", "bad", held="1/2")
+    definition = gate("good", "bad", held="1/2")
     runs = {"good": GOOD, "bad": BAD}
     results = [read_result(GateTrial(name, 1), folder / run) for name, run in runs.items()]
-    GateFolder(folder).write(asked, decide(asked, results), results, is_over=True)
+    GateFolder(folder).write(definition, decide(definition, results), results, is_over=True)
     (folder / "summary.md").write_text("do not launch")
     manifest.write_manifest(folder)
     return folder
 
 
 @pytest.fixture
-def folder(made, tmp_path):
-    return shutil.copytree(made, tmp_path / "gate")
+def folder(stored_gate, tmp_path):
+    return shutil.copytree(stored_gate, tmp_path / "gate")
 
 
 @pytest.fixture
 def verify(capsys):
-    """Calls the command; its exit code and lines."""
+    """Run the command, and return its exit code and output lines."""
 
     def call(*words):
         capsys.readouterr()
         with pytest.raises(SystemExit) as ended:
             main(["verify", *map(str, words)])
-        said = capsys.readouterr()
-        return ended.value.code, (said.out + said.err).splitlines()
+        captured = capsys.readouterr()
+        return ended.value.code, (captured.out + captured.err).splitlines()
 
     return call

@@ -172,7 +172,10 @@ def test_upgrading_paused_nodes_does_not_break_the_simulation(tmp_path):
 
 
 class Scripted(Search):
-    """Its trials are over at once; ``breaks(kinds of steps, how often they were tried before)`` is told."""
+    """A search whose trials finish at once.
+
+    ``breaks(step kinds, earlier attempts)`` decides their outcome.
+    """
 
     def _run_schedules(self, schedules):
         for schedule in schedules:
@@ -198,7 +201,7 @@ def test_unreproducible_failure_does_not_end_the_search(tmp_path):
 
 
 def quick(one, monkeypatch, log):
-    """Trials that do nothing but to say so."""
+    """Replace trials by processes that only report a result."""
     monkeypatch.setattr(
         trial_processes, "child_command", lambda module: ["sh", "-c", f"echo trial >> {log}; exit 3"]
     )
@@ -256,9 +259,9 @@ expect: [{after: faults, within: 5s, that: up}]
 def test_a_network_that_cannot_run_ends_the_search_at_once(tmp_path):
     (tmp_path / "trials").mkdir()
     one = Search(load(MISSING, file="missing.yaml").scenario, SearchSpace(TEMPLATES), tmp_path, 7)
-    with pytest.raises(SearchError, match="no/such") as told:
+    with pytest.raises(SearchError, match="no/such") as raised:
         one.run(most=3, within_s=None)
-    assert told.value.exit_code in (2, 4)
+    assert raised.value.exit_code in (2, 4)
     assert one.trials == 1
 
 
@@ -340,8 +343,8 @@ def test_symptoms_follow_the_cause_and_not_the_victim_or_the_time():
         world = journals.World(
             journals.names(3), lambda t, n: change(t, at) if n == victim else journals.chain(t)
         )
-        wanted = journals.expect("always", "synced", {"agree": "head"}, "no_crash")
-        (result,) = judge(journals.scenario(wanted), journals.Journal(world, 30.0).events()).expectations
+        expectation = journals.expect("always", "synced", {"agree": "head"}, "no_crash")
+        (result,) = judge(journals.scenario(expectation), journals.Journal(world, 30.0).events()).expectations
         return symptom_of(replace(result, reason=f"reworded {victim}"))
 
     def fork(t, at):

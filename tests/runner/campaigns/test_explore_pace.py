@@ -30,10 +30,10 @@ def measured(leader_at, overlapping=()):
     journal = Journal(World(names(3), facts), 130.0)
     for number, span in enumerate([*SPLITS, *overlapping]):
         journal.split(*span, [["n1"], ["n2", "n3"]], f"split{number}")
-    wanted = scenario(expect("after", "synced", of="faults", within="15s"))
-    faults = [replace(fault, targets=("n1",)) for fault in judge(wanted, journal.events()).faults]
+    expectation = scenario(expect("after", "synced", of="faults", within="15s"))
+    faults = [replace(fault, targets=("n1",)) for fault in judge(expectation, journal.events()).faults]
     pace = Pace()
-    pace.add(measure(wanted, journal.events(), [[faults[0], *faults[3:]], faults[1:2], faults[2:3]]))
+    pace.add(measure(expectation, journal.events(), [[faults[0], *faults[3:]], faults[1:2], faults[2:3]]))
     return pace
 
 

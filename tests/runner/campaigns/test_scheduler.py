@@ -56,7 +56,7 @@ HELD_S = 1.0
 
 @pytest.fixture
 def run(tmp_path, monkeypatch):
-    """Runs a gate whose trials end as told, series by series."""
+    """Run a gate whose trials have scripted outcomes, per series."""
     code = STAND_IN.replace("HELD_S", str(HELD_S))
     monkeypatch.setattr(trial_processes, "child_command", lambda module: [sys.executable, "-c", code])
     monkeypatch.setattr(trial_pool, "LOCK_EXPIRY_S", HELD_S)
@@ -64,10 +64,10 @@ def run(tmp_path, monkeypatch):
     def call(asked, outcomes, **how):
         (tmp_path / "outcomes").write_text(json.dumps(outcomes))
         folder = how.pop("folder", None) or GateFolder.create(tmp_path, asked)
-        course = CampaignScheduler(asked, folder, parallel=how.pop("parallel", 1), **how)
-        decision = course.run()
+        scheduler = CampaignScheduler(asked, folder, parallel=how.pop("parallel", 1), **how)
+        decision = scheduler.run()
         log = folder.path / "log"
-        return decision, course, log.read_text().splitlines() if log.exists() else []
+        return decision, scheduler, log.read_text().splitlines() if log.exists() else []
 
     return call
 
@@ -77,15 +77,15 @@ def running(name, times=1):
 
 
 def test_gate_stops_as_soon_as_its_decision_is_certain(run):
-    decision, course, _ = run(gate(("a", 20), held="9/10"), {"a": ["held", "violated"]})
+    decision, scheduler, _ = run(gate(("a", 20), held="9/10"), {"a": ["held", "violated"]})
     assert decision.answer == "do not launch"
-    assert [r.outcome for r in course.results] == ["held", "violated", "violated", "violated"]
-    assert read(course._folder.path).results == tuple(course.results)
+    assert [r.outcome for r in scheduler.results] == ["held", "violated", "violated", "violated"]
+    assert read(scheduler._folder.path).results == tuple(scheduler.results)
 
 
 def test_gate_runs_all_trials_when_early_stopping_is_disabled(run):
-    decision, course, _ = run(gate(("a", 4)), {"a": ["violated", "held"]}, whole=True)
-    assert (decision.answer, len(course.results)) == ("do not launch", 4)
+    decision, scheduler, _ = run(gate(("a", 4)), {"a": ["violated", "held"]}, whole=True)
+    assert (decision.answer, len(scheduler.results)) == ("do not launch", 4)
 
 
 def test_trials_run_in_parallel_unless_they_share_an_existing_network(run):
@@ -96,53 +96,53 @@ def test_trials_run_in_parallel_unless_they_share_an_existing_network(run):
 
 
 def test_trial_that_leaves_the_network_unhealthy_counts_as_violated(run):
-    asked = gate(running("a", 3), held="2/3")
-    decision, course, _ = run(asked, {"a": ["held", "unwell", "held", "held"]})
+    definition = gate(running("a", 3), held="2/3")
+    decision, scheduler, _ = run(definition, {"a": ["held", "unwell", "held", "held"]})
     assert decision.answer == "launch"
-    assert [(r.left_unhealthy, r.unhealthy) for r in course.results[:2]] == [(True, False), (False, True)]
+    assert [(r.left_unhealthy, r.unhealthy) for r in scheduler.results[:2]] == [(True, False), (False, True)]
     assert decision.tallies[0].violated == 1
 
 
 def test_unhealthy_network_after_a_killed_trial_is_not_a_violation(run):
-    asked = gate(running("a", 2), inconclusive=1)
-    decision, course, _ = run(asked, {"a": ["killed", "unwell", "held"]})
+    definition = gate(running("a", 2), inconclusive=1)
+    decision, scheduler, _ = run(definition, {"a": ["killed", "unwell", "held"]})
     assert decision.answer == "launch", decision
-    assert not any(r.left_unhealthy for r in course.results)
+    assert not any(r.left_unhealthy for r in scheduler.results)
     assert (decision.tallies[0].held, decision.tallies[0].violated) == (2, 0)
 
 
 def test_gate_waits_for_a_network_locked_by_a_killed_trial(run):
-    decision, course, _ = run(gate(running("a", 2), inconclusive=1), {"a": ["killed", "held"]})
+    decision, scheduler, _ = run(gate(running("a", 2), inconclusive=1), {"a": ["killed", "held"]})
     assert decision.answer == "launch", decision
-    assert [r.outcome for r in course.results] == ["inconclusive", "held", "held"]
+    assert [r.outcome for r in scheduler.results] == ["inconclusive", "held", "held"]
 
 
 def test_gate_stops_if_the_network_stays_unhealthy(run):
-    _, course, _ = run(gate(running("a", 9), held="2/9"), {"a": ["held", "unwell"]})
-    assert "remains unhealthy" in course.ended_by
-    assert len(course.results) == 3
+    _, scheduler, _ = run(gate(running("a", 9), held="2/9"), {"a": ["held", "unwell"]})
+    assert "remains unhealthy" in scheduler.ended_by
+    assert len(scheduler.results) == 3
 
 
 def test_existing_network_is_reset_before_every_trial_except_the_first(run, tmp_path):
     (tmp_path / "reset").touch()
     words = (sys.executable, "-c", "open('reset', 'a').write('x')")
-    asked = gate(running("a", 3), reset=Reset(words), folder=str(tmp_path))
-    assert run(asked, {"a": ["held"]})[0].answer == "launch"
+    definition = gate(running("a", 3), reset=Reset(words), folder=str(tmp_path))
+    assert run(definition, {"a": ["held"]})[0].answer == "launch"
     assert (tmp_path / "reset").read_text() == "xx"
 
 
 def test_failed_reset_stops_the_gate(run, tmp_path):
-    asked = gate(running("a", 3), reset=Reset((sys.executable, "-c", "raise SystemExit('no rights')")))
-    _, course, _ = run(replace(asked, folder=str(tmp_path)), {"a": ["held"]})
-    assert course.ended_by.endswith("ended with status 1: no rights")
+    definition = gate(running("a", 3), reset=Reset((sys.executable, "-c", "raise SystemExit('no rights')")))
+    _, scheduler, _ = run(replace(definition, folder=str(tmp_path)), {"a": ["held"]})
+    assert scheduler.ended_by.endswith("ended with status 1: no rights")
 
 
 def test_timed_out_reset_is_killed_with_its_children(run, tmp_path):
     script = "echo waiting for v7 >&2; sleep 600 & echo $! > pid; wait"
-    asked = gate(running("a", 3), reset=Reset(("sh", "-c", script), within_s=0.5), folder=str(tmp_path))
-    _, course, _ = run(asked, {"a": ["held"]})
-    assert "did not end within 0.5 s: waiting for v7" in course.ended_by
-    assert [r.outcome for r in course.results] == ["held", "inconclusive"]
+    definition = gate(running("a", 3), reset=Reset(("sh", "-c", script), within_s=0.5), folder=str(tmp_path))
+    _, scheduler, _ = run(definition, {"a": ["held"]})
+    assert "did not end within 0.5 s: waiting for v7" in scheduler.ended_by
+    assert [r.outcome for r in scheduler.results] == ["held", "inconclusive"]
     started = int((tmp_path / "pid").read_text())
     _until(lambda: not _runs(started))
 
@@ -153,27 +153,29 @@ def test_a_refused_trial_keeps_its_cause(run):
 
 @pytest.mark.parametrize("failure", ["unwell", "missing"])
 def test_a_network_that_does_not_start_after_a_reset_counts_against_the_release(run, failure):
-    asked = gate(running("a", 2), reset=Reset(("true",)))
-    decision, course, _ = run(asked, {"a": ["held", failure, "held"]})
+    definition = gate(running("a", 2), reset=Reset(("true",)))
+    decision, scheduler, _ = run(definition, {"a": ["held", failure, "held"]})
     assert decision.answer == "do not launch"
-    assert [r.held for r in course.results] == [True, False]
-    assert "did not start after a reset" in course.results[1].reasons[0]
+    assert [r.held for r in scheduler.results] == [True, False]
+    assert "did not start after a reset" in scheduler.results[1].reasons[0]
 
 
 def test_used_network_is_reset_when_the_gate_resumes(run, tmp_path):
     (tmp_path / "reset").touch()
     words = (sys.executable, "-c", "open('reset', 'a').write('x')")
-    asked = gate(running("a", 2), reset=Reset(words), folder=str(tmp_path))
-    _, course, _ = run(asked, {"a": ["held"]}, told=lambda result: os.kill(os.getpid(), signal.SIGINT))
+    definition = gate(running("a", 2), reset=Reset(words), folder=str(tmp_path))
+    _, scheduler, _ = run(
+        definition, {"a": ["held"]}, on_trial=lambda result: os.kill(os.getpid(), signal.SIGINT)
+    )
     assert (tmp_path / "reset").read_text() == ""
-    run(asked, {"a": ["held"]}, folder=course._folder, results=course.results)
+    run(definition, {"a": ["held"]}, folder=scheduler._folder, results=scheduler.results)
     assert (tmp_path / "reset").read_text() == "x"
 
 
 def test_leftover_fault_stops_the_gate_immediately(run):
-    _, course, _ = run(gate(("a", 9)), {"a": ["held", "stays"]})
-    assert "left a fault behind; run 'seatrial heal'" in course.ended_by
-    assert len(course.results) == 2
+    _, scheduler, _ = run(gate(("a", 9)), {"a": ["held", "stays"]})
+    assert "left a fault behind; run 'seatrial heal'" in scheduler.ended_by
+    assert len(scheduler.results) == 2
 
 
 def test_error_of_a_trial_that_could_not_run_appears_in_the_decision(run):
@@ -183,28 +185,30 @@ def test_error_of_a_trial_that_could_not_run_appears_in_the_decision(run):
 
 
 def test_interrupted_gate_resumes_with_the_remaining_trials(run):
-    asked = gate(("a", 3))
-    _, course, _ = run(asked, {"a": ["held"]}, told=lambda result: os.kill(os.getpid(), signal.SIGINT))
-    assert course.ended_by == "interrupted (Ctrl-C)"
-    done = read(course._folder.path)
+    definition = gate(("a", 3))
+    _, scheduler, _ = run(
+        definition, {"a": ["held"]}, on_trial=lambda result: os.kill(os.getpid(), signal.SIGINT)
+    )
+    assert scheduler.ended_by == "interrupted (Ctrl-C)"
+    done = read(scheduler._folder.path)
     assert not done.is_over
     assert len(done.results) == 1
-    decision, course, _ = run(asked, {"a": ["held"]}, folder=course._folder, results=done.results)
+    decision, scheduler, _ = run(definition, {"a": ["held"]}, folder=scheduler._folder, results=done.results)
     assert decision.answer == "launch"
-    assert sorted(r.trial.number for r in course.results) == [1, 2, 3]
+    assert sorted(r.trial.number for r in scheduler.results) == [1, 2, 3]
 
 
 def test_a_signal_after_the_last_trial_interrupts_nothing(run):
-    decision, course, _ = run(
-        gate(("a", 1)), {"a": ["held"]}, told=lambda result: os.kill(os.getpid(), signal.SIGTERM)
+    decision, scheduler, _ = run(
+        gate(("a", 1)), {"a": ["held"]}, on_trial=lambda result: os.kill(os.getpid(), signal.SIGTERM)
     )
-    assert (decision.answer, course.ended_by) == ("launch", "")
+    assert (decision.answer, scheduler.ended_by) == ("launch", "")
 
 
 def test_gate_is_undecided_when_its_time_limit_is_reached(run):
-    decision, course, _ = run(gate(("a", 3), time_s=0.0), {"a": ["held"]})
-    assert (decision.answer, course.ended_by) == ("cannot tell", "the time limit was reached (0 s)")
-    assert read(course._folder.path).results == ()
+    decision, scheduler, _ = run(gate(("a", 3), time_s=0.0), {"a": ["held"]})
+    assert (decision.answer, scheduler.ended_by) == ("cannot tell", "the time limit was reached (0 s)")
+    assert read(scheduler._folder.path).results == ()
 
 
 LEADER = """
@@ -230,15 +234,15 @@ pathlib.Path(sys.argv[1]).write_text(f"healed after {stop.why}, asked {stop.aske
     ("number", "why"), [(signal.SIGINT, "SIGTERM"), (signal.SIGTERM, "SIGTERM"), (signal.SIGKILL, "SIGTERM")]
 )
 def test_trials_heal_whichever_signal_ends_the_gate_process(tmp_path, number, why):
-    said = tmp_path / "said"
+    marker = tmp_path / "said"
     leader = subprocess.Popen(
-        [sys.executable, "-c", LEADER, TRIAL, str(said)], stdout=subprocess.PIPE, text=True
+        [sys.executable, "-c", LEADER, TRIAL, str(marker)], stdout=subprocess.PIPE, text=True
     )
-    _until(lambda: said.exists() and said.read_text() == "up")
+    _until(lambda: marker.exists() and marker.read_text() == "up")
     os.kill(leader.pid, number)
     leader.communicate(timeout=30)
-    _until(lambda: said.read_text() != "up")
-    assert said.read_text() == f"healed after {why}, asked 1"
+    _until(lambda: marker.read_text() != "up")
+    assert marker.read_text() == f"healed after {why}, asked 1"
 
 
 def _until(true, within_s=30):

@@ -39,9 +39,11 @@ def recoveries(rng, middle, sampled=0.5):
 
 def test_doubled_recovery_time_is_a_regression_and_an_equal_one_is_not():
     rng = random.Random(11)
-    told = [compare(recoveries(rng, 20), recoveries(rng, 10), slower=0.5, exact_s=0.5) for _ in range(100)]
+    comparisons = [
+        compare(recoveries(rng, 20), recoveries(rng, 10), slower=0.5, exact_s=0.5) for _ in range(100)
+    ]
     blamed = [compare(recoveries(rng, 10), recoveries(rng, 10), slower=0.5, exact_s=0.5) for _ in range(1000)]
-    assert sum(c.is_slower for c in told) >= 95
+    assert sum(c.is_slower for c in comparisons) >= 95
     assert sum(c.is_slower for c in blamed) == 0
 
 

@@ -106,16 +106,16 @@ def test_summary_uses_the_gates_own_records_of_its_trials(run, tmp_path):
         Result(GateTrial("halves", 2), "second", "held"),
         Result(GateTrial("halves", 3), "", "inconclusive", reasons=("no way to the place",)),
     ]
-    asked = gate(("halves", 3))
-    GateFolder(tmp_path).write(asked, decide(asked, known), known, is_over=False)
+    definition = gate(("halves", 3))
+    GateFolder(tmp_path).write(definition, decide(definition, known), known, is_over=False)
     (tmp_path / "trials").mkdir()
     for name in ("first", "second", "cut-off"):
         next(tmp_path.rglob(name)).rename(tmp_path / "trials" / name)
     found = summarize(find([tmp_path]))
     assert [t["verdict"] for t in found["trials"]] == ["violated", "held"]
-    whys = {u["path"].rpartition("/")[2]: u["why"] for u in found["unread"]}
-    assert whys["cut-off"] == "the trial was interrupted or is still running"
-    assert "no way to the place" in whys.values()
+    reasons = {u["path"].rpartition("/")[2]: u["why"] for u in found["unread"]}
+    assert reasons["cut-off"] == "the trial was interrupted or is still running"
+    assert "no way to the place" in reasons.values()
     (tmp_path / "gate.json").write_text("{}")
     assert len(summarize(find([tmp_path]))["trials"]) == 3
 
@@ -124,10 +124,10 @@ def test_programs_event_is_found_even_after_steady_state(run):
     folder = run("a")
     journal = (folder / "journal.jsonl").read_text().splitlines(keepends=True)
     steady = next(i for i, line in enumerate(journal) if '"event":"steady"' in line)
-    said = [{"group": "nodes", "program": "mynode", "sha256": "ab12", "version": None, "why": None}]
-    journal.insert(steady + 5, json.dumps({"t": 3.0, "event": "programs", "programs": said}) + "\n")
+    programs = [{"group": "nodes", "program": "mynode", "sha256": "ab12", "version": None, "why": None}]
+    journal.insert(steady + 5, json.dumps({"t": 3.0, "event": "programs", "programs": programs}) + "\n")
     (folder / "journal.jsonl").write_text("".join(journal))
-    assert find([folder]).records[0].header["programs"] == said
+    assert find([folder]).records[0].header["programs"] == programs
     assert run_discovery.PROGRAMS_LOOKAHEAD > 5
 
 

@@ -50,10 +50,10 @@ def test_time_budget_orders_combinations_so_that_the_first_are_representative():
 
 
 def test_sweep_state_round_trips_through_its_folder(tmp_path):
-    asked = sweep(trials=10, seed=7, brief=True)
+    definition = sweep(trials=10, seed=7, brief=True)
     done = results("split lasting=10s", "+-")
-    SweepFolder(tmp_path, asked).write(asked.gate(), None, done, is_over=False)
-    assert read(tmp_path) == (asked, tuple(done))
+    SweepFolder(tmp_path, definition).write(definition.gate(), None, done, is_over=False)
+    assert read(tmp_path) == (definition, tuple(done))
 
 
 @pytest.mark.parametrize(

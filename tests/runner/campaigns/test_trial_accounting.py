@@ -35,9 +35,9 @@ def script(project, kinds):
 
 @pytest.fixture
 def project(tmp_path):
-    made = Project(tmp_path, None)
+    instance = Project(tmp_path, None)
     (tmp_path / "s.yaml").write_text(SCENARIO + "parameters: {a: 1}\nabout: case $a\n")
-    return made
+    return instance
 
 
 @pytest.fixture

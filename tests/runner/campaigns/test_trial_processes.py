@@ -22,27 +22,27 @@ if sys.argv[1] == "killed": os.kill(os.getpid(), signal.SIGKILL)
 """
 
 
-def all_told(*names, **how):
-    told = []
-    with Processes(told.append, **how) as processes:
+def all_events(*names, **how):
+    events = []
+    with Processes(events.append, **how) as processes:
         for name in names:
             processes.start_trial(name, [sys.executable, "-c", TRIAL, name])
         while len(processes):
             processes.wait()
-    return told
+    return events
 
 
 def test_all_events_arrive_including_those_larger_than_the_pipe_buffer():
-    told = all_told("a")
-    assert [e["event"] for e in told] == ["run", "end", "exit"]
-    assert len(json.dumps(told[0])) > 1_000_000
-    assert "of" not in told[0]
+    events = all_events("a")
+    assert [e["event"] for e in events] == ["run", "end", "exit"]
+    assert len(json.dumps(events[0])) > 1_000_000
+    assert "of" not in events[0]
 
 
 def test_events_of_parallel_trials_are_tagged_with_their_trial():
-    told = all_told("a", "killed", side_by_side=True)
-    assert [e["event"] for e in told if e["of"] == "a"] == ["run", "end", "exit"]
-    assert [e.get("code") for e in told if e["of"] == "killed"] == [None, None, -9]
+    events = all_events("a", "killed", side_by_side=True)
+    assert [e["event"] for e in events if e["of"] == "a"] == ["run", "end", "exit"]
+    assert [e.get("code") for e in events if e["of"] == "killed"] == [None, None, -9]
 
 
 @pytest.mark.timeout(60)

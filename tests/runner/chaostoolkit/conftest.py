@@ -14,10 +14,10 @@ import pytest
 
 from runner.engine.activity_process import ARGV
 
-BESIDE = Path(__file__).parent / "sample_extensions"
+EXTENSIONS = Path(__file__).parent / "sample_extensions"
 
 
-class Asked:
+class ActivityProgram:
     """The program and its log."""
 
     def __init__(self, log: Path, env: dict[str, str]) -> None:
@@ -33,7 +33,7 @@ class Asked:
         self._number = 0
 
     def ask(self, do: str, **fields: Any) -> int:
-        """Send a request; its number."""
+        """Send a request and return its ID."""
         assert self.process.stdin is not None
         self._number += 1
         self.process.stdin.write(json.dumps({"do": do, "id": self._number, **fields}).encode() + b"\n")
@@ -41,56 +41,56 @@ class Asked:
         return self._number
 
     def hear(self) -> dict[str, Any]:
-        """The next answer, whichever it is."""
+        """Return the next response to any request."""
         assert self.process.stdout is not None
         return json.loads(self.process.stdout.readline())
 
     def open(self, **fields: Any) -> str:
-        """What is wrong with these settings."""
-        number = self.ask("open", **{"folder": str(BESIDE), **fields})
+        """Load these settings and return the problem, if any."""
+        number = self.ask("open", **{"folder": str(EXTENSIONS), **fields})
         answer = self.hear()
         assert answer["id"] == number
         return answer["problem"]
 
     def check(self, activity: dict[str, Any]) -> str:
-        """What is wrong with an activity."""
+        """Validate an activity and return the problem, if any."""
         self.ask("check", activity=activity)
         return self.hear()["problem"]
 
     def run(self, activity: dict[str, Any], within_s: float = 20, **fields: Any) -> dict[str, Any]:
-        """What came of an activity."""
+        """Run an activity and return its result."""
         number = self.ask("run", activity=activity, within_s=within_s, **fields)
         answer = self.hear()
         assert answer["id"] == number
         return answer
 
     def end(self) -> int:
-        """Ask for nothing more; how it ends."""
+        """Close the request stream and return how the program exits."""
         assert self.process.stdin is not None
         self.process.stdin.close()
         return self.process.wait(20)
 
     @property
     def log(self) -> str:
-        """What was printed and logged so far."""
+        """Return the output and log so far."""
         return self._log.read_text()
 
 
-def deed(func: str, /, *, type: str = "action", **arguments: Any) -> dict[str, Any]:
+def sample_activity(func: str, /, *, type: str = "action", **arguments: Any) -> dict[str, Any]:
     """An activity that calls a function of ``sample_extensions/misbehaving.py``."""
     provider = {"type": "python", "module": "misbehaving", "func": func, "arguments": arguments}
     return {"name": func, "type": type, "provider": provider}
 
 
 def runs(pid: int) -> bool:
-    """Whether a process is there and no zombie."""
+    """Return whether a process exists and is not a zombie."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0] not in "ZX"
     except OSError:
         return False
 
 
-def gone(pids: list[int], within_s: float = 5) -> bool:
+def all_exit(pids: list[int], within_s: float = 5) -> bool:
     """Whether all of them end within that time."""
     until = time.monotonic() + within_s
     while any(map(runs, pids)) and time.monotonic() < until:
@@ -99,12 +99,12 @@ def gone(pids: list[int], within_s: float = 5) -> bool:
 
 
 @pytest.fixture
-def program(tmp_path: Path) -> Iterator[Callable[..., Asked]]:
+def program(tmp_path: Path) -> Iterator[Callable[..., ActivityProgram]]:
     """Start the program, with more in its environment."""
-    started: list[Asked] = []
+    started: list[ActivityProgram] = []
 
-    def start(**env: str) -> Asked:
-        started.append(Asked(tmp_path / "activities.log", env))
+    def start(**env: str) -> ActivityProgram:
+        started.append(ActivityProgram(tmp_path / "activities.log", env))
         return started[-1]
 
     yield start
@@ -114,8 +114,8 @@ def program(tmp_path: Path) -> Iterator[Callable[..., Asked]]:
 
 
 @pytest.fixture
-def opened(program: Callable[..., Asked]) -> Asked:
+def opened(program: Callable[..., ActivityProgram]) -> ActivityProgram:
     """The program, open without any settings."""
-    asked = program()
-    assert asked.open() == ""
-    return asked
+    worker = program()
+    assert worker.open() == ""
+    return worker

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.runner.chaostoolkit.conftest import BESIDE, deed, gone, runs
+from tests.runner.chaostoolkit.conftest import EXTENSIONS, all_exit, runs, sample_activity
 
 
 def program_at(path: str) -> dict[str, Any]:
@@ -19,7 +19,7 @@ def program_at(path: str) -> dict[str, Any]:
 
 
 def test_activity_runs_and_returns_its_output(opened):
-    done = opened.run(deed("answer", value={"height": 7}))
+    done = opened.run(sample_activity("answer", value={"height": 7}))
     assert (done["status"], done["output"], done["why"], done["met"]) == (
         "succeeded",
         {"height": 7},
@@ -31,8 +31,8 @@ def test_activity_runs_and_returns_its_output(opened):
 
 def test_activities_run_concurrently(opened):
     since = time.monotonic()
-    slow = [opened.ask("run", activity=deed("wait", seconds=1), within_s=9) for _ in range(5)]
-    quick = opened.ask("run", activity=deed("answer"), within_s=9)
+    slow = [opened.ask("run", activity=sample_activity("wait", seconds=1), within_s=9) for _ in range(5)]
+    quick = opened.ask("run", activity=sample_activity("answer"), within_s=9)
     answers = [opened.hear() for _ in range(6)]
     assert answers[0]["id"] == quick
     assert {a["id"] for a in answers[1:]} == set(slow)
@@ -43,14 +43,17 @@ def test_activities_run_concurrently(opened):
 @pytest.mark.parametrize(
     ("activity", "why"),
     [
-        (deed("fail", text="no\nluck"), "ValueError: no luck"),
-        (deed("end", code=3), "its process exited with code 3 before returning a result"),
-        (deed("leave", code=3), "SystemExit: 3"),
+        (sample_activity("fail", text="no\nluck"), "ValueError: no luck"),
+        (sample_activity("end", code=3), "its process exited with code 3 before returning a result"),
+        (sample_activity("leave", code=3), "SystemExit: 3"),
         (
             {"name": "x", "type": "probe", "provider": {"type": "http", "url": "http://127.0.0.1:1/"}},
             "Connection refused (failed to connect to http://127.0.0.1:1/)",
         ),
-        (deed("ask", url="http://127.0.0.1:1/"), "Connection refused (requests.exceptions.ConnectionError)"),
+        (
+            sample_activity("ask", url="http://127.0.0.1:1/"),
+            "Connection refused (requests.exceptions.ConnectionError)",
+        ),
         ({"name": "x", "type": "probe", "provider": {"type": "http", "url": "nonsense"}}, "MissingSchema: "),
     ],
 )
@@ -58,7 +61,7 @@ def test_failed_activity_reports_its_reason_and_the_next_one_runs(opened, activi
     done = opened.run(activity)
     assert done["status"] == "failed"
     assert why in done["why"]
-    assert opened.run(deed("answer", value=1))["output"] == 1
+    assert opened.run(sample_activity("answer", value=1))["output"] == 1
 
 
 @pytest.mark.parametrize(
@@ -82,7 +85,7 @@ def test_action_fails_if_its_process_exits_with_an_error(opened, kind, words, st
 
 def test_activity_that_resists_termination_is_killed_with_its_children_on_timeout(opened, tmp_path):
     note = tmp_path / "pids"
-    done = opened.run(deed("cling", note=str(note)), within_s=1.5)
+    done = opened.run(sample_activity("cling", note=str(note)), within_s=1.5)
     assert (done["status"], done["why"]) == ("timeout", "it timed out after 1.5 s and was killed")
     assert done["to"] - done["from"] < 1.5 + 2
     pids = [int(p) for p in note.read_text().split()]
@@ -94,8 +97,8 @@ def test_activity_that_resists_termination_is_killed_with_its_children_on_timeou
 def test_no_activity_process_outlives_the_server(opened, tmp_path, how):
     notes = [tmp_path / f"pids{i}" for i in range(2)]
     for note in notes:
-        opened.ask("run", activity=deed("cling", note=str(note)), within_s=100)
-    left = opened.run(deed("leave_behind"))["output"]
+        opened.ask("run", activity=sample_activity("cling", note=str(note)), within_s=100)
+    left = opened.run(sample_activity("leave_behind"))["output"]
     until = time.monotonic() + 10
     while not all(n.exists() and n.read_text() for n in notes) and time.monotonic() < until:
         time.sleep(0.02)
@@ -104,25 +107,25 @@ def test_no_activity_process_outlives_the_server(opened, tmp_path, how):
     assert all(map(runs, pids))
     if how == "killed":
         opened.process.kill()
-        assert gone(pids)
+        assert all_exit(pids)
     else:
         assert opened.end() == 0
         assert [p for p in pids if runs(p)] == [], "it did not wait for them"
 
 
 def test_background_processes_outlive_an_action_but_not_a_probe(opened):
-    kept = opened.run(deed("leave_behind"))["output"]
-    ended = opened.run(deed("leave_behind", type="probe"))["output"]
-    assert gone([ended], 0)
+    kept = opened.run(sample_activity("leave_behind"))["output"]
+    ended = opened.run(sample_activity("leave_behind", type="probe"))["output"]
+    assert all_exit([ended], 0)
     assert runs(kept)
     assert opened.end() == 0
     assert not runs(kept)
 
 
 def test_only_background_processes_marked_keep_outlive_the_server(opened):
-    kept = opened.run(deed("leave_behind"), keep=True)["output"]
-    ended = opened.run(deed("leave_behind"))["output"]
-    opened.run(deed("kill_guard", note=os.devnull))
+    kept = opened.run(sample_activity("leave_behind"), keep=True)["output"]
+    ended = opened.run(sample_activity("leave_behind"))["output"]
+    opened.run(sample_activity("kill_guard", note=os.devnull))
     assert opened.end() == 0
     assert runs(kept)
     os.kill(kept, signal.SIGKILL)
@@ -130,14 +133,14 @@ def test_only_background_processes_marked_keep_outlive_the_server(opened):
 
 
 def test_activity_that_kills_its_supervisor_is_still_terminated(opened, tmp_path):
-    done = opened.run(deed("kill_guard", note=str(tmp_path / "pids")))
+    done = opened.run(sample_activity("kill_guard", note=str(tmp_path / "pids")))
     assert (done["status"], done["why"]) == ("failed", "its supervisor process was killed")
-    assert opened.run(deed("answer", value=1))["output"] == 1
-    assert gone([int(p) for p in (tmp_path / "pids").read_text().split()])
+    assert opened.run(sample_activity("answer", value=1))["output"] == 1
+    assert all_exit([int(p) for p in (tmp_path / "pids").read_text().split()])
 
 
 def test_printed_output_goes_only_to_the_log(opened):
-    assert opened.run(deed("show", text="look at me"))["status"] == "succeeded"
+    assert opened.run(sample_activity("show", text="look at me"))["status"] == "succeeded"
     assert opened.end() == 0
     assert opened.log.count("show: look at me\n") == 4
 
@@ -153,8 +156,8 @@ def test_output_printed_on_import_does_not_corrupt_responses(opened):
 
 
 def test_output_flood_is_truncated_in_the_log_and_blocks_no_other_activity(opened):
-    assert opened.run(deed("flood"))["status"] == "succeeded"
-    assert opened.run(deed("answer", value=1))["output"] == 1
+    assert opened.run(sample_activity("flood"))["status"] == "succeeded"
+    assert opened.run(sample_activity("answer", value=1))["output"] == 1
     time.sleep(0.5)
     assert opened.end() == 0
     assert "flood: (further output is omitted)\n" in opened.log
@@ -162,26 +165,28 @@ def test_output_flood_is_truncated_in_the_log_and_blocks_no_other_activity(opene
 
 
 def test_long_output_is_truncated_and_non_json_output_is_stringified(opened):
-    long = opened.run({**deed("rows", count=100_000), "tolerance": {"type": "regex", "pattern": "x"}})
+    long = opened.run(
+        {**sample_activity("rows", count=100_000), "tolerance": {"type": "regex", "pattern": "x"}}
+    )
     assert long["output"].startswith('["xxxxxxxxxx", ')
     assert long["output"].endswith("… (truncated from 1400000 characters)")
     assert len(long["output"]) < 4100
-    odd = opened.run(deed("odd"))
+    odd = opened.run(sample_activity("odd"))
     assert odd["status"] == "succeeded"
     assert "PosixPath('/x')" in odd["output"]
-    assert opened.run(deed("circle"))["output"] == "[[...]]"
+    assert opened.run(sample_activity("circle"))["output"] == "[[...]]"
 
 
 def test_tolerance_is_checked_against_the_output_of_each_run(opened):
-    probe = {**deed("answer", type="probe", value=5), "tolerance": [1, 5]}
+    probe = {**sample_activity("answer", type="probe", value=5), "tolerance": [1, 5]}
     assert opened.run(probe)["met"] is True
     assert opened.run({**probe, "tolerance": [6, 9]})["met"] is False
-    asked = {"type": "probe", "name": "t", "provider": deed("answer", x=0)["provider"]}
+    asked = {"type": "probe", "name": "t", "provider": sample_activity("answer", x=0)["provider"]}
     asked["provider"]["arguments"] = {}
     for value, met in ((0, False), (1, True)):
-        probe = {**deed("answer", type="probe", value=value), "tolerance": asked}
+        probe = {**sample_activity("answer", type="probe", value=value), "tolerance": asked}
         assert opened.run(probe)["met"] is met
-    failed = opened.run({**deed("answer", type="probe"), "tolerance": [1, 5]})
+    failed = opened.run({**sample_activity("answer", type="probe"), "tolerance": [1, 5]})
     assert failed["met"] is None
     assert "could not be checked against the tolerance: TypeError" in failed["why"]
 
@@ -189,7 +194,7 @@ def test_tolerance_is_checked_against_the_output_of_each_run(opened):
 @pytest.mark.parametrize(
     ("provider", "why"),
     [
-        (deed("broken_judge")["provider"], "RuntimeError: no judge"),
+        (sample_activity("broken_judge")["provider"], "RuntimeError: no judge"),
         (
             {"type": "process", "path": "sh", "arguments": {"-c": "exit 2"}},
             "its program ended with status 2",
@@ -198,7 +203,7 @@ def test_tolerance_is_checked_against_the_output_of_each_run(opened):
 )
 def test_failing_tolerance_probe_leaves_the_result_unknown(opened, provider, why):
     judge = {"type": "probe", "name": "judge", "provider": provider}
-    done = opened.run({**deed("answer", type="probe", value=1), "tolerance": judge})
+    done = opened.run({**sample_activity("answer", type="probe", value=1), "tolerance": judge})
     assert (done["status"], done["met"]) == ("succeeded", None)
     assert done["why"] == f"the probe's output could not be checked against the tolerance: {why}"
 
@@ -206,53 +211,59 @@ def test_failing_tolerance_probe_leaves_the_result_unknown(opened, provider, why
 @pytest.mark.parametrize(("path", "met"), [("true", True), ("false", False)])
 def test_exit_status_of_a_tolerance_process_decides_the_result(opened, path, met):
     judge = {"type": "probe", "name": "judge", "provider": {"type": "process", "path": path, "arguments": {}}}
-    done = opened.run({**deed("answer", type="probe", value=1), "tolerance": judge})
+    done = opened.run({**sample_activity("answer", type="probe", value=1), "tolerance": judge})
     assert (done["status"], done["met"], done["why"]) == ("succeeded", met, "")
 
 
 def test_configuration_and_secrets_are_loaded_as_the_toolkit_does(program):
-    asked = program(WHERE="here", KEY="k1-is-secret")
-    problem = asked.open(
+    worker = program(WHERE="here", KEY="k1-is-secret")
+    problem = worker.open(
         configuration={
             "where": {"type": "env", "key": "WHERE"},
-            "height": {"type": "probe", "name": "height", "provider": deed("answer", value=7)["provider"]},
+            "height": {
+                "type": "probe",
+                "name": "height",
+                "provider": sample_activity("answer", value=7)["provider"],
+            },
             "plain": 3,
         },
         secrets={"door": {"key": {"type": "env", "key": "KEY"}}},
     )
     assert problem == ""
-    activity = deed("told")
+    activity = sample_activity("told")
     activity["provider"]["secrets"] = ["door"]
-    told = asked.run(activity)["output"]
-    assert told == {
+    output = worker.run(activity)["output"]
+    assert output == {
         "configuration": {"where": "here", "height": 7, "plain": 3},
         "secrets": {"key": "***"},
     }
-    assert asked.run(deed("answer", value="${height}"))["output"] == 7
-    assert asked.run({**deed("answer", value="${key}"), "tolerance": "k1-is-secret"})["met"] is True
+    assert worker.run(sample_activity("answer", value="${height}"))["output"] == 7
+    assert (
+        worker.run({**sample_activity("answer", value="${key}"), "tolerance": "k1-is-secret"})["met"] is True
+    )
 
 
 def test_secrets_are_redacted_in_responses_and_the_log(program):
     secret = 'open "sesame" & go/7'
-    asked = program()
-    probe = {"type": "probe", "name": "p", "provider": deed("show", text="${key}")["provider"]}
-    assert asked.open(secrets={"door": {"key": secret, "pin": 90210}}, configuration={"p": probe}) == ""
+    worker = program()
+    probe = {"type": "probe", "name": "p", "provider": sample_activity("show", text="${key}")["provider"]}
+    assert worker.open(secrets={"door": {"key": secret, "pin": 90210}}, configuration={"p": probe}) == ""
     answers = [
-        asked.run(deed("show", text="${key}")),
-        asked.run(deed("fail", text="it was ${key}")),
-        asked.run(deed("answer", value={"${key}": ["${key}", 90210]})),
-        asked.run(
+        worker.run(sample_activity("show", text="${key}")),
+        worker.run(sample_activity("fail", text="it was ${key}")),
+        worker.run(sample_activity("answer", value={"${key}": ["${key}", 90210]})),
+        worker.run(
             {"name": "x", "type": "probe", "provider": {"type": "http", "url": "http://127.0.0.1:1/?${key}"}}
         ),
-        asked.run(
+        worker.run(
             {
-                **deed("answer", value="long"),
+                **sample_activity("answer", value="long"),
                 "provider": {"type": "process", "path": "echo", "arguments": ["${key}"]},
             }
         ),
     ]
-    assert asked.end() == 0
-    for text in (str(answers), asked.log):
+    assert worker.end() == 0
+    for text in (str(answers), worker.log):
         assert "***" in text
         assert "sesame" not in text
         assert "90210" not in text
@@ -260,15 +271,15 @@ def test_secrets_are_redacted_in_responses_and_the_log(program):
 
 def test_truncation_does_not_leak_part_of_a_secret(program):
     """Both a program's last output and long failure reasons are truncated."""
-    asked = program()
+    worker = program()
     secret = "correct-horse-battery-staple"
-    assert asked.open(secrets={"door": {"key": secret}}) == ""
+    assert worker.open(secrets={"door": {"key": secret}}) == ""
     words = ["-c", 'printf "%s%0185d" "$0" 0 >&2; exit 3', "${key}"]
     shell = {"type": "process", "path": "sh", "arguments": words}
-    done = asked.run({"name": "half", "type": "action", "provider": shell})
+    done = worker.run({"name": "half", "type": "action", "provider": shell})
     assert done["why"].endswith("***" + 185 * "0")
     for before in range(440, 500, 10):
-        assert "corr" not in asked.run(deed("fail", text=before * "x" + "${key}"))["why"]
+        assert "corr" not in worker.run(sample_activity("fail", text=before * "x" + "${key}"))["why"]
 
 
 @pytest.mark.parametrize(
@@ -279,7 +290,11 @@ def test_truncation_does_not_leak_part_of_a_secret(program):
         (
             {
                 "configuration": {
-                    "b": {"type": "probe", "name": "b", "provider": deed("fail", text="x")["provider"]}
+                    "b": {
+                        "type": "probe",
+                        "name": "b",
+                        "provider": sample_activity("fail", text="x")["provider"],
+                    }
                 }
             },
             "the probe for configuration key 'b' failed: ActivityFailed: ValueError: x",
@@ -313,10 +328,10 @@ def test_controls_wrap_activities_and_those_in_user_settings_are_ignored(program
         "controls: {mine: {provider: {type: python, module: recording_control, arguments: {label: home}}}}"
     )
     notes = tmp_path / "notes"
-    asked = program(HOME=str(home.parent))
-    assert asked.open(configuration={"notes": str(notes)}, controls=[control("all")]) == ""
-    asked.run(deed("answer"))
-    asked.run({**deed("fail", text="x"), "controls": [control("one", scope="after")]})
+    worker = program(HOME=str(home.parent))
+    assert worker.open(configuration={"notes": str(notes)}, controls=[control("all")]) == ""
+    worker.run(sample_activity("answer"))
+    worker.run({**sample_activity("fail", text="x"), "controls": [control("one", scope="after")]})
     assert notes.read_text().splitlines() == [
         "all configured",
         "all before answer",
@@ -330,17 +345,17 @@ def test_controls_wrap_activities_and_those_in_user_settings_are_ignored(program
 
 
 def test_pauses_before_and_after_an_activity_are_honoured(opened):
-    done = opened.run({**deed("answer"), "pauses": {"before": 0.3, "after": 0.4}})
+    done = opened.run({**sample_activity("answer"), "pauses": {"before": 0.3, "after": 0.4}})
     assert done["to"] - done["from"] >= 0.7
 
 
 @pytest.mark.parametrize(
     ("activity", "problem"),
     [
-        (deed("answer", value=1), ""),
-        (deed("no_such"), "does not expose a function called 'no_such'"),
-        (deed("fail"), "required argument 'text' is missing"),
-        (deed("answer", wrong=1), "argument 'wrong' is not part of the function signature"),
+        (sample_activity("answer", value=1), ""),
+        (sample_activity("no_such"), "does not expose a function called 'no_such'"),
+        (sample_activity("fail"), "required argument 'text' is missing"),
+        (sample_activity("answer", wrong=1), "argument 'wrong' is not part of the function signature"),
         (
             {
                 "name": "x",
@@ -353,16 +368,16 @@ def test_pauses_before_and_after_an_activity_are_honoured(opened):
             {"name": "x", "type": "action", "provider": {"type": "process", "path": "no-such"}},
             "'no-such' cannot be found",
         ),
-        (program_at("./no-such.sh"), f"'./no-such.sh' cannot be found in {BESIDE}"),
-        (program_at("misbehaving.py"), f"on the PATH: write './misbehaving.py' for the file in {BESIDE}"),
-        (program_at("./misbehaving.py"), f"'./misbehaving.py' in {BESIDE} is not executable"),
-        ({**deed("answer"), "tolerance": {"type": "range", "range": [1]}}, "range"),
+        (program_at("./no-such.sh"), f"'./no-such.sh' cannot be found in {EXTENSIONS}"),
+        (program_at("misbehaving.py"), f"on the PATH: write './misbehaving.py' for the file in {EXTENSIONS}"),
+        (program_at("./misbehaving.py"), f"'./misbehaving.py' in {EXTENSIONS} is not executable"),
+        ({**sample_activity("answer"), "tolerance": {"type": "range", "range": [1]}}, "range"),
         (
             {
-                **deed("answer"),
+                **sample_activity("answer"),
                 "controls": [{"name": "c", "provider": {"type": "python", "module": "nowhere"}}],
             },
-            f"the module 'nowhere' cannot be imported: No module named 'nowhere' (searched {BESIDE} and",
+            f"the module 'nowhere' cannot be imported: No module named 'nowhere' (searched {EXTENSIONS} and",
         ),
     ],
 )
@@ -372,25 +387,25 @@ def test_activity_is_validated_without_being_run(opened, activity, problem):
 
 
 def test_end_request_cancels_running_activities_and_later_ones_still_run(opened):
-    slow = {opened.ask("run", activity=deed("wait", seconds=100), within_s=200) for _ in range(3)}
+    slow = {opened.ask("run", activity=sample_activity("wait", seconds=100), within_s=200) for _ in range(3)}
     opened.ask("end")
     ended = [opened.hear() for _ in slow]
     assert {a["id"] for a in ended} == slow
     assert {a["status"] for a in ended} == {"unfinished"}
-    assert opened.run(deed("answer", value=1))["output"] == 1
+    assert opened.run(sample_activity("answer", value=1))["output"] == 1
 
 
 def test_early_run_request_waits_for_the_configuration_to_load(program):
-    asked = program()
-    value = {"type": "probe", "name": "v", "provider": deed("slowly", value=7)["provider"]}
-    asked.ask("open", folder=str(BESIDE), configuration={"v": value})
-    asked.ask("run", activity=deed("answer", value="${v}"), within_s=9)
-    assert asked.hear()["problem"] == ""
-    assert asked.hear()["output"] == 7
+    worker = program()
+    value = {"type": "probe", "name": "v", "provider": sample_activity("slowly", value=7)["provider"]}
+    worker.ask("open", folder=str(EXTENSIONS), configuration={"v": value})
+    worker.ask("run", activity=sample_activity("answer", value="${v}"), within_s=9)
+    assert worker.hear()["problem"] == ""
+    assert worker.hear()["output"] == 7
 
 
 def test_server_survives_sigint(opened):
-    slow = opened.ask("run", activity=deed("wait", seconds=0.5), within_s=9)
+    slow = opened.ask("run", activity=sample_activity("wait", seconds=0.5), within_s=9)
     opened.process.send_signal(signal.SIGINT)
     assert opened.hear()["id"] == slow
 
@@ -412,7 +427,7 @@ def test_activities_run_at_low_cpu_priority(opened):
 
 def test_activities_run_in_the_configured_folder(opened):
     where = {"name": "pwd", "type": "action", "provider": {"type": "process", "path": "pwd"}}
-    assert opened.run(where)["output"]["stdout"].strip() == str(BESIDE)
+    assert opened.run(where)["output"]["stdout"].strip() == str(EXTENSIONS)
 
 
 def probe(module: str, func: str, **more: Any) -> dict[str, Any]:
@@ -428,22 +443,22 @@ def test_import_side_effects_are_kept_for_a_module_and_isolated_from_others(open
     for _ in range(3):
         assert opened.run(thread_on_import, within_s=5)["output"] == "done by a thread"
         assert opened.run(chdir_on_import)["output"] == "/"
-        assert opened.run(probe("os", "getcwd"))["output"] == str(BESIDE)
+        assert opened.run(probe("os", "getcwd"))["output"] == str(EXTENSIONS)
         time.sleep(0.2)
 
 
 def test_probe_module_is_not_imported_again_for_each_run(program, tmp_path):
     note = tmp_path / "imports"
-    asked = program(IMPORTS=str(note))
-    assert asked.open() == ""
+    worker = program(IMPORTS=str(note))
+    assert worker.open() == ""
     counts_imports = probe("counts_imports", "parent")
-    assert asked.check(counts_imports) == ""
+    assert worker.check(counts_imports) == ""
     until = time.monotonic() + 10
     while len(note.read_text()) < 2 and time.monotonic() < until:
         time.sleep(0.02)
     time.sleep(0.2)
     before = note.read_text()
-    guards = {asked.run(counts_imports)["output"] for _ in range(3)}
+    guards = {worker.run(counts_imports)["output"] for _ in range(3)}
     assert note.read_text() == before
     assert len(guards) == 3, "each is done in a process of its own all the same"
 
@@ -464,7 +479,7 @@ def test_process_that_exceeds_the_output_limit_is_killed_and_reported(opened):
 
 
 def test_activity_that_exceeds_the_memory_limit_is_killed_and_reported(opened):
-    done = opened.run(deed("grow"))
+    done = opened.run(sample_activity("grow"))
     assert (done["status"], done["why"]) == (
         "failed",
         "its process used more than 500 MB of memory and was killed",
@@ -484,20 +499,20 @@ def test_activities_have_the_maximum_oom_score(opened):
 
 
 def test_timeout_of_several_years_is_accepted(opened):
-    assert opened.run(deed("answer", value=1), within_s=1e8)["output"] == 1
+    assert opened.run(sample_activity("answer", value=1), within_s=1e8)["output"] == 1
 
 
 def test_activity_that_forks_and_returns_twice_gives_one_result(opened):
-    assert opened.run(deed("twice"))["output"] == "first"
+    assert opened.run(sample_activity("twice"))["output"] == "first"
 
 
 def test_activity_succeeds_even_if_its_supervisor_receives_sigstop(opened):
-    assert opened.run(deed("stop_guard"), within_s=5)["status"] == "succeeded"
+    assert opened.run(sample_activity("stop_guard"), within_s=5)["status"] == "succeeded"
 
 
 def test_stopped_supervisor_still_cleans_up_when_the_server_is_killed(opened, tmp_path):
     note = tmp_path / "pids"
-    opened.ask("run", activity=deed("cling", note=str(note)), within_s=100)
+    opened.ask("run", activity=sample_activity("cling", note=str(note)), within_s=100)
     until = time.monotonic() + 10
     while not (note.exists() and note.read_text()) and time.monotonic() < until:
         time.sleep(0.02)
@@ -505,4 +520,4 @@ def test_stopped_supervisor_still_cleans_up_when_the_server_is_killed(opened, tm
     guard = int(Path(f"/proc/{pids[0]}/stat").read_text().rpartition(")")[2].split()[1])
     os.kill(guard, signal.SIGSTOP)
     opened.process.kill()
-    assert gone([guard, *pids])
+    assert all_exit([guard, *pids])

@@ -53,18 +53,18 @@ def loaded(text, file="x.yaml"):
     return found.scenario
 
 
-def back(exported):
+def reimported(exported):
     """The scenario that an exported experiment comes to when it is imported from a file."""
-    made = import_(parse(json.dumps(exported.experiment).encode(), "x.json"))
-    return loaded(made.text), made
+    imported = import_(parse(json.dumps(exported.experiment).encode(), "x.json"))
+    return loaded(imported.text), imported
 
 
 @pytest.mark.parametrize("file", WHOLE, ids=lambda f: f"{f.parent.name}-{f.stem}")
 def test_scenario_round_trips_through_export_and_import(file):
     scenario = loaded(file, str(file))
     exported = export(scenario)
-    again, made = back(exported)
-    assert exported.left_out == made.left_out == ()
+    again, imported = reimported(exported)
+    assert exported.left_out == imported.left_out == ()
     assert [(e.phase, e.of, e.that, e.within, e.hold) for e in again.expect] == [
         (e.phase, e.of, e.that, e.within, e.hold) for e in scenario.expect
     ]
@@ -105,7 +105,7 @@ def test_seatrial_arguments_survive_chaos_toolkit_variable_substitution():
 
 
 def test_chaos_toolkit_activities_round_trip():
-    again, made = back(export(loaded(FOREIGN)))
+    again, imported = reimported(export(loaded(FOREIGN)))
     drain = next(s for s in again.timeline if s.name == "drain")
     assert (str(drain.at), drain.kind) == ("split + 5s", "activity")
     assert drain.fault.activity["provider"]["url"] == "${url}/drain"
@@ -114,7 +114,7 @@ def test_chaos_toolkit_activities_round_trip():
         "soon + 1s",
     ]
     assert again.chaostoolkit.rollbacks[0]["provider"]["arguments"] == "back"
-    assert made.left_out == ()
+    assert imported.left_out == ()
 
 
 def test_exported_experiment_keeps_the_base_folder_of_relative_paths(tmp_path):
@@ -123,7 +123,7 @@ def test_exported_experiment_keeps_the_base_folder_of_relative_paths(tmp_path):
     (tmp_path / "net" / "network.yaml").write_text(network)
     text = "seatrial: 1\nnetwork: net/network.yaml\ntimeline: [{at: 1s, for: 5s, pause: n1}]\n"
     scenario = loaded(text, str(tmp_path / "x.yaml"))
-    again, _ = back(export(scenario))
+    again, _ = reimported(export(scenario))
     assert again.folder == scenario.folder == str(tmp_path / "net")
 
 
@@ -146,14 +146,14 @@ timeline:
     assert len([one for one in left if "module" in one]) == 2
 
 
-@pytest.mark.parametrize(("module", "is_beside"), [("drains", True), ("json", False)])
-def test_export_records_the_scenario_folder_if_a_probe_uses_a_local_module(tmp_path, module, is_beside):
+@pytest.mark.parametrize(("module", "is_same_folder"), [("drains", True), ("json", False)])
+def test_export_records_the_scenario_folder_if_a_probe_uses_a_local_module(tmp_path, module, is_same_folder):
     (tmp_path / "drains.py").touch()
     probe = f"{{name: a, tolerance: 1, provider: {{type: python, module: {module}, func: x}}}}"
     text = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 4, use: devnet}}\n"
     scenario = loaded(f"{text}expect: [{{always: {{probe: {probe}}}}}]\n", str(tmp_path / "x.yaml"))
     carried = export(scenario).experiment["controls"][0]["provider"]["arguments"]["scenario"]
-    assert (carried.get("resolved") == {"folder": str(tmp_path)}) is is_beside
+    assert (carried.get("resolved") == {"folder": str(tmp_path)}) is is_same_folder
 
 
 DEFINITIONS = """\
@@ -182,7 +182,7 @@ def test_a_definition_that_names_a_step_is_written_out():
     scenario = loaded(DEFINITIONS)
     exported = export(scenario)
     ensure_experiment_is_valid(exported.experiment)
-    again, _ = back(exported)
+    again, _ = reimported(exported)
     assert [item.what for item in exported.left_out] == ["abort rule 1"]
     assert (list(again.resolved["define"]), len(again.abort)) == (["linked"], 1)
     assert [list(leaves(e.that)) for e in again.expect] == [list(leaves(e.that)) for e in scenario.expect]

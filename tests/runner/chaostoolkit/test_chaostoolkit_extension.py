@@ -26,8 +26,8 @@ def chaos(folder, *words):
 
 def test_chaos_discover_lists_every_fault_with_its_arguments_and_help(tmp_path):
     """Discovery uses the installed package metadata, as it does in any environment."""
-    code, said = chaos(tmp_path, "discover", "--no-install", "seatrial")
-    assert code == 0, said
+    code, output = chaos(tmp_path, "discover", "--no-install", "seatrial")
+    assert code == 0, output
     found = json.loads((tmp_path / "discovery.json").read_text())
     offered = {a["name"]: a for a in found["activities"]}
     assert set(offered) == {*step_arguments.available_faults(), "heal", "wait", "expect", "proved"}
@@ -93,7 +93,7 @@ def experiment(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("written", "code", "said"),
+    ("written", "code", "message"),
     [
         ({}, 0, "looks valid"),
         ({"arguments": {"lasting": "3s"}}, 1, "argument 'lasting' is not part of the function signature"),
@@ -104,15 +104,15 @@ def experiment(tmp_path):
         ({"scenario": "nowhere.yaml"}, 1, "nowhere.yaml"),
     ],
 )
-def test_chaos_validate_checks_the_extensions_arguments(experiment, written, code, said):
+def test_chaos_validate_checks_the_extensions_arguments(experiment, written, code, message):
     path = experiment(**{k: v for k, v in written.items() if k != "scenario" or isinstance(v, dict)})
     if isinstance(written.get("scenario"), str):
         document = json.loads(path.read_text())
         document["controls"][0]["provider"]["arguments"]["scenario"] = written["scenario"]
         path.write_text(json.dumps(document))
-    found, told = chaos(path.parent, "validate", str(path))
-    assert (found, said in told) == (code, True), told
-    assert "Traceback" not in told
+    found, output = chaos(path.parent, "validate", str(path))
+    assert (found, message in output) == (code, True), output
+    assert "Traceback" not in output
 
 
 def test_invalid_experiment_is_rejected_before_anything_starts(experiment):
@@ -124,10 +124,10 @@ def test_invalid_experiment_is_rejected_before_anything_starts(experiment):
     heal = {"type": "python", "module": "runner.chaostoolkit.actions", "func": "heal"}
     document["rollbacks"] = [{"type": "action", "name": "heal", "provider": heal}]
     path.write_text(json.dumps(document))
-    code, said = chaos(path.parent, "run", "--no-validation", "--rollback-strategy", "always", path.name)
+    code, output = chaos(path.parent, "run", "--no-validation", "--rollback-strategy", "always", path.name)
     assert code == 1
-    assert "there is no network to experiment on: abort: " in said
-    assert "split: there is no node, group or step 'n9'" in said
+    assert "there is no network to experiment on: abort: " in output
+    assert "split: there is no node, group or step 'n9'" in output
     journal = json.loads((path.parent / "journal.json").read_text())
     assert journal["status"] == "interrupted"
     assert journal["run"] == []

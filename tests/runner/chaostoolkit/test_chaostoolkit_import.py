@@ -55,35 +55,37 @@ def test_sample_experiment_is_valid_for_chaos_toolkit(file, monkeypatch):
 
 @each
 def test_experiment_imports_as_a_valid_scenario(file, snapshot, tmp_path):
-    made = import_(read(file))
-    assert made.text == snapshot(name="scenario")
-    assert [str(item) for item in made.left_out] == snapshot(name="left out")
+    imported = import_(read(file))
+    assert imported.text == snapshot(name="scenario")
+    assert [str(item) for item in imported.left_out] == snapshot(name="left out")
     (tmp_path / "network.yaml").write_text(NETWORK)
     scenario = tmp_path / "scenario.yaml"
-    scenario.write_text(made.text)
+    scenario.write_text(imported.text)
     assert load(scenario, network=tmp_path / "network.yaml").problems == []
 
 
 @each
 def test_every_omission_is_noted_in_a_scenario_comment(file):
-    made = import_(read(file))
-    comments = " ".join(line.lstrip("# ") for line in made.text.splitlines() if line.startswith("#"))
-    for item in made.left_out:
+    imported = import_(read(file))
+    comments = " ".join(line.lstrip("# ") for line in imported.text.splitlines() if line.startswith("#"))
+    for item in imported.left_out:
         assert str(item) in comments
 
 
 def test_scenario_imported_without_a_network_reports_it_as_missing():
-    made = import_(read(EXPERIMENTS[0]))
-    assert "write 'network: FILE' here" in made.text
-    assert [p.message[:24] for p in load(made.text, file="x.yaml").problems] == ["'network' is missing: wr"]
+    imported = import_(read(EXPERIMENTS[0]))
+    assert "write 'network: FILE' here" in imported.text
+    assert [p.message[:24] for p in load(imported.text, file="x.yaml").problems] == [
+        "'network' is missing: wr"
+    ]
 
 
 def test_imported_step_is_renamed_if_it_collides_with_a_node_name(tmp_path):
     (tmp_path / "net.yaml").write_text(NETWORK)
     poke = {"type": "action", "name": "N1", "provider": {"type": "process", "path": "true"}}
-    made = import_({"title": "x", "method": [poke]}, network="net.yaml", file=str(tmp_path / "x.yaml"))
-    assert "name: n1_2" in made.text
-    assert load(made.text, file=str(tmp_path / "x.yaml")).problems == []
+    imported = import_({"title": "x", "method": [poke]}, network="net.yaml", file=str(tmp_path / "x.yaml"))
+    assert "name: n1_2" in imported.text
+    assert load(imported.text, file=str(tmp_path / "x.yaml")).problems == []
 
 
 def test_import_is_complete_if_the_experiment_defines_its_network():
@@ -103,8 +105,8 @@ def test_network_is_imported_from_the_file_that_the_control_names(tmp_path):
     (tmp_path / "testnet.yaml").write_text(f"seatrial: 1\nnetwork:\n  {network}")
     provider = {"type": "python", "module": "runner.chaostoolkit.controls"}
     named = {**provider, "arguments": {"scenario": str(tmp_path / "testnet.yaml")}}
-    made = import_({"title": "x", "method": [], "controls": [{"name": "seatrial", "provider": named}]})
-    loaded = load(made.text, file="x.yaml")
+    imported = import_({"title": "x", "method": [], "controls": [{"name": "seatrial", "provider": named}]})
+    loaded = load(imported.text, file="x.yaml")
     assert loaded.problems == []
     assert (loaded.scenario.folder, len(loaded.scenario.network.groups[0].members)) == (str(tmp_path), 3)
 
@@ -113,13 +115,16 @@ DEEP = "[" * 100_000
 
 
 def bomb(first, more):
-    """A few lines of YAML that mean a billion values; ``more`` has the place for ten of the line before."""
+    """Build a YAML bomb with a billion values.
+
+    ``more`` is a template for ten references to the previous line.
+    """
     lines = [f"a{i}: &a{i} {more.format(', '.join([f'*a{i - 1}'] * 10))}" for i in range(1, 12)]
     return "\n".join([f"a0: &a0 {first}", *lines, "method: []"])
 
 
 @pytest.mark.parametrize(
-    ("file", "text", "said"),
+    ("file", "text", "message"),
     [
         ("x.json", '{"title": "x",', "x.json:1:15: not JSON"),
         ("x.json", '{"method": [], "method": []}', "'method' is given twice"),
@@ -143,17 +148,17 @@ def bomb(first, more):
     ],
     ids=lambda v: v[:30] if isinstance(v, str) else None,
 )
-def test_malformed_experiment_gives_a_one_line_error(file, text, said):
+def test_malformed_experiment_gives_a_one_line_error(file, text, message):
     with pytest.raises(ExperimentError) as error:
         parse(text if isinstance(text, bytes) else text.encode(), file)
-    assert said in str(error.value)
+    assert message in str(error.value)
     assert "\n" not in str(error.value)
 
 
-def ways(data, way=()):
-    """The way to everything in a document."""
+def all_paths(data, way=()):
+    """Yield the path of every value in a document."""
     items = data.items() if isinstance(data, dict) else enumerate(data) if isinstance(data, list) else ()
-    return [w for key, value in items for w in [(*way, key), *ways(value, (*way, key))]]
+    return [w for key, value in items for w in [(*way, key), *all_paths(value, (*way, key))]]
 
 
 ODD = [
@@ -182,14 +187,14 @@ def test_mutated_experiment_imports_or_fails_with_a_one_line_error(seed):
     for _ in range(50):
         experiment = read(draw.choice(EXPERIMENTS))
         for _ in range(draw.randint(1, 3)):
-            *way, last = draw.choice(ways(experiment))
+            *way, last = draw.choice(all_paths(experiment))
             inner = reduce(getitem, way, experiment)
             inner[last] = deepcopy(draw.choice(ODD))
         try:
             import_(parse(json.dumps(experiment).encode(), "x.json"))  # it checks itself that the text loads
         except ExperimentError as error:
             refused.append(str(error))
-    assert [said for said in refused if len(said.splitlines()) != 1] == []
+    assert [text for text in refused if len(text.splitlines()) != 1] == []
 
 
 def test_invalid_arguments_of_a_seatrial_action_are_reported():
@@ -228,8 +233,8 @@ FUNCTION = {"type": "python", "module": "rollouts", "func": "wait"}
     ],
 )
 def test_deadlines_and_calls_last_as_long_as_the_probes_may_block(providers, pause, before_s, after_s):
-    made = waiting_for(*providers, pause=pause, configuration={"patience": 45})
-    scenario = load(made.text + "network: {driver: local, nodes: {count: 1, use: devnet}}\n").scenario
+    imported = waiting_for(*providers, pause=pause, configuration={"patience": 45})
+    scenario = load(imported.text + "network: {driver: local, nodes: {count: 1, use: devnet}}\n").scenario
     assert [within_and_hold(one, {})[0] for one in scenario.expect] == [before_s, after_s]
     assert sum(map(activity_timeout_s, probes(scenario).values())) >= after_s - pause
-    assert any(f"within {after_s}s" in note for note in made.notes) is (after_s != pause)
+    assert any(f"within {after_s}s" in note for note in imported.notes) is (after_s != pause)

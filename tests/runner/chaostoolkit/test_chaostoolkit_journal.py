@@ -115,17 +115,19 @@ def by_status(rows):
 
 
 def test_journal_keys_and_types_match_those_of_chaos_run(scenario, theirs):
-    ours = json.loads(json.dumps(journal(scenario, events(), verdict("inconclusive", 3, "unknown"))))
-    assert types(ours) == types(theirs)
-    assert types(ours["steady_states"]) == types(theirs["steady_states"])
+    journal_data = json.loads(json.dumps(journal(scenario, events(), verdict("inconclusive", 3, "unknown"))))
+    assert types(journal_data) == types(theirs)
+    assert types(journal_data["steady_states"]) == types(theirs["steady_states"])
     for when in ("before", "after"):
-        assert types(ours["steady_states"][when]) == types(theirs["steady_states"][when])
+        assert types(journal_data["steady_states"][when]) == types(theirs["steady_states"][when])
     met = by_status(theirs["steady_states"]["before"]["probes"])["succeeded"]
-    assert by_status(ours["steady_states"]["before"]["probes"]) == {"succeeded": met}
-    assert by_status(ours["steady_states"]["after"]["probes"]) == {"failed": {**met, "exception": list}}
-    assert by_status(ours["run"]) == by_status(theirs["run"])
-    assert by_status(ours["rollbacks"]) == by_status(theirs["rollbacks"])
-    assert ours["chaoslib-version"].split(".")[:1] == theirs["chaoslib-version"].split(".")[:1]
+    assert by_status(journal_data["steady_states"]["before"]["probes"]) == {"succeeded": met}
+    assert by_status(journal_data["steady_states"]["after"]["probes"]) == {
+        "failed": {**met, "exception": list}
+    }
+    assert by_status(journal_data["run"]) == by_status(theirs["run"])
+    assert by_status(journal_data["rollbacks"]) == by_status(theirs["rollbacks"])
+    assert journal_data["chaoslib-version"].split(".")[:1] == theirs["chaoslib-version"].split(".")[:1]
 
 
 @pytest.mark.parametrize(
@@ -142,19 +144,19 @@ def test_journal_keys_and_types_match_those_of_chaos_run(scenario, theirs):
     ],
 )
 def test_status_and_deviated_follow_from_the_verdict(scenario, word, code, why, status, deviated):
-    made = journal(scenario, events(why), verdict(word, code))
-    assert (made["status"], made["deviated"]) == (status, deviated)
+    result = journal(scenario, events(why), verdict(word, code))
+    assert (result["status"], result["deviated"]) == (status, deviated)
 
 
 def test_journal_has_one_entry_per_occurrence(scenario):
-    made = journal(scenario, events(), verdict())
-    assert [(r["activity"]["name"], r["status"]) for r in made["run"]] == [
+    result = journal(scenario, events(), verdict())
+    assert [(r["activity"]["name"], r["status"]) for r in result["run"]] == [
         ("split", "succeeded"),
         ("poke", "failed"),
         ("nap.1", "succeeded"),
         ("nap.2", "succeeded"),
     ]
-    split, poke = made["run"][:2]
+    split, poke = result["run"][:2]
     assert split["start"] == "2026-11-24T10:00:07+00:00"
     assert split["activity"]["provider"]["func"] == "partition"
     assert poke["exception"] == ["no such file"]
@@ -170,15 +172,15 @@ def test_unverified_fault_makes_the_final_steady_state_unmet(scenario):
 
 
 def test_leftover_faults_appear_as_a_failed_rollback(scenario):
-    made = journal(scenario, events(left=["n1 is still paused"]), verdict("held", 5))
-    assert [(r["activity"]["name"], r["status"]) for r in made["rollbacks"]] == [
+    result = journal(scenario, events(left=["n1 is still paused"]), verdict("held", 5))
+    assert [(r["activity"]["name"], r["status"]) for r in result["rollbacks"]] == [
         ("heal", "failed"),
         ("tidy", "succeeded"),
     ]
-    assert made["rollbacks"][0]["exception"] == ["n1 is still paused"]
+    assert result["rollbacks"][0]["exception"] == ["n1 is still paused"]
 
 
 def test_run_that_never_reached_steady_state_has_no_activities_or_final_check(scenario):
     cut = [e for e in events("abort") if e["event"] not in ("steady", "activity")]
-    made = journal(scenario, cut, {**verdict("inconclusive", 3), "faults": []})
-    assert (made["steady_states"]["after"], made["run"], made["status"]) == (None, [], "failed")
+    result = journal(scenario, cut, {**verdict("inconclusive", 3), "faults": []})
+    assert (result["steady_states"]["after"], result["run"], result["status"]) == (None, [], "failed")

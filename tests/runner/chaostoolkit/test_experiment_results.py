@@ -12,7 +12,7 @@ OVER["faults"] = ["the fault proved and gone"]
 
 
 @pytest.mark.parametrize(
-    ("said", "verdict", "reasons"),
+    ("results", "verdict", "reasons"),
     [
         ({}, "held", OVER["reasons"]),
         ({"after split": HELD}, "held", [f"after split: {HELD['reason']}", "the fault proved and gone"]),
@@ -20,8 +20,8 @@ OVER["faults"] = ["the fault proved and gone"]
         ({"always": {"verdict": "unknown", "reason": "why"}}, "inconclusive", ["always: why"]),
     ],
 )
-def test_probe_results_are_merged_into_the_runs_outcome(said, verdict, reasons):
-    over = experiment_results.merge_outcome(OVER, said)
+def test_probe_results_are_merged_into_the_runs_outcome(results, verdict, reasons):
+    over = experiment_results.merge_outcome(OVER, results)
     assert (over["verdict"], over["reasons"]) == (verdict, reasons)
     assert bool(over["exit_code"]) is (verdict != "held")
 

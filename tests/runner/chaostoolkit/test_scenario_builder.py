@@ -36,9 +36,11 @@ def expect(name="expected", **arguments):
 def test_exported_scenario_gives_the_same_plan(file):
     """The same steps target the same nodes at the same times."""
     scenario = load(file).scenario
-    made = export(scenario).experiment
-    carried = made["controls"][0]["provider"]["arguments"]["scenario"]
-    document, problems = scenario_of(carried, made["method"], made["steady-state-hypothesis"]["probes"])
+    experiment = export(scenario).experiment
+    carried = experiment["controls"][0]["provider"]["arguments"]["scenario"]
+    document, problems = scenario_of(
+        carried, experiment["method"], experiment["steady-state-hypothesis"]["probes"]
+    )
     assert problems == []
     again = load(document, file="x").scenario
     plans = [make(one, nodes_of(one.network), 7) for one in (scenario, again)]

@@ -36,7 +36,7 @@ def verdict_of(word, code, *, seed=7, recovery=1.0):
 
 
 class FakeEngine:
-    """Ends each run as it is told, and notes how it was asked.
+    """Ends each run as scripted, and records its arguments.
 
     A run is ``(verdict, exit code)``, or ``(None, exception to raise)``.
     """
@@ -94,7 +94,7 @@ def call(folder):
 
 @pytest.fixture
 def program(folder):
-    """Run ``seatrial`` as a program of its own."""
+    """Run ``seatrial`` as a subprocess."""
 
     def run(*arguments, **options):
         env = {**os.environ, "PYTHONPATH": str(ROOT), **options.pop("env", {})}

@@ -9,21 +9,21 @@ KINDS = ("slack", "mattermost", "rocketchat", "webhook")
 
 
 @pytest.fixture
-def nobody():
-    """An address where nobody listens, as long as the test goes on."""
+def closed_address():
+    """An address with no listener for the duration of the test."""
     with socket.socket() as held:
         held.bind(("127.0.0.1", 0))
         yield f"http://127.0.0.1:{held.getsockname()[1]}"
 
 
-def test_unreachable_alert_targets_do_not_change_the_verdict(call, engine, nobody, monkeypatch):
+def test_unreachable_alert_targets_do_not_change_the_verdict(call, engine, closed_address, monkeypatch):
     monkeypatch.setattr("runner.exporters.dispatcher.DRAIN_TIMEOUT_S", 0.5)
     monkeypatch.setattr("runner.exporters.pagerduty.MIN_DRAIN_S", 0.5)
     monkeypatch.setenv("SEATRIAL_PAGERDUTY_KEY", "k" * 32)
     for kind in KINDS:
-        monkeypatch.setenv(f"SEATRIAL_{kind.upper()}_URL", f"{nobody}/a-secret")
+        monkeypatch.setenv(f"SEATRIAL_{kind.upper()}_URL", f"{closed_address}/a-secret")
     engine.runs = [("violated", 1)]
-    targets = [*KINDS, f"pagerduty:{nobody}", f"alertmanager:{nobody},testnet=alpha"]
+    targets = [*KINDS, f"pagerduty:{closed_address}", f"alertmanager:{closed_address},testnet=alpha"]
     done = call("run", "good.yaml", "--json", *(word for t in targets for word in ("--export", t)))
     assert done.exit_code == 1
     assert json.loads(done.stdout)["verdict"] == "violated"

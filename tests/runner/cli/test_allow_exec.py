@@ -12,7 +12,7 @@ from runner.scenario import load
 from tests.runner.cli.valid_scenario import GOOD
 
 PROBE = "{probe: {name: api, tolerance: 200, provider: {type: http, url: 'http://127.0.0.1:1'}}}"
-BESIDE = (
+WITH_ACTIVITY = (
     GOOD.replace(
         "expect:\n", "  - {at: 3s, activity: {provider: {type: process, path: ./drain.sh}}}\nexpect:\n"
     )
@@ -22,8 +22,8 @@ PLACES = ["beside.yaml:7:14: activity 'activity-2'", "beside.yaml:10:29: probe '
 
 
 @pytest.fixture(autouse=True)
-def beside(folder):
-    (folder / "beside.yaml").write_text(BESIDE)
+def activity_scenario(folder):
+    (folder / "beside.yaml").write_text(WITH_ACTIVITY)
 
 
 @pytest.fixture
@@ -39,10 +39,10 @@ def recorded(folder):
 def test_scenario_with_external_programs_starts_only_with_allow_exec(call, engine, command):
     done = call(command, "beside.yaml")
     assert (done.exit_code, engine.asked) == (2, [])
-    said = done.stderr.splitlines()
-    assert [line.split(" runs external")[0] for line in said] == PLACES
-    assert all(line.endswith("allow it with --allow-exec") for line in said)
-    assert "(./drain.sh)" in said[0]
+    lines = done.stderr.splitlines()
+    assert [line.split(" runs external")[0] for line in lines] == PLACES
+    assert all(line.endswith("allow it with --allow-exec") for line in lines)
+    assert "(./drain.sh)" in lines[0]
     assert call(command, "beside.yaml", "--allow-exec").exit_code == 0
     assert [options.allow_exec for _, options in engine.asked] == [True]
 
@@ -57,7 +57,7 @@ def test_the_engine_refuses_external_programs_without_the_cli(folder, undisturbe
 
 
 def test_external_programs_of_all_files_are_reported_together(call, engine, folder):
-    (folder / "other.yaml").write_text(BESIDE)
+    (folder / "other.yaml").write_text(WITH_ACTIVITY)
     done = call("run", "good.yaml", "beside.yaml", "other.yaml")
     assert (done.exit_code, len(done.stderr.splitlines()), engine.asked) == (2, 4, [])
 
@@ -80,15 +80,15 @@ def test_check_plan_dry_run_and_judge_do_not_require_allow_exec(call, engine, re
 def test_allow_exec_is_forwarded_to_parallel_trials(call, monkeypatch):
     from runner.cli.shared import parallel_trials
 
-    asked = []
+    recorded = []
     monkeypatch.setattr(
         parallel_trials,
         "run_all",
-        lambda *_, template, **rest: asked.append(template.options.allow_exec) or [],
+        lambda *_, template, **rest: recorded.append(template.options.allow_exec) or [],
     )
     call("run", "beside.yaml", "good.yaml", "--jobs", 2, "--allow-exec")
     call("run", "good.yaml", "good.yaml", "--jobs", 2)
-    assert asked == [True, False]
+    assert recorded == [True, False]
 
 
 def test_allow_exec_is_forwarded_to_in_cluster_trials(call, monkeypatch):

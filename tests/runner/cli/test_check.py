@@ -8,9 +8,9 @@ from tests.runner.cli.valid_scenario import GOOD
 def test_check_counts_activities_separately_from_faults(call, folder):
     step = "  - {at: 1s, activity: {provider: {type: process, path: echo}}}\n"
     text = (folder / "good.yaml").read_text()
-    for steps, said in ((1, "1 fault, 1 activity, "), (2, "1 fault, 2 activities, ")):
+    for steps, message in ((1, "1 fault, 1 activity, "), (2, "1 fault, 2 activities, ")):
         (folder / "both.yaml").write_text(text.replace("timeline:\n", "timeline:\n" + step * steps))
-        assert said in call("check", "both.yaml").stdout
+        assert message in call("check", "both.yaml").stdout
 
 
 def test_check_prints_node_fault_and_expectation_counts(call):
@@ -50,8 +50,8 @@ def test_check_warns_about_ineffective_faults_and_missing_expectations(call, fol
     idle, mute = done.stderr.splitlines()
     assert idle.startswith("idle.yaml: warning: split: the fault has no effect")
     assert mute.startswith("mute.yaml: warning: the scenario has no expectations")
-    told = json.loads(call("check", "mute.yaml", "--json").stdout)["warnings"]
-    assert [(w["file"], "the scenario has no expectations" in w["text"]) for w in told] == [
+    report = json.loads(call("check", "mute.yaml", "--json").stdout)["warnings"]
+    assert [(w["file"], "the scenario has no expectations" in w["text"]) for w in report] == [
         ("mute.yaml", True)
     ]
     assert "  ! the scenario has no expectations" in call("plan", "mute.yaml").stdout

@@ -29,14 +29,14 @@ def _no_servers(monkeypatch):
 @pytest.mark.lab
 def test_doctor_finds_the_required_capabilities_on_this_machine(program):
     done = program("doctor", "--json")
-    said = json.loads(done.stdout)
-    found = {f["title"]: f for f in said["findings"]}
+    report = json.loads(done.stdout)
+    found = {f["title"]: f for f in report["findings"]}
     assert found["cgroups"]["name"] == "control groups"
     assert found["Python"]["ok"]
-    needed = [f for f in said["findings"] if f["needed"]]
-    assert said["local"] is all(f["ok"] for f in needed)
-    assert done.returncode == (0 if said["local"] else 4)
-    assert all(f["ok"] or f["remedy"] for f in said["findings"])
+    needed = [f for f in report["findings"] if f["needed"]]
+    assert report["local"] is all(f["ok"] for f in needed)
+    assert done.returncode == (0 if report["local"] else 4)
+    assert all(f["ok"] or f["remedy"] for f in report["findings"])
     for name in (
         "virtual links and addresses",
         "nftables (network partitions)",
@@ -64,12 +64,12 @@ def test_probes_leave_no_interfaces_or_processes_behind():
 @pytest.mark.root
 def test_doctor_works_unprivileged_with_home_unset():
     """If user nobody cannot run this interpreter, the system interpreter runs with Seatrial's modules."""
-    nobody = pwd.getpwnam("nobody")
+    user = pwd.getpwnam("nobody")
 
     def become():
         os.setgroups([])
-        os.setgid(nobody.pw_gid)
-        os.setuid(nobody.pw_uid)
+        os.setgid(user.pw_gid)
+        os.setuid(user.pw_uid)
 
     env = {"PATH": os.environ["PATH"], "PYTHONDONTWRITEBYTECODE": "1", **NO_SERVERS}
     env["PYTHONPATH"] = os.pathsep.join(
@@ -77,8 +77,8 @@ def test_doctor_works_unprivileged_with_home_unset():
     )
     pythons = [sys.executable, shutil.which("python3", path="/usr/bin") or ""]
     for python in filter(None, pythons):
-        asked = [python, "-c", "import sys; sys.exit(sys.version_info[:2] != tuple(map(int, sys.argv[1:])))"]
-        if subprocess.run([*asked, *map(str, sys.version_info[:2])], check=False).returncode:
+        argv = [python, "-c", "import sys; sys.exit(sys.version_info[:2] != tuple(map(int, sys.argv[1:])))"]
+        if subprocess.run([*argv, *map(str, sys.version_info[:2])], check=False).returncode:
             pytest.skip("the system's interpreter is of another version than the installed modules")
         try:
             done = subprocess.run(
@@ -94,9 +94,9 @@ def test_doctor_works_unprivileged_with_home_unset():
         except PermissionError:
             continue
         assert "Traceback" not in done.stderr
-        said = json.loads(done.stdout)
-        assert done.returncode == (0 if said["local"] else 4)
-        details = {f["name"]: f["detail"] for f in said["findings"]}
+        report = json.loads(done.stdout)
+        assert done.returncode == (0 if report["local"] else 4)
+        details = {f["name"]: f["detail"] for f in report["findings"]}
         assert details["root"] == "no"
         return
     pytest.skip("no interpreter that nobody may run")

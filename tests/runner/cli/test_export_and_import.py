@@ -36,9 +36,9 @@ def test_omissions_are_reported_on_stderr(call, folder):
     done = call("import", "poke.json")
     assert done.exit_code == 0
     assert done.stderr == "left out: tags x: scenarios do not support tags\n"
-    made = json.loads(call("import", "poke.json", "--json").stdout)
-    assert made["left_out"] == [{"what": "tags x", "why": "scenarios do not support tags"}]
-    assert made["scenario"] == done.stdout
+    imported = json.loads(call("import", "poke.json", "--json").stdout)
+    assert imported["left_out"] == [{"what": "tags x", "why": "scenarios do not support tags"}]
+    assert imported["scenario"] == done.stdout
 
 
 def test_import_notes_behaviour_that_differs_from_chaos_toolkit(call, folder):
@@ -53,8 +53,8 @@ def test_import_notes_behaviour_that_differs_from_chaos_toolkit(call, folder):
         assert len(notes) == len(words)
         assert all(word in note for word, note in zip(words, notes, strict=True))
         assert all(f"# Note: {note[6:]}"[:80] in done.stdout for note in notes)
-        made = json.loads(call("import", "asks.json", "--json").stdout)
-        assert [f"note: {n}" for n in made.get("notes", [])] == notes
+        imported = json.loads(call("import", "asks.json", "--json").stdout)
+        assert [f"note: {n}" for n in imported.get("notes", [])] == notes
 
 
 def test_a_scenario_that_exists_is_not_overwritten(call, folder):
@@ -81,7 +81,7 @@ def test_network_path_is_written_relative_to_the_scenario(call, folder):
 def test_bad_input_is_one_line_and_exit_code_2(call, folder):
     (folder / "bad.json").write_text('{"title": ')
     (folder / "poke.json").write_text(json.dumps(EXPERIMENT))
-    for arguments, said in (
+    for arguments, message in (
         (("import", "bad.json"), "bad.json:1:11: not JSON: Expecting value"),
         (("import", "nowhere.json"), "nowhere.json: cannot be read: No such file or directory"),
         (("import", "good.yaml"), "good.yaml: this is already a scenario, not a Chaos Toolkit experiment"),
@@ -93,5 +93,5 @@ def test_bad_input_is_one_line_and_exit_code_2(call, folder):
         (("export", "good.yaml", "-o", "no/x.json"), "no/x.json: No such file or directory"),
     ):
         done = call(*arguments)
-        assert (done.exit_code, done.stderr) == (2, f"seatrial: {said}\n")
+        assert (done.exit_code, done.stderr) == (2, f"seatrial: {message}\n")
     assert call("export", "bad.json").exit_code == 2

@@ -31,7 +31,7 @@ def test_failing_export_target_is_reported_and_does_not_change_the_verdict(call,
 
 
 @pytest.mark.parametrize(
-    ("target", "told"),
+    ("target", "message"),
     [
         ("grafana:1", "unknown exporter 'grafana'"),
         ("prometheus:", "expected a port"),
@@ -41,11 +41,11 @@ def test_failing_export_target_is_reported_and_does_not_change_the_verdict(call,
 )
 @pytest.mark.parametrize("command", ["run", "gate", "sweep", "watch", "explore"])
 def test_invalid_export_target_is_rejected_before_anything_starts(
-    call, engine, folder, command, target, told
+    call, engine, folder, command, target, message
 ):
     done = call(command, "good.yaml", "--export", target)
     assert done.exit_code == 2
-    assert told in done.stderr
+    assert message in done.stderr
     assert engine.asked == []
     assert not (folder / "runs").exists()
 

@@ -21,8 +21,8 @@ DOCKER = "docker, project: x, nodes: {group: all, find: {service: x}}"
 
 
 @pytest.fixture
-def said(tmp_path, monkeypatch, capsys):
-    """What ``gate --json`` of a scenario ends with: its exit code, the JSON, and the lines for people."""
+def run_gate(tmp_path, monkeypatch, capsys):
+    """Run ``gate --json`` on a scenario. Return the exit code, the JSON and the human-readable lines."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/nobody")
 
@@ -40,20 +40,20 @@ def said(tmp_path, monkeypatch, capsys):
     return call
 
 
-def test_gate_that_cannot_start_prints_the_usual_json_keys_with_a_reason(said, tmp_path):
+def test_gate_that_cannot_start_prints_the_usual_json_keys_with_a_reason(run_gate, tmp_path):
     (tmp_path / "taken").touch()
     (tmp_path / "gate.json").write_text("{}")
     cases = [
-        (said(more="brief: yes"), 2, "gate.yaml:4:8: 'yes' is not true or false"),
-        (said("nobody.yaml"), 2, "nobody.yaml: cannot be read"),
-        (said("gate.json"), 2, "not a valid gate result"),
-        (said("gate.yaml", "--baseline", "nobody"), 2, "nobody: cannot be read"),
-        (said("gate.yaml", "--out", "taken/runs"), 4, "choose another folder with --out"),
-        (said(driver=DOCKER), 4, "nobody"),
-        (said(more="reset: {run: [nobody-has-this]}", driver=DOCKER), 4, "nobody"),
+        (run_gate(more="brief: yes"), 2, "gate.yaml:4:8: 'yes' is not true or false"),
+        (run_gate("nobody.yaml"), 2, "nobody.yaml: cannot be read"),
+        (run_gate("gate.json"), 2, "not a valid gate result"),
+        (run_gate("gate.yaml", "--baseline", "nobody"), 2, "nobody: cannot be read"),
+        (run_gate("gate.yaml", "--out", "taken/runs"), 4, "choose another folder with --out"),
+        (run_gate(driver=DOCKER), 4, "nobody"),
+        (run_gate(more="reset: {run: [nobody-has-this]}", driver=DOCKER), 4, "nobody"),
     ]
-    asked = gate("a")
-    usual = to_json(asked, decide(asked, []), [], is_over=True)
+    definition = gate("a")
+    usual = to_json(definition, decide(definition, []), [], is_over=True)
     for (code, data, err), expected, why in cases:
         assert (code, data["answer"], data["over"]) == (expected, "cannot tell", False), err
         assert why in " ".join(data["reasons"]), data["reasons"]

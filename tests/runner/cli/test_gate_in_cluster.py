@@ -115,7 +115,7 @@ class Job:
 
 @pytest.fixture
 def run(tmp_path, monkeypatch):
-    """Runs a gate in so many pods; its series are named after what their trials do."""
+    """Run a gate in this many pods. Each series is named after the behaviour of its trials."""
     monkeypatch.setattr(pod_pool, "RunnerJob", Job)
     monkeypatch.setattr(pod_pool, "RETRY_WITHIN_S", 0.1)
     monkeypatch.setattr(pod_pool, "PAUSE_S", 0.05)
@@ -125,45 +125,45 @@ def run(tmp_path, monkeypatch):
     def call(*series, count=2, heard=None, **how):
         for name, _ in series:
             (tmp_path / f"{name}.yaml").write_text(yaml.safe_dump({**SCENARIO, "name": name}))
-        asked = gate(*((name, times) for name, times in series))
-        files = tuple(replace(s, file=str(tmp_path / f"{s.name}.yaml")) for s in asked.series)
-        asked = replace(asked, series=files)
+        definition = gate(*((name, times) for name, times in series))
+        files = tuple(replace(s, file=str(tmp_path / f"{s.name}.yaml")) for s in definition.series)
+        definition = replace(definition, series=files)
         place = pod_pool.PodSettings(None, "seatrial", "an-image", count, privileged=True)
-        folder = GateFolder.create(tmp_path, asked)
-        course = CampaignScheduler(
-            asked, folder, parallel=count, trials=lambda: pod_pool.PodPool(place, heard), **how
+        folder = GateFolder.create(tmp_path, definition)
+        scheduler = CampaignScheduler(
+            definition, folder, parallel=count, trials=lambda: pod_pool.PodPool(place, heard), **how
         )
-        decision = course.run()
+        decision = scheduler.run()
         left = [thread for thread in threading.enumerate() if thread.name.startswith("pod ")]
         assert not left, "threads that speak to the cluster when Python ends crash it"
-        return decision, course
+        return decision, scheduler
 
     return call
 
 
 def test_monitoring_gets_each_verdict(run):
-    told = []
-    _, course = run(("good", 2), heard=told.append)
-    expected = [(r.run, event) for r in course.results for event in ("exit", "verdict")]
-    assert sorted((e["of"], e["event"]) for e in told) == sorted(expected)
+    events = []
+    _, scheduler = run(("good", 2), heard=events.append)
+    expected = [(r.run, event) for r in scheduler.results for event in ("exit", "verdict")]
+    assert sorted((e["of"], e["event"]) for e in events) == sorted(expected)
     assert len(set(expected)) == 4
 
 
 def test_trials_run_in_pods_and_their_folders_are_downloaded(run):
-    decision, course = run(("good", 4), words=["--allow-exec"])
+    decision, scheduler = run(("good", 4), words=["--allow-exec"])
     assert decision.answer == "launch", decision
     assert (Job.made["pods"], Job.made["privileged"], Job.deleted) == (2, True, ["run-x"])
-    runs = {r.run for r in course.results}
+    runs = {r.run for r in scheduler.results}
     assert len(runs) == 4, "runs of one name in several pods are kept apart"
-    assert all((course._folder.trials / r / "verdict.json").exists() for r in runs)
-    assert course.results[0].reasons == ("--quiet --allow-exec --fail-early",)
+    assert all((scheduler._folder.trials / r / "verdict.json").exists() for r in runs)
+    assert scheduler.results[0].reasons == ("--quiet --allow-exec --fail-early",)
 
 
 def test_running_trials_are_stopped_gracefully_once_the_decision_is_certain(run):
-    decision, course = run(("bad", 1), ("long", 1))
-    assert (decision.answer, course.ended_by) == ("do not launch", "")
-    assert [r.outcome for r in course.results] == ["violated"]
-    verdicts = [json.loads(f.read_text()) for f in course._folder.trials.glob("*/verdict.json")]
+    decision, scheduler = run(("bad", 1), ("long", 1))
+    assert (decision.answer, scheduler.ended_by) == ("do not launch", "")
+    assert [r.outcome for r in scheduler.results] == ["violated"]
+    verdicts = [json.loads(f.read_text()) for f in scheduler._folder.trials.glob("*/verdict.json")]
     (ended,) = (v for v in verdicts if v["exit_code"] == 4)
     assert ended["verdict"] == "inconclusive"
     assert Job.deleted == ["run-x"]
@@ -176,9 +176,9 @@ def test_ctrl_c_ends_the_trials_and_the_job(run):
         os.kill(os.getpid(), signal.SIGINT)
 
     threading.Thread(target=interrupt).start()
-    _, course = run(("long", 9), count=1)
-    assert course.ended_by == "interrupted (Ctrl-C)"
-    assert (course.results, Job.deleted) == ([], ["run-x"])
+    _, scheduler = run(("long", 9), count=1)
+    assert scheduler.ended_by == "interrupted (Ctrl-C)"
+    assert (scheduler.results, Job.deleted) == ([], ["run-x"])
 
 
 def test_gate_continues_without_an_unschedulable_pod(run):
@@ -195,9 +195,9 @@ def test_gate_reports_the_reason_if_no_pod_can_be_scheduled(run):
 
 def test_unresponsive_pod_times_out(run, monkeypatch):
     monkeypatch.setattr(pod_pool, "SILENT_S", 1.0)
-    decision, course = run(("long", 1), count=1)
+    decision, scheduler = run(("long", 1), count=1)
     assert decision.answer == "cannot tell"
-    assert "stopped responding" in course.results[0].reasons[0]
+    assert "stopped responding" in scheduler.results[0].reasons[0]
 
 
 def test_disconnected_trial_heals_before_the_next_one_starts_in_its_pod(tmp_path, monkeypatch):
@@ -215,16 +215,16 @@ def test_disconnected_trial_heals_before_the_next_one_starts_in_its_pod(tmp_path
     os.close(first.write_fd)
     results = []
     for stream in (first, second):
-        with open(stream.read_fd, "rb") as said:
-            results.append(trial_job.unpack(said.read().lstrip(b"\n"), tmp_path / "out")[0])
+        with open(stream.read_fd, "rb") as pipe:
+            results.append(trial_job.unpack(pipe.read().lstrip(b"\n"), tmp_path / "out")[0])
     os.close(second.write_fd)
     assert results == [4, 0]
 
 
 def test_in_cluster_gate_requires_a_context_and_an_image(call, tmp_path):
     (tmp_path / "one.yaml").write_text(yaml.safe_dump({**SCENARIO, "name": "one"}))
-    asked = {"seatrial": 1, "gate": "launch", "scenarios": [{"file": "one.yaml"}]}
-    (tmp_path / "gate.yaml").write_text(yaml.safe_dump(asked))
+    gate_file = {"seatrial": 1, "gate": "launch", "scenarios": [{"file": "one.yaml"}]}
+    (tmp_path / "gate.yaml").write_text(yaml.safe_dump(gate_file))
     done = call("gate", str(tmp_path / "gate.yaml"), "--in-cluster", "--out", str(tmp_path / "runs"))
     assert done.exit_code == 2
     assert "pass --context and --image" in done.stderr

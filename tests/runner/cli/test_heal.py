@@ -16,7 +16,7 @@ from runner.networks.agents import state_directories
 
 @pytest.fixture
 def agent(folder, monkeypatch):
-    """Start programs whose command line looks like an agent's, of this test alone."""
+    """Start programs, private to this test, whose command lines resemble an agent's."""
     mark = folder / "faults" / "agent" / "__main__.py"
     mark.parent.mkdir(parents=True)
     mark.write_text("import signal, sys\nprint('ready', flush=True)\nsignal.pause()\n")
@@ -166,9 +166,9 @@ def test_heal_names_the_run_that_still_locks_a_network(call, agent, monkeypatch)
     monkeypatch.setattr(state_directories, "heal_all", lambda: iter(held))
     done = call("heal")
     assert done.exit_code == 0, done.stdout
-    said = " ".join(done.stdout.split())
+    output = " ".join(done.stdout.split())
     assert (
-        "held by run one.abc of me (pid 7 on east) since 2026-01-01T00:00:00Z (agent 9): left alone" in said
+        "held by run one.abc of me (pid 7 on east) since 2026-01-01T00:00:00Z (agent 9): left alone" in output
     )
 
 

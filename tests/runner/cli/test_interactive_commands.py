@@ -17,14 +17,14 @@ from tests.runner.cli.valid_scenario import ROOT
 
 @pytest.fixture
 def live(folder):
-    """A control socket that notes what it is asked, and runs commands here instead of in a node."""
+    """A control socket that records requests, and runs commands locally instead of in a node."""
     run = folder / "runs" / "20261124-100000-pair"
     run.mkdir(parents=True)
-    asked, children = [], {}
+    requests, children = [], {}
 
     def put(event):
         message = event["message"]
-        asked.append(message)
+        requests.append(message)
         threading.Thread(target=answer, args=(message, event["reply"])).start()
 
     def answer(message, reply):
@@ -49,7 +49,7 @@ def live(folder):
             reply({})
 
     server = ControlServer(run, put)
-    yield asked
+    yield requests
     server.close()
 
 

@@ -11,7 +11,7 @@ from tests.runner.cli.valid_scenario import GOOD
 
 @pytest.fixture
 def recorded(folder):
-    """A run whose journal says that the split never took hold, with its scenario."""
+    """A stored run, with its scenario, in which the partition never took effect."""
     scenario = load(folder / "good.yaml").scenario
     directory = RunDirectory.create(folder / "runs", "pair")
     directory.write_scenario(scenario)

@@ -14,12 +14,12 @@ from tests.runner.cli.valid_scenario import GOOD
 
 def test_plan_rights_prints_wildcard_free_roles_for_the_given_namespaces(call):
     done = call("kube", "plan-rights", "--namespace", "one", "--namespace", "two", "--agents", "chaos")
-    made = list(yaml.safe_load_all(done.stdout))
-    places = [(o["kind"], o["metadata"].get("namespace", o["metadata"]["name"])) for o in made]
+    manifests = list(yaml.safe_load_all(done.stdout))
+    places = [(o["kind"], o["metadata"].get("namespace", o["metadata"]["name"])) for o in manifests]
     roles = [where for kind, where in places if kind == "Role"]
     assert (done.exit_code, roles) == (0, ["chaos", "one", "two"])
     assert places[:2] == [("Namespace", "chaos"), ("ServiceAccount", "chaos")]
-    rules = [rule for o in made if o["kind"].endswith("Role") for rule in o["rules"]]
+    rules = [rule for o in manifests if o["kind"].endswith("Role") for rule in o["rules"]]
     assert not any("*" in rule[key] for rule in rules for key in ("apiGroups", "resources", "verbs"))
 
 
@@ -30,16 +30,18 @@ def test_namespace_shared_by_network_and_agents_gets_one_combined_role():
 
 def test_chaos_mesh_permissions_are_granted_only_for_that_mechanism():
     def resources(mechanism):
-        made = rbac.manifests(["net"], mechanism=mechanism)
-        return {name for o in made for rule in o.get("rules", ()) for name in rule["resources"]}
+        manifests = rbac.manifests(["net"], mechanism=mechanism)
+        return {name for o in manifests for rule in o.get("rules", ()) for name in rule["resources"]}
 
     assert resources("chaos-mesh") - resources(None) == {"networkchaos"}
 
 
 def test_only_deploy_adds_cluster_wide_write_permissions(call):
     def verbs(*options):
-        made = yaml.safe_load_all(call("kube", "plan-rights", *options).stdout)
-        return {v for o in made if o["kind"] == "ClusterRole" for rule in o["rules"] for v in rule["verbs"]}
+        manifests = yaml.safe_load_all(call("kube", "plan-rights", *options).stdout)
+        return {
+            v for o in manifests if o["kind"] == "ClusterRole" for rule in o["rules"] for v in rule["verbs"]
+        }
 
     assert verbs("--namespace", "one") == {"list"}
     assert verbs("--deploy") >= {"create", "delete"}
@@ -47,9 +49,9 @@ def test_only_deploy_adds_cluster_wide_write_permissions(call):
 
 
 def test_no_cluster_wide_binding_gives_access_to_secrets_or_containers():
-    made = rbac.manifests([], deploy=True)
-    bound = {o["roleRef"]["name"] for o in made if o["kind"] == "ClusterRoleBinding"}
-    roles = [o for o in made if o["kind"] == "ClusterRole" and o["metadata"]["name"] in bound]
+    manifests = rbac.manifests([], deploy=True)
+    bound = {o["roleRef"]["name"] for o in manifests if o["kind"] == "ClusterRoleBinding"}
+    roles = [o for o in manifests if o["kind"] == "ClusterRole" and o["metadata"]["name"] in bound]
     granted = {(rule["resources"][0], verb) for o in roles for rule in o["rules"] for verb in rule["verbs"]}
     assert {verb for name, verb in granted if name.startswith(("secrets", "pods", "jobs"))} == {"watch"}
 
@@ -92,7 +94,7 @@ def test_in_cluster_job_that_never_starts_is_deleted(monkeypatch, call):
 
 def test_kube_follow_writes_a_manifest_only_with_the_evidence_option(monkeypatch, call, folder):
     class Ended:
-        """Its run is a folder with one file."""
+        """A finished job whose run folder has one file."""
 
         name, namespace = "run-1", "seatrial"
 

@@ -15,9 +15,9 @@ def test_list_shows_every_shipped_scenario_with_a_description(call):
 
 
 def test_list_shows_region_sets_with_their_source(call):
-    said = call("list").stdout
+    output = call("list").stdout
     for row in json.loads(call("list", "--json").stdout)["regions"]:
-        assert f"regions '{row['name']}': {row['about']}\n    {row['source']}\n" in said
+        assert f"regions '{row['name']}': {row['about']}\n    {row['source']}\n" in output
         assert "round-trip" in row["source"]
     assert "regions" not in call("list", ".").stdout
 

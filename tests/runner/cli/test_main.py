@@ -219,11 +219,11 @@ def test_worst_exit_code_follows_the_severity_order():
 
 
 @pytest.mark.parametrize(
-    ("environment", "wanted", "coloured"),
+    ("environment", "requested", "coloured"),
     [({}, True, True), ({"NO_COLOR": "1"}, True, False), ({"TERM": "dumb"}, True, False), ({}, False, False)],
 )
 def test_colour_output_respects_no_color_dumb_terminals_and_the_option(
-    monkeypatch, environment, wanted, coloured
+    monkeypatch, environment, requested, coloured
 ):
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.delenv("NO_COLOR", raising=False)
@@ -234,7 +234,7 @@ def test_colour_output_respects_no_color_dumb_terminals_and_the_option(
         def isatty(self):
             return True
 
-    assert console.paint(Terminal(), wanted=wanted).on is coloured
+    assert console.paint(Terminal(), wanted=requested).on is coloured
 
 
 def test_output_has_no_colours_when_not_on_a_terminal(call):

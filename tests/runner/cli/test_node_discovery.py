@@ -15,8 +15,8 @@ PODS = "driver: kubernetes\nnamespace: chain\nnodes: {group: miners, find: {labe
 
 
 @pytest.fixture
-def asked(folder, monkeypatch):
-    """A file of such a network, and how often somebody looked who is there."""
+def discoveries(folder, monkeypatch):
+    """Write a network file that needs discovery, and record each discovery."""
     (folder / "pods.yaml").write_text(PODS)
     times = []
 
@@ -28,19 +28,19 @@ def asked(folder, monkeypatch):
     return times
 
 
-def test_check_does_not_run_discovery(call, asked):
+def test_check_does_not_run_discovery(call, discoveries):
     done = call("check", "good.yaml", "--network", "pods.yaml")
     assert done.output == "good.yaml: ok (nodes discovered at run time, 1 fault, 1 expectation)\n"
-    assert not asked
+    assert not discoveries
 
 
-def test_plan_discovers_the_nodes_first(call, asked):
+def test_plan_discovers_the_nodes_first(call, discoveries):
     done = call("plan", "good.yaml", "--network", "pods.yaml", "--seed", 3, "--json")
-    assert asked == ["kubernetes"]
+    assert discoveries == ["kubernetes"]
     assert json.loads(done.stdout)["nodes"] == [f"miner-{i}" for i in range(6)]
 
 
-def test_unreachable_cluster_exits_with_4(call, asked, monkeypatch):
+def test_unreachable_cluster_exits_with_4(call, discoveries, monkeypatch):
     def silent(network, *, folder):
         raise NetworkError("no cluster answers")
 
@@ -50,7 +50,7 @@ def test_unreachable_cluster_exits_with_4(call, asked, monkeypatch):
     assert "no cluster answers" in done.stderr
 
 
-def test_unknown_node_name_passes_check_but_fails_run_after_discovery(call, asked, folder):
+def test_unknown_node_name_passes_check_but_fails_run_after_discovery(call, discoveries, folder):
     (folder / "wrong.yaml").write_text(GOOD.replace("partition: halves", "isolate: miner-9"))
     assert call("check", "wrong.yaml", "--network", "pods.yaml").exit_code == 0
     done = call("run", "wrong.yaml", "--network", "pods.yaml")
@@ -59,14 +59,14 @@ def test_unknown_node_name_passes_check_but_fails_run_after_discovery(call, aske
     assert "no node, group or step 'miner-9'" in done.stderr
 
 
-def test_judge_uses_the_recorded_nodes_without_discovery(call, asked, folder):
+def test_judge_uses_the_recorded_nodes_without_discovery(call, discoveries, folder):
     loaded = load(folder / "good.yaml", network=folder / "pods.yaml", survey=drivers.survey)
     run = RunDirectory.create(folder / "runs", "pair")
     run.write_scenario(loaded.scenario)
     run.journal.write_text('{"t": 0.0, "event": "run", "schema": 0}\n')
-    asked.clear()
+    discoveries.clear()
     text = GOOD.replace("{driver: local, nodes: {count: 4, use: devnet}}", "pods.yaml")
     (folder / "other.yaml").write_text(text.replace("that: connected", "that: {up: {of: miner-9}}"))
     done = call("judge", run.path, "--scenario", "other.yaml")
-    assert (done.exit_code, asked) == (2, [])
+    assert (done.exit_code, discoveries) == (2, [])
     assert "no node, group or step 'miner-9'; did you mean 'miner-" in done.stderr

@@ -7,9 +7,9 @@ import pytest
 
 def test_plan_with_a_random_seed_prints_how_to_reproduce_it(call, folder):
     for command in (["plan"], ["run", "--dry-run"]):
-        said = call(*command, "good.yaml").stdout
-        seed = said.partition("seed ")[2].split()[0]
-        assert f"'seatrial run … --seed {seed}' reproduces this plan" in said
+        output = call(*command, "good.yaml").stdout
+        seed = output.partition("seed ")[2].split()[0]
+        assert f"'seatrial run … --seed {seed}' reproduces this plan" in output
         assert "reproduces this plan" not in call(*command, "good.yaml", "--seed", 3).stdout
     (folder / "good.yaml").write_text("seed: 4\n" + (folder / "good.yaml").read_text())
     assert "reproduces this plan" not in call("plan", "good.yaml").stdout
@@ -19,8 +19,8 @@ def test_plan_warns_about_a_missing_cgroup_controller(call, folder, monkeypatch)
     text = (folder / "good.yaml").read_text().replace("partition: halves", "starve: {of: n1, cpu: 20%}")
     (folder / "tight.yaml").write_text(text)
     monkeypatch.setattr("faults.agent.conditions.limits.cgroups.find", list)
-    said = " ".join(call("plan", "tight.yaml").stdout.split())
-    assert "split: this machine cannot inject the fault: this machine has no cgroup controller cpu" in said
+    output = " ".join(call("plan", "tight.yaml").stdout.split())
+    assert "split: this machine cannot inject the fault: this machine has no cgroup controller cpu" in output
 
 
 @pytest.mark.parametrize(

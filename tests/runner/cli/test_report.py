@@ -44,8 +44,8 @@ def test_report_is_generated_for_runs_and_gates_of_older_releases(call, tmp_path
     (gate / "trials" / name / "report.html").unlink()
     (gate / "gate.json").write_text(json.dumps(GATE))
     assert call("report", str(gate)).exit_code == 2, "a gate.json without rules is damaged"
-    asked = builders.gate("halves")
-    GateFolder(gate).write(asked, decide(asked, []), [], is_over=False)
+    definition = builders.gate("halves")
+    GateFolder(gate).write(definition, decide(definition, []), [], is_over=False)
     elsewhere = tmp_path / "page.html"
     assert call("report", str(gate), "--out", str(elsewhere)).exit_code == 0
     assert "cannot tell" in elsewhere.read_text()

@@ -25,7 +25,7 @@ def address(number: int) -> str:
 
 
 def wait_for(condition: Callable[[], Any], within_s: float = 30.0) -> Any:
-    """What the condition answers once that is true; fails the test when it never is."""
+    """Return the condition's value once it is true. Fail the test on a timeout."""
     end = time.monotonic() + within_s
     while not (answer := condition()):
         assert time.monotonic() < end, "it did not come about in time"
@@ -84,7 +84,7 @@ class Nodes:
             self.running.pop(name).wait()
 
     def ask(self, name: str, path: str = "/status") -> dict[str, Any]:
-        """The answer, empty if there is none."""
+        """Return the response; empty if there is none."""
         with contextlib.suppress(OSError, ValueError):
             url = f"http://{self.addresses[name]}:{STATUS_PORT}{path}"
             with urllib.request.urlopen(url, timeout=2) as reply:
@@ -92,7 +92,7 @@ class Nodes:
         return {}
 
     def post(self, name: str, body: str, path: str = "/transactions") -> int:
-        """The status of the answer."""
+        """Send a POST request and return the status."""
         url = f"http://{self.addresses[name]}:{STATUS_PORT}{path}"
         try:
             with urllib.request.urlopen(url, data=body.encode(), timeout=5) as reply:

@@ -103,7 +103,7 @@ def paid_and_restarted(s: Simulation) -> None:
     paid(s, 2.0)
 
 
-def boot_gone(s: Simulation) -> None:
+def boot_node_down(s: Simulation) -> None:
     s.kill("v1")
     s.run(s.t + 4.0)
 
@@ -129,17 +129,17 @@ def degrees_fell(s: Simulation) -> bool:
 def heads_differ(s: Simulation) -> bool:
     heights = [one["height"] for one in facts(s)]
     heads = {tuple(one["recent"][0]) for one in facts(s)}
-    return max(heights) - min(heights) > 3 or len(heads) > 2 or finality_stands(s)
+    return max(heights) - min(heights) > 3 or len(heads) > 2 or finality_stalls(s)
 
 
-def finality_stands(s: Simulation) -> bool:
+def finality_stalls(s: Simulation) -> bool:
     before = max(one["finalized"][0] for one in facts(s))
     s.run(s.t + 3.0)
     return min(one["finalized"][0] for one in facts(s)) <= before
 
 
 def states_differ(s: Simulation) -> bool:
-    """At one height; asked of the ledgers, since the simulation stops them at different heights."""
+    """Compare the ledgers' states at one height, since the simulation stops nodes at different heights."""
     said: dict[int, set[str]] = {}
     for one in facts(s):
         said.setdefault(one["finalized"][0], set()).add(one["state"])
@@ -192,14 +192,14 @@ SHOWN = {
     "loses-its-disk": (restart(slice(0, 9)), went_back),
     "loses-transactions": (paid_in_halves, lost),
     "never-syncs": (alone, heads_differ),
-    "refuses-newer": (upgrade, finality_stands),
-    "stalls-when-paused": (pause, finality_stands),
-    "trusts-the-boot-node": (boot_gone, parted),
+    "refuses-newer": (upgrade, finality_stalls),
+    "stalls-when-paused": (pause, finality_stalls),
+    "trusts-the-boot-node": (boot_node_down, parted),
 }
 
 
 def trial(bugs: list[str], fault) -> Simulation:
-    only_boot = fault is boot_gone
+    only_boot = fault is boot_node_down
     peers = (lambda name: [] if name == "v1" else ["v1"]) if only_boot else None
     s = Simulation(9, bugs=bugs, peers=peers)
     s.start()
@@ -266,7 +266,7 @@ def test_custom_bug_folder_can_be_loaded_repeatedly(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("text", "says"),
+    ("text", "message"),
     [
         ("def broken(:", "SyntaxError"),
         ("1 / 0", "ZeroDivisionError"),
@@ -276,11 +276,11 @@ def test_custom_bug_folder_can_be_loaded_repeatedly(tmp_path):
         (MINE.replace("about=", "abot="), "TypeError"),
     ],
 )
-def test_broken_bug_file_gives_a_one_line_error(tmp_path, text, says):
+def test_broken_bug_file_gives_a_one_line_error(tmp_path, text, message):
     (tmp_path / "mine.py").write_text(text)
     with pytest.raises(BadConfig) as raised:
         catalogue(str(tmp_path))
-    assert says in str(raised.value)
+    assert message in str(raised.value)
     assert "mine.py" in str(raised.value)
     assert "\n" not in str(raised.value)
 

@@ -26,7 +26,7 @@ def test_valid_config_is_parsed():
 
 
 @pytest.mark.parametrize(
-    ("change", "says"),
+    ("change", "message"),
     [
         ({"name": "v9"}, "v9 is not among the nodes"),
         ({"layer": 0}, "'layer' must be"),
@@ -37,8 +37,8 @@ def test_valid_config_is_parsed():
         ({"peers": 5}, "cannot be read"),
     ],
 )
-def test_invalid_config_values_are_rejected(change, says):
-    with pytest.raises(BadConfig, match=says):
+def test_invalid_config_values_are_rejected(change, message):
+    with pytest.raises(BadConfig, match=message):
         read(GOOD | change)
 
 

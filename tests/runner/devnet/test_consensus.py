@@ -62,7 +62,7 @@ class Bench:
         self.tell(Tick())
 
     def block(self, layer: int, parent: Block | None = None, rank: int = 0) -> Block:
-        """A block of others, shown to the core in its layer."""
+        """Deliver another node's block to the core, in the block's layer."""
         parent = parent or self.core.ledger.head
         block = Block(layer, parent.height + 1, parent.hash, proposers(layer, 4)[rank])
         self.get(Frame(blocks=[block]))
@@ -82,7 +82,7 @@ class Bench:
 
 
 def other_layer(start: int) -> int:
-    """The next layer in which v1 has no turn, so that only what the test shows is there."""
+    """Return the next layer in which v1 does not propose, so that only the test's blocks exist."""
     return next(layer for layer in range(start, start + 500) if 0 not in proposers(layer, 4)[:2])
 
 

@@ -88,7 +88,7 @@ def test_full_mempool_rejects_transactions_until_it_drains(monkeypatch):
 
 
 def hurt(simulation: Simulation, rng: random.Random) -> None:
-    """One more fault, or the end of one."""
+    """Inject or heal one fault."""
     names = simulation.names
     down = [name for name, machine in simulation.machines.items() if machine.core is None]
     stopped = [name for name, machine in simulation.machines.items() if machine.paused]
@@ -115,7 +115,7 @@ def hurt(simulation: Simulation, rng: random.Random) -> None:
 
 
 def mend(simulation: Simulation) -> None:
-    """Ends all faults, and waits until clocks that were ahead are no matter."""
+    """Heal all faults, and wait until earlier clock skews have no more effect."""
     simulation.heal()
     for name, machine in simulation.machines.items():
         simulation.clock(name, 0.0)

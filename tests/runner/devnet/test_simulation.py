@@ -41,7 +41,7 @@ def assert_safe(simulation: Simulation) -> None:
 
 
 def assert_recovered(simulation: Simulation, edges: int | None = None) -> None:
-    """One mesh, one chain, and finality goes on."""
+    """Assert that there is one mesh and one chain, and that finality advances."""
     before = max(finals(simulation))
     run(simulation, 4 * simulation.machines["v1"].config.layer_s)
     assert_safe(simulation)

@@ -28,14 +28,14 @@ class Client:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.sock, theirs = socket.socketpair()
+        self.sock, child_end = socket.socketpair()
         self.sock.settimeout(20)
         self.process = subprocess.Popen(
             [sys.executable, "-m", "runner.devnet.spawner"],
-            env={**os.environ, "SEATRIAL_SPAWNER_FD": str(theirs.fileno())},
-            pass_fds=[theirs.fileno()],
+            env={**os.environ, "SEATRIAL_SPAWNER_FD": str(child_end.fileno())},
+            pass_fds=[child_end.fileno()],
         )
-        theirs.close()
+        child_end.close()
         self.gates: dict[str, int] = {}
         self._rest = b""
 
@@ -149,7 +149,7 @@ def test_the_node_holds_no_descriptors_of_the_spawner(client):
 
 
 @pytest.mark.parametrize(
-    ("request_line", "says"),
+    ("request_line", "message"),
     [
         (b"nonsense", "Expecting value"),
         (b"[]", "indices"),
@@ -157,9 +157,9 @@ def test_the_node_holds_no_descriptors_of_the_spawner(client):
         (b'{"name": "v1", "data": "x", "address": "y", "log": "z"}', "lacks the key 'genesis'"),
     ],
 )
-def test_malformed_request_is_rejected(client, request_line, says):
+def test_malformed_request_is_rejected(client, request_line, message):
     client.send(request_line)
-    assert says in client.reply()["error"]
+    assert message in client.reply()["error"]
 
 
 def test_an_unknown_bug_and_missing_descriptors_are_refused(client):

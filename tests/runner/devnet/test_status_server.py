@@ -51,7 +51,7 @@ class Served:
         return socket.create_connection(self.address, timeout=5)
 
     def talk(self, request: bytes) -> bytes:
-        """All that comes until the server closes."""
+        """Return all data received until the server closes the connection."""
         with self.connect() as sock:
             sock.sendall(request)
             return b"".join(iter(lambda: sock.recv(65536), b""))

@@ -17,7 +17,7 @@ from runner.engine.activity_process import ActivityProcess
 from runner.engine.clock import RunClock
 
 
-class Asked:
+class WorkerHarness:
     """The worker with an event queue and a minimal event loop."""
 
     def __init__(self, tmp_path: Path) -> None:
@@ -46,68 +46,68 @@ class Asked:
 
 
 @pytest.fixture
-def asked(tmp_path: Path) -> Iterator[Asked]:
+def worker(tmp_path: Path) -> Iterator[WorkerHarness]:
     """A worker that has not been started."""
-    one = Asked(tmp_path)
+    one = WorkerHarness(tmp_path)
     yield one
     one.program.close()
 
 
-def pid_of(asked: Asked, hangs: list[Any]) -> int:
+def pid_of(worker: WorkerHarness, hangs: list[Any]) -> int:
     """Return the worker's PID, queried while another activity hangs."""
     parent = "cut -d' ' -f4 /proc/%s/stat"
-    found = asked.run("sh", "-c", parent % f"$({parent % '$PPID'})")  # its own parent is the guard
-    asked.until(found)
+    found = worker.run("sh", "-c", parent % f"$({parent % '$PPID'})")  # its own parent is the guard
+    worker.until(found)
     assert not hangs
     return int(found[0]["output"]["stdout"])
 
 
-def test_killed_worker_is_restarted(asked):
-    hangs = asked.run("sleep", "300", within_s=400)
-    os.kill(pid_of(asked, hangs), signal.SIGKILL)
-    asked.until(hangs)
+def test_killed_worker_is_restarted(worker):
+    hangs = worker.run("sleep", "300", within_s=400)
+    os.kill(pid_of(worker, hangs), signal.SIGKILL)
+    worker.until(hangs)
     assert hangs[0]["status"] == "failed"
     assert "was killed by SIGKILL; see " in hangs[0]["why"]
-    again = asked.run("echo", "here")
-    asked.until(again)
+    again = worker.run("echo", "here")
+    worker.until(again)
     assert again[0]["output"]["stdout"] == "here\n"
 
 
-def test_unresponsive_worker_is_killed(asked, monkeypatch):
+def test_unresponsive_worker_is_killed(worker, monkeypatch):
     monkeypatch.setattr(activity_process, "GRACE_S", 0.5)
-    asked.until(asked.run("true"))
-    hangs = asked.run("sleep", "300", within_s=1.5)
-    os.kill(pid_of(asked, hangs), signal.SIGSTOP)
-    asked.until(hangs)
+    worker.until(worker.run("true"))
+    hangs = worker.run("sleep", "300", within_s=1.5)
+    os.kill(pid_of(worker, hangs), signal.SIGSTOP)
+    worker.until(hangs)
     assert "was killed by SIGKILL" in hangs[0]["why"]
 
 
-def test_crashing_worker_is_restarted_a_limited_number_of_times(asked, monkeypatch):
+def test_crashing_worker_is_restarted_a_limited_number_of_times(worker, monkeypatch):
     monkeypatch.setattr(activity_process, "ARGV", [sys.executable, "-c", "raise SystemExit(7)"])
-    said = []
+    reasons = []
     for _ in range(activity_process.MAX_STARTS + 1):
-        answers = asked.run("true")
-        asked.until(answers)
-        said.append(answers[0]["why"])
-    assert "exited with code 7" in said[0]
-    assert said[-1] == f"the activity worker process exited {activity_process.MAX_STARTS} times"
+        answers = worker.run("true")
+        worker.until(answers)
+        reasons.append(answers[0]["why"])
+    assert "exited with code 7" in reasons[0]
+    assert reasons[-1] == f"the activity worker process exited {activity_process.MAX_STARTS} times"
 
 
-def test_pending_requests_return_unfinished_when_the_worker_is_closed(asked):
-    hangs = asked.run("sleep", "300", within_s=400)
-    pid = pid_of(asked, hangs)
-    asked.program.close()
+def test_pending_requests_return_unfinished_when_the_worker_is_closed(worker):
+    hangs = worker.run("sleep", "300", within_s=400)
+    pid = pid_of(worker, hangs)
+    worker.program.close()
     assert hangs == [{"status": "unfinished", "why": "the run ended"}]
     assert not Path(f"/proc/{pid}").exists()
 
 
-def test_sending_requests_never_blocks_on_the_worker(asked):
+def test_sending_requests_never_blocks_on_the_worker(worker):
     """This also applies to a worker that does not read its requests."""
-    asked.until(asked.run("true"))
-    pid = pid_of(asked, [])
+    worker.until(worker.run("true"))
+    pid = pid_of(worker, [])
     os.kill(pid, signal.SIGSTOP)
-    answers = [asked.run("echo", "x" * 100_000) for _ in range(10)]
+    answers = [worker.run("echo", "x" * 100_000) for _ in range(10)]
     os.kill(pid, signal.SIGCONT)
     for one in answers:
-        asked.until(one)
+        worker.until(one)
         assert one[0]["status"] == "succeeded"

@@ -21,7 +21,7 @@ network:
 """
 
 
-def ask(more, way="http: /"):
+def scenario_with_query(more, way="http: /"):
     loaded = load(TEXT.format(way=way, more=more))
     assert not loaded.problems
     return loaded.scenario
@@ -36,11 +36,11 @@ def test_each_kind_of_credential_becomes_its_header(tmp_path, monkeypatch):
     (tmp_path / "data").mkdir()
     (tmp_path / "data" / "cookie").write_text("user:pass word\n")
     written = "login: {file: $data/cookie}, headers: {X-Key: {env: MINE}, Accept: text/plain}"
-    one = ask(written).network.observe[0]
+    one = scenario_with_query(written).network.observe[0]
     basic = base64.b64encode(b"user:pass word").decode()
-    wanted = {"X-Key": "from-outside", "Accept": "text/plain", "Authorization": f"Basic {basic}"}
-    assert headers_of(one, tmp_path, put) == wanted
-    assert headers_of(ask("token: {env: MINE}").network.observe[0], tmp_path, put) == {
+    expected = {"X-Key": "from-outside", "Accept": "text/plain", "Authorization": f"Basic {basic}"}
+    assert headers_of(one, tmp_path, put) == expected
+    assert headers_of(scenario_with_query("token: {env: MINE}").network.observe[0], tmp_path, put) == {
         "Authorization": "Bearer from-outside"
     }
     assert {redact(text) for text in ("from-outside", "user:pass word", "pass word", basic)} == {"***"}
@@ -48,20 +48,20 @@ def test_each_kind_of_credential_becomes_its_header(tmp_path, monkeypatch):
 
 def test_unset_environment_variable_is_reported_before_the_run(monkeypatch):
     monkeypatch.delenv("NOBODYS", raising=False)
-    (problem,) = missing_variables(ask("token: {env: NOBODYS}").network.observe)
+    (problem,) = missing_variables(scenario_with_query("token: {env: NOBODYS}").network.observe)
     assert "NOBODYS" in problem
 
 
 def test_missing_credential_file_raises_credential_unavailable(tmp_path):
     with pytest.raises(CredentialUnavailable, match="cookie cannot be read"):
-        headers_of(ask("login: {file: cookie}").network.observe[0], tmp_path, put)
+        headers_of(scenario_with_query("login: {file: cookie}").network.observe[0], tmp_path, put)
 
 
 def test_stored_scenario_contains_no_secret(monkeypatch):
     monkeypatch.setenv("MINE", "from-outside")
-    made = ask("token: {env: MINE}")
-    assert "from-outside" not in json.dumps(made.resolved)
-    assert load(made.resolved).scenario.network.observe == made.network.observe
+    configured = scenario_with_query("token: {env: MINE}")
+    assert "from-outside" not in json.dumps(configured.resolved)
+    assert load(configured.resolved).scenario.network.observe == configured.network.observe
 
 
 def test_inline_secret_is_rejected():
@@ -79,7 +79,7 @@ def test_inline_secret_is_rejected():
     ],
 )
 def test_secret_echoed_by_a_node_is_redacted(outcome, body):
-    scenario = ask("every: 1s")
+    scenario = scenario_with_query("every: 1s")
     sampler = Sampler(("n1",), build_queries(scenario, ("n1",)))
     register("from-outside")
     text = body if isinstance(body, str) else json.dumps(body)
@@ -93,10 +93,10 @@ def test_secret_echoed_by_a_node_is_redacted(outcome, body):
 
 def test_a_command_has_its_secrets_in_its_environment(monkeypatch):
     monkeypatch.setenv("MINE", "from-outside")
-    scenario = ask("env: {PASSWORD: {env: MINE}, LANG: C}", way="command: [tool, $name]")
+    scenario = scenario_with_query("env: {PASSWORD: {env: MINE}, LANG: C}", way="command: [tool, $name]")
     (one,) = build_queries(scenario, ("n1",))["n1"]
     assert isinstance(one, NodeQuery)
-    made = fetch_entry(one, 0.5, Path("/home"), "10.0.0.1", lambda text: text.replace("$name", "n1"))
-    assert made["command"] == ["tool", "n1"]
-    assert made["env"] == {"PASSWORD": "from-outside", "LANG": "C"}
-    assert "port" not in made
+    entry = fetch_entry(one, 0.5, Path("/home"), "10.0.0.1", lambda text: text.replace("$name", "n1"))
+    assert entry["command"] == ["tool", "n1"]
+    assert entry["env"] == {"PASSWORD": "from-outside", "LANG": "C"}
+    assert "port" not in entry

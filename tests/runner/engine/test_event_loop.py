@@ -18,7 +18,7 @@ NEVER = {"before": "faults", "within": "8s", "that": "height >= 1000"}
 
 @pytest.fixture
 def run(monkeypatch, tmp_path):
-    """A run with a split of 20 s, which is looked at for 8 s more."""
+    """A run with a 20 s partition, observed for 8 s afterwards."""
     with simulated_run(monkeypatch, tmp_path, lease_s=8.0, timeline=[SPLIT], expect=[APART, RECOVERS]) as run:
         yield run
 
@@ -44,7 +44,9 @@ def test_lease_is_renewed_four_times_per_period_throughout_the_run(run):
 
 def test_end_time_of_a_plan_is_computed_only_once(run, monkeypatch):
     found = []
-    monkeypatch.setattr(live_run, "closes_at", lambda *asked: found.append(closes_at(*asked)) or found[-1])
+    monkeypatch.setattr(
+        live_run, "closes_at", lambda *arguments: found.append(closes_at(*arguments)) or found[-1]
+    )
     assert run.end() == ("plan", "")
     assert found == [34.0]
 

@@ -24,7 +24,7 @@ def slow_periods(run):
     return periods
 
 
-def about(*periods):
+def approximately(*periods):
     return [pytest.approx(period, abs=0.6) for period in periods]
 
 
@@ -33,7 +33,7 @@ def test_heartbeats_are_slow_only_far_from_faults_and_from_the_end(monkeypatch, 
     timeline = [{"at": "30s", "for": "20s", **fault}]
     with simulated_run(monkeypatch, tmp_path, timeline=timeline, expect=[RECOVERS]) as run:
         assert run.end() == ("plan", "")
-        assert slow_periods(run) == about((10, 27), (60, 81))
+        assert slow_periods(run) == approximately((10, 27), (60, 81))
         assert run.when("model")[:2] == [run.when("steady")[0] + at for at in (30, 50)]
 
 
@@ -52,7 +52,7 @@ def test_a_lost_heartbeat_ends_the_quiet_period(monkeypatch, tmp_path):
         lost = {"pair": ["n1", "n2"], "through": False, "since": run.clock.to_monotonic(15.0)}
         run.clock.at(15.0, lambda: run.hosts.tell("beat", **lost))
         run.end()
-        assert slow_periods(run) == about((10, 15))
+        assert slow_periods(run) == approximately((10, 15))
 
 
 def test_heartbeats_between_hosts_are_never_slow(monkeypatch, tmp_path):

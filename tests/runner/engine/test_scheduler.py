@@ -11,8 +11,9 @@ from tests.builders.plans import plan, step
 
 
 class Agents:
-    """Takes requests like a fleet; ``lost`` says how many of the next never arrive, ``unanswered`` how many
-    arrive while the reply is lost.
+    """A fake fleet.
+
+    The next ``lost`` requests never arrive; the next ``unanswered`` ones arrive, but their replies are lost.
     """
 
     def __init__(self):
@@ -53,15 +54,19 @@ def clock():
 
 
 @pytest.fixture
-def written():
+def journal_events():
     return []
 
 
 @pytest.fixture
-def scheduler(agents, clock, written):
-    made = plan(step("split", "partition", "halves", "1s", "20s"))
+def scheduler(agents, clock, journal_events):
+    planned = plan(step("split", "partition", "halves", "1s", "20s"))
     return Scheduler(
-        made, agents, clock, lease_s=5.0, write=lambda name, **fields: written.append((name, fields))
+        planned,
+        agents,
+        clock,
+        lease_s=5.0,
+        write=lambda name, **fields: journal_events.append((name, fields)),
     )
 
 
@@ -114,12 +119,14 @@ def test_new_plan_is_not_sent_while_a_change_is_imminent(scheduler, agents, cloc
     assert agents.sent[-1][1] == ["t2"]
 
 
-def test_started_change_is_journalled_once_with_each_hosts_timestamps(scheduler, agents, clock, written):
+def test_started_change_is_journalled_once_with_each_hosts_timestamps(
+    scheduler, agents, clock, journal_events
+):
     scheduler.send_ahead()
     clock.t = 11.0
     began(scheduler, clock, "t1")
     began(scheduler, clock, "t1")
-    ((name, fields),) = written
+    ((name, fields),) = journal_events
     assert name == "model"
     assert fields["at"] == pytest.approx(11.0)
     assert fields["hosts"] == {"here": {"at": pytest.approx(11.0), "done": pytest.approx(11.0), "raw": 7.0}}
@@ -145,7 +152,7 @@ def test_dry_run_sends_all_changes_far_in_the_future_and_then_cancels_them(sched
     assert scheduler.dry_run() == agents.refuses
 
 
-def test_change_that_starts_just_after_its_cancellation_is_reverted(scheduler, agents, clock, written):
+def test_change_that_starts_just_after_its_cancellation_is_reverted(scheduler, agents, clock, journal_events):
     """The agents applied the change before they received the new plan."""
     scheduler.send_ahead()
     scheduler.set_plan(plan())
@@ -157,7 +164,7 @@ def test_change_that_starts_just_after_its_cancellation_is_reverted(scheduler, a
     clock.t = 11.1
     began(scheduler, clock, key)
     assert scheduler.model.describe() == {}
-    assert [fields["state"] != {} for _, fields in written] == [True, False]
+    assert [fields["state"] != {} for _, fields in journal_events] == [True, False]
     scheduler.send_ahead()
     assert agents.sent[-1][1] in ([key], []), "and that is all"
 
@@ -186,13 +193,13 @@ def test_change_superseded_by_a_heal_is_no_longer_awaited(scheduler, agents, clo
     assert agents.sent[-1][1] == ["t11", "t12"]
 
 
-def test_journalled_change_keeps_its_planned_time(scheduler, clock, written):
+def test_journalled_change_keeps_its_planned_time(scheduler, clock, journal_events):
     """This holds even if the host's clock offset estimate has changed meanwhile."""
     scheduler.send_ahead()
     clock.t = 11.012
     began(scheduler, clock, "t1")
-    [(_, told)] = written
-    assert (told["asked"], told["at"]) == (pytest.approx(11.0), pytest.approx(11.012))
+    [(_, event)] = journal_events
+    assert (event["asked"], event["at"]) == (pytest.approx(11.0), pytest.approx(11.012))
 
 
 def test_a_change_that_is_reported_late_does_not_replace_the_active_state(scheduler, clock):

@@ -29,7 +29,7 @@ def live():
     written = []
     scenario = load({"seatrial": 1, "network": NETWORK, "workload": {"send": "transactions", "rate": "30/s"}})
     network = scenario.scenario.network
-    made = SimpleNamespace(
+    live_run = SimpleNamespace(
         clock=RunClock(),
         driver=SimpleNamespace(network=network, nodes=describe_nodes(network), link=Link()),
         write=lambda event, t=None, **fields: written.append({"event": event, **fields}),
@@ -38,8 +38,8 @@ def live():
         stalled=False,
         ended_by="plan",
     )
-    made.loads = WorkloadController(made, scenario.scenario, "run", 1)
-    return made
+    live_run.loads = WorkloadController(live_run, scenario.scenario, "run", 1)
+    return live_run
 
 
 def test_block_read_back_starts_at_the_lowest_node_height(live):
@@ -95,7 +95,7 @@ def test_requests_use_the_new_credentials_after_a_node_rotates_them(live, tmp_pa
     cookie.write_text("user:old")
     send = {"use": "bitcoind", "login": {"file": str(cookie)}}
     scenario = load({"seatrial": 1, "network": NETWORK, "workload": {"send": send, "to": ["n1", "n2"]}})
-    live.loads, asked = WorkloadController(live, scenario.scenario, "run", 1), live.driver.link.asked
+    live.loads, requests = WorkloadController(live, scenario.scenario, "run", 1), live.driver.link.asked
     live.if_reachable = lambda work: work()
     live.loads.begin(0.0)
     refused = {
@@ -106,20 +106,20 @@ def test_requests_use_the_new_credentials_after_a_node_rotates_them(live, tmp_pa
     }
     live.loads.handle_event(refused)
     live.loads.on_sample({})
-    assert len(asked) == 1, "they are as before"
+    assert len(requests) == 1, "they are as before"
     cookie.write_text("user:new")
     live.loads.handle_event(refused)
     live.loads.on_sample({})
-    _, (do, handed), (_, order) = asked
+    _, (do, handed), (_, order) = requests
     assert (do, list(handed["of"])) == ("hand_over", ["n2"])
     [stream], [walk] = order["streams"], order["walks"]
-    assert stream["headers"] == walk["headers"] != asked[0][1]["streams"][1]["headers"]
+    assert stream["headers"] == walk["headers"] != requests[0][1]["streams"][1]["headers"]
     live.loads.finish()
-    assert {node for do, fields in asked[3:] if do == "hand_over" for node in fields["of"]} == {"n1", "n3"}
-    count = len(asked)
+    assert {node for do, fields in requests[3:] if do == "hand_over" for node in fields["of"]} == {"n1", "n3"}
+    count = len(requests)
     live.loads.handle_event(refused)
     live.loads.on_sample({})
-    assert len(asked) == count, "nothing is sent any more"
+    assert len(requests) == count, "nothing is sent any more"
 
 
 def test_acknowledged_writes_are_read_back_at_the_end_of_the_run(live):

@@ -78,7 +78,7 @@ def test_silence_covers_the_recovery_period_after_the_exporter_closes(alerts):
 
 
 def seconds(silence):
-    """How long it was to last when it was last changed."""
+    """Return the silence's duration as of its last update."""
     return (datetime.fromisoformat(silence["endsAt"]) - datetime.fromisoformat(silence["updatedAt"])).seconds
 
 
@@ -158,16 +158,16 @@ def test_matchers_silence_only_matching_alerts(alerts, matchers, meant, not_mean
     ],
 )
 def test_invalid_export_target_is_rejected_with_a_suggested_fix(where, remedy):
-    with pytest.raises(BadTarget) as told:
+    with pytest.raises(BadTarget) as raised:
         exporter_of(f"alertmanager:{where}")
-    assert remedy in str(told.value)
+    assert remedy in str(raised.value)
 
 
 def test_rejected_silence_is_reported_with_the_alertmanager_error(alerts):
     target = silencing(alerts, 'testnet=~"(?=a)b"')
-    with pytest.raises(PermanentError) as told:
+    with pytest.raises(PermanentError) as raised:
         target.send(BEGINS)
-    assert "invalid regular expression" in str(told.value)
+    assert "invalid regular expression" in str(raised.value)
 
 
 def test_silence_is_recreated_after_alertmanager_restarts_without_state(tmp_path):
@@ -216,10 +216,10 @@ def test_silence_expiry_uses_the_alertmanager_clock():
             silences.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
             self.answer({"silenceID": "1"})
 
-        def answer(self, told):
+        def answer(self, body):
             self.send_response(200)
             self.end_headers()
-            self.wfile.write(json.dumps(told).encode())
+            self.wfile.write(json.dumps(body).encode())
 
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()

@@ -41,8 +41,8 @@ def everything():
 
 
 def test_dashboard_queries_exactly_the_exported_metrics():
-    asked = {name for query in queries(DASHBOARD) for name in re.findall(r"seatrial_\w+", query)}
-    assert asked == everything().keys()
+    metrics = {name for query in queries(DASHBOARD) for name in re.findall(r"seatrial_\w+", query)}
+    assert metrics == everything().keys()
 
 
 def test_exported_metrics_have_exactly_their_documented_labels():
@@ -69,19 +69,19 @@ def test_panels_fit_the_grid_without_overlapping():
     assert max(x for x, _ in places) < 24
 
 
-def lacks(known, ours, where="dashboard"):
-    """What of ours the makers' types do not know, or know otherwise."""
-    if isinstance(ours, Mapping) and isinstance(known, Mapping):
-        for name, value in ours.items():
+def schema_mismatches(known, actual, where="dashboard"):
+    """Yield the parts of the dashboard that Grafana's types lack or define differently."""
+    if isinstance(actual, Mapping) and isinstance(known, Mapping):
+        for name, value in actual.items():
             if name not in known:
                 yield f"{where}.{name}"
             else:
-                yield from lacks(known[name], value, f"{where}.{name}")
-    elif isinstance(ours, list) and isinstance(known, list) and len(ours) == len(known):
-        for i, (theirs, value) in enumerate(zip(known, ours, strict=True)):
-            yield from lacks(theirs, value, f"{where}.{i}")
-    elif known != ours:
-        yield f"{where}: {ours!r} became {known!r}"
+                yield from schema_mismatches(known[name], value, f"{where}.{name}")
+    elif isinstance(actual, list) and isinstance(known, list) and len(actual) == len(known):
+        for i, (expected, value) in enumerate(zip(known, actual, strict=True)):
+            yield from schema_mismatches(expected, value, f"{where}.{i}")
+    elif known != actual:
+        yield f"{where}: {actual!r} became {known!r}"
 
 
 def checked(value):
@@ -105,7 +105,7 @@ def test_dashboard_is_valid_according_to_the_grafana_sdk():
     register_default_plugins()
     read = Dashboard.from_json(DASHBOARD)
     checked(read)
-    strange = set(lacks(json.loads(JSONEncoder().encode(read)), DASHBOARD))
+    strange = set(schema_mismatches(json.loads(JSONEncoder().encode(read)), DASHBOARD))
     count = range(len(DASHBOARD["annotations"]["list"]))
     assert strange == {f"dashboard.annotations.list.{i}.{name}" for i in count for name in OF_PROMETHEUS}
 
@@ -122,12 +122,12 @@ def test_annotations_show_faults_between_scrapes_and_events_between_trials(tmp_p
         page.send([model(2.0), model(4.0), waits, answer])
         while not (short := annotation_values(ask, "Short faults")):
             pause.wait(0.1)
-        told = {title: panel_values(ask, title) for title in ("Gate", "Waiting", "Next trial")}
+        values = {title: panel_values(ask, title) for title in ("Gate", "Waiting", "Next trial")}
         long = annotation_values(ask, "Faults")
     page.close()
     assert set(short) == {"split"}
     assert long == {}
-    assert told == {
+    assert values == {
         "Gate": {"release: do not launch": 1},
         "Waiting": {"quiet hours": 1},
         "Next trial": {"": 1795518000000},

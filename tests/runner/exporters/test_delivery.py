@@ -7,7 +7,7 @@ from runner.exporters.exporter import PermanentError, RetryableError
 
 
 class Target:
-    """Takes what ``on`` lets it take."""
+    """An exporter whose behaviour ``on`` controls."""
 
     def __init__(self, on=lambda events: None):
         self.got, self.on, self.closed = [], on, False
@@ -139,31 +139,31 @@ def test_final_flush_is_retried_and_its_failure_is_reported():
 
 
 def test_shutdown_does_not_shorten_retry_after():
-    requests, asked = [], threading.Event()
+    requests, requested = [], threading.Event()
 
     def throttle(events):
         requests.append(events)
-        asked.set()
+        requested.set()
         raise RetryableError("429", after_s=600)
 
     delivery = Delivery("it", lambda: Target(throttle))
     delivery.put({"event": "progress"})
-    asked.wait()
+    requested.wait()
     assert finish_all([delivery], 0.7) == ["1 of 1 events did not reach it: 429"]
     assert len(requests) == 1
 
 
 def test_an_exporter_can_extend_the_drain():
-    asked = threading.Event()
+    requested = threading.Event()
 
     def throttle_once(events):
-        if not asked.is_set():
-            asked.set()
+        if not requested.is_set():
+            requested.set()
             raise RetryableError("429", after_s=0.3)
 
     target = Target(throttle_once)
     target.min_drain_s = 60
     delivery = Delivery("pager", lambda: target)
     delivery.put({"event": "progress"})
-    asked.wait()
+    requested.wait()
     assert finish_all([delivery], 0) == []

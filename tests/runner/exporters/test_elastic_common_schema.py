@@ -43,9 +43,12 @@ def test_documents_distinguish_parallel_trials_and_gate_events():
     documents = [d for one in [*both, gate, run("three"), gate] for d in found.of(one)]
     for name in ("one", "two"):
         assert [d["event"]["action"] for d in documents if d["seatrial"]["run"] == name] == ["run", *ACTIONS]
-    told = documents[-1]
-    assert (told["message"], told["event"]["outcome"]) == ("launch: do not launch: 1 violated", "failure")
-    assert told["seatrial"]["run"] == ""
+    document = documents[-1]
+    assert (document["message"], document["event"]["outcome"]) == (
+        "launch: do not launch: 1 violated",
+        "failure",
+    )
+    assert document["seatrial"]["run"] == ""
     assert len({d["event"]["id"] for d in documents}) == len(documents)
 
 
@@ -63,7 +66,10 @@ def test_json_lines_are_appended_to_an_existing_file(tmp_path):
 
 
 class Server(ThreadingHTTPServer):
-    """Keeps what is created; ``answers`` are given first, each instead of doing what was asked."""
+    """Stores created documents.
+
+    The scripted ``answers`` are returned first, without performing the request.
+    """
 
     daemon_threads = True
 
@@ -97,9 +103,9 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_PUT(self):
         if self.server.other_template:
-            told = {"type": "illegal_argument_exception", "reason": "another one has this priority"}
+            body = {"type": "illegal_argument_exception", "reason": "another one has this priority"}
             self.body()
-            self.answer(400, {"error": told, "status": 400})
+            self.answer(400, {"error": body, "status": 400})
             return
         self.server.templates[self.path] = json.loads(self.body())
         self.answer(200, {"acknowledged": True})

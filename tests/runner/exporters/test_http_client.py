@@ -11,16 +11,16 @@ from runner.exporters.http_client import authorization, secret, send_request
 
 @pytest.fixture
 def answering():
-    """A server that gives one answer: its status and headers."""
-    told = {}
+    """A server with one fixed response status and headers."""
+    response = {}
 
     class Handler(BaseHTTPRequestHandler):
         def log_message(self, *_):
             pass
 
         def do_GET(self):
-            self.send_response_only(told["status"])
-            for name, value in told["headers"].items():
+            self.send_response_only(response["status"])
+            for name, value in response["headers"].items():
                 self.send_header(name, value)
             self.end_headers()
 
@@ -28,7 +28,7 @@ def answering():
         threading.Thread(target=server.serve_forever, daemon=True).start()
 
         def answer(status, **headers):
-            told.update(status=status, headers={k.replace("_", "-"): v for k, v in headers.items()})
+            response.update(status=status, headers={k.replace("_", "-"): v for k, v in headers.items()})
             return f"http://127.0.0.1:{server.server_port}/a-secret"
 
         yield answer
@@ -48,17 +48,17 @@ def answering():
     ],
 )
 def test_retry_delay_is_taken_from_the_headers_of_a_429_response(answering, headers, after_s):
-    with pytest.raises(RetryableError) as told:
+    with pytest.raises(RetryableError) as raised:
         send_request("GET", answering(429, **headers))
-    assert told.value.after_s == after_s
+    assert raised.value.after_s == after_s
 
 
 def test_http_error_messages_do_not_reveal_the_url(answering):
     for status in (404, 302, 500):
-        with pytest.raises((RetryableError, PermanentError)) as told:
+        with pytest.raises((RetryableError, PermanentError)) as raised:
             send_request("GET", answering(status, Location="/a-secret"))
-        assert str(told.value).startswith(str(status))
-        assert "secret" not in str(told.value)
+        assert str(raised.value).startswith(str(status))
+        assert "secret" not in str(raised.value)
 
 
 def test_secret_file_takes_precedence_over_the_environment_variable(monkeypatch, tmp_path):

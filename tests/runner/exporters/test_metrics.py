@@ -79,9 +79,9 @@ def test_verdict_metrics_persist_during_the_next_run():
 
 
 def test_workload_requests_are_counted_by_outcome():
-    told = {"sent": 10, "acked": "0-4,7", "ms": [], "refused": {"full": "5"}, "unknown": {"late": "6"}}
+    counts = {"sent": 10, "acked": "0-4,7", "ms": [], "refused": {"full": "5"}, "unknown": {"late": "6"}}
     later = {"sent": 12, "acked": "8-9"}
-    metrics = fed(run(), *(event("load", 1, load="pay", nodes={"v1": n}) for n in (told, later)))
+    metrics = fed(run(), *(event("load", 1, load="pay", nodes={"v1": n}) for n in (counts, later)))
     assert values(metrics, "seatrial_load_sent_total") == {("pay",): 12}
     assert values(metrics, "seatrial_load_answers_total") == {
         ("pay", "acknowledged"): 8, ("pay", "refused"): 1, ("pay", "unknown"): 1
@@ -98,7 +98,7 @@ def test_cardinality_does_not_grow_with_nodes_or_occurrences():
     assert values(large, "seatrial_fault_begun_total") == {("split", "partition"): 199}
 
 
-def of(run, *events):
+def events_of_run(run, *events):
     return [{**one, "of": run} for one in events]
 
 
@@ -107,16 +107,18 @@ def exit_at(wall, code=0):
 
 
 def test_parallel_trials_have_separate_series_that_expire_after_exit():
-    metrics = fed(*of("a", run("a"), step(), model(2.0)), *of("b", run("b"), step()))
+    metrics = fed(*events_of_run("a", run("a"), step(), model(2.0)), *events_of_run("b", run("b"), step()))
     assert values(metrics, "seatrial_fault_in_force") == {
         ("a", "split", "partition"): 1, ("b", "split", "partition"): 0
     }  # fmt: skip
-    for one in of("a", event("end", 5.0), VERDICT, exit_at("2026-11-24T10:00:10+00:00", 1)):
+    for one in events_of_run("a", event("end", 5.0), VERDICT, exit_at("2026-11-24T10:00:10+00:00", 1)):
         metrics.feed(one)
     assert values(metrics, "seatrial_verdict")["a", "halves", "violated"] == 1
     for minute in range(1, 60):  # weeks of a gate would be as many lines
         name, wall = f"c{minute}", f"2026-11-24T10:{minute:02}:00+00:00"
-        for one in of(name, {**run(name), "wall": wall}, event("end", 5.0), VERDICT, exit_at(wall)):
+        for one in events_of_run(
+            name, {**run(name), "wall": wall}, event("end", 5.0), VERDICT, exit_at(wall)
+        ):
             metrics.feed(one)
     shown = {labels[0] for labels in values(metrics, "seatrial_run_info")}
     assert shown == {"b", *(f"c{minute}" for minute in range(55, 60))}
@@ -151,7 +153,7 @@ def test_gate_decision_is_exported():
 def hostile():
     trial = run(scenario='a "b" \\ c\nd é'), step(), model(2.0), VERDICT
     waits = event("waiting", 6.0, why="pause", until="2026-11-24T11:00:00+00:00")
-    return fed(*trial, *of("b", *trial), *of("c", *trial), waits)
+    return fed(*trial, *events_of_run("b", *trial), *events_of_run("c", *trial), waits)
 
 
 def test_labels_are_escaped():

@@ -16,7 +16,7 @@ from runner.exporters.notifications import Notices
 from runner.exporters.targets import BadTarget, exporter_of
 from tests.runner.exporters.event_builders import VERDICT, event, model, run, step
 
-UNWELL = {"why": "unwell network", "until": "2026-11-24T11:00:00+00:00", "detail": "n1 does not run"}
+UNHEALTHY = {"why": "unwell network", "until": "2026-11-24T11:00:00+00:00", "detail": "n1 does not run"}
 TRIAL = [run(), step(), model(2.0), model(4.0), event("healed", 5.0, left=[]), event("end", 5.0), VERDICT]
 LINES = [
     "one: begins on 4 nodes",
@@ -45,8 +45,11 @@ def test_an_isolation_names_only_the_isolated_node_and_its_host():
 
 
 def test_unhealthy_network_is_notified_once_until_it_recovers():
-    unwell, pause = event("waiting", 1.0, **UNWELL), event("waiting", 2.0, **UNWELL | {"why": "pause"})
-    notices = noticed(pause, unwell, unwell, pause, unwell)
+    unhealthy, pause = (
+        event("waiting", 1.0, **UNHEALTHY),
+        event("waiting", 2.0, **UNHEALTHY | {"why": "pause"}),
+    )
+    notices = noticed(pause, unhealthy, unhealthy, pause, unhealthy)
     assert [n.text for n in notices] == [
         "trials are paused until the network is healthy: n1 does not run"
     ] * 2
@@ -114,7 +117,7 @@ def test_verdict_is_notified_even_if_the_run_start_event_was_lost():
 
 
 class Server(ThreadingHTTPServer):
-    """Keeps what is posted; ``answers`` are given first: a status, a text, headers."""
+    """Stores posted bodies. The scripted ``answers`` (status, text, headers) are returned first."""
 
     daemon_threads = True
 
@@ -182,9 +185,9 @@ def test_retries_deliver_each_notice_once(server):
     exporter = exporter_of("webhook")()
 
     def still_there():
-        with pytest.raises(RetryableError) as told:
+        with pytest.raises(RetryableError) as raised:
             exporter.send(TRIAL)
-        return len(server.answers), told.value.after_s
+        return len(server.answers), raised.value.after_s
 
     assert still_there() == (2, None)
     assert still_there() == (1, 60)
@@ -196,14 +199,14 @@ def test_retries_deliver_each_notice_once(server):
 HOSTILE = "<!channel> @all *b* _i_ `c` ```\n``` <http://x|click> &amp; #town [a](http://b)"
 
 
-def told_in_chat(server, kind):
+def chat_message(server, kind):
     assert sent(kind, [run(), {**VERDICT, "reasons": [HOSTILE]}]) == []
     (body,) = server.posted
     return body
 
 
 def test_slack_gets_text_without_markup(server):
-    body = told_in_chat(server, "slack")
+    body = chat_message(server, "slack")
     assert body["mrkdwn"] is False
     assert body["text"].splitlines()[0] == LINES[0]
     assert "&lt;!channel&gt; @all *b* _i_ `c` ``` ``` &lt;http://x|click&gt; &amp;amp; #town" in body["text"]
@@ -212,7 +215,7 @@ def test_slack_gets_text_without_markup(server):
 
 @pytest.mark.parametrize("kind", ["mattermost", "rocketchat"])
 def test_mattermost_and_rocketchat_get_a_code_block_with_markup_neutralised(server, kind):
-    first, *lines, last = told_in_chat(server, kind)["text"].split("\n")
+    first, *lines, last = chat_message(server, kind)["text"].split("\n")
     assert (first, last) == ("```text", "```")
     inside = "\n".join(lines)
     assert inside.replace("\u200b", "").endswith(" ".join(HOSTILE.split()))
@@ -299,12 +302,12 @@ def test_pagerduty_pages_for_violations_and_failed_heals_only(server):
 
 
 def test_rejection_is_reported_with_the_server_message_and_secrets_redacted(server):
-    told = {
+    body = {
         "status": "invalid event",
         "message": "Event object is invalid",
         "errors": ["'payload.source' is missing"],
     }
-    server.answers = [(400, json.dumps(told), {})]
+    server.answers = [(400, json.dumps(body), {})]
     assert sent(f"pagerduty:{server.url}") == [
         f"1 of 7 events did not reach pagerduty:{server.url}: "
         "400 Bad Request: Event object is invalid: 'payload.source' is missing"
@@ -339,7 +342,7 @@ def test_webhook_url_is_read_from_a_file_named_in_the_environment(server, monkey
 def test_misconfigured_target_is_rejected_up_front_without_leaking_secrets(target, remedy, monkeypatch):
     monkeypatch.setenv("BAD", "hooks.example/secret")
     monkeypatch.setenv("LOST_FILE", "/not/there")
-    with pytest.raises(BadTarget) as told:
+    with pytest.raises(BadTarget) as raised:
         exporter_of(target)
-    assert remedy in str(told.value)
-    assert "secret" not in str(told.value).replace("is a secret", "")
+    assert remedy in str(raised.value)
+    assert "secret" not in str(raised.value).replace("is a secret", "")

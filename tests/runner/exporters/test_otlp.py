@@ -20,7 +20,7 @@ IDS = ("traceId", "spanId", "parentSpanId")
 
 
 def read(signal, body):
-    """A request as the protocol's makers read it. Raises where it has what they do not know."""
+    """Parse a request with the official OTLP types. Raises on unknown fields."""
     from google.protobuf.json_format import MessageToDict, Parse
     from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import ExportLogsServiceRequest
     from opentelemetry.proto.collector.metrics.v1.metrics_service_pb2 import ExportMetricsServiceRequest
@@ -39,14 +39,14 @@ def read(signal, body):
 
 
 def below(found, *path):
-    """What lists of lists have under some names."""
+    """Collect the items of nested lists under these keys."""
     for name in path:
         found = [one for message in found for one in message.get(name, ())]
     return found
 
 
 class Server(ThreadingHTTPServer):
-    """Keeps what it is sent; ``answers`` (status, headers, body) are given first."""
+    """Stores received requests. The scripted ``answers`` (status, headers, body) are returned first."""
 
     daemon_threads = True
 
@@ -60,7 +60,7 @@ class Server(ThreadingHTTPServer):
         return f"http://127.0.0.1:{self.server_address[1]}"
 
     def all(self, signal, *path):
-        """What there is in all requests of a signal."""
+        """Return the items of all requests for one signal."""
         return below([message for s, message in self.got if s == signal], *path)
 
     def spans(self):
@@ -81,14 +81,14 @@ class Handler(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         signal = self.path.removeprefix("/v1/")
         self.server.headers.append(dict(self.headers))
-        status, headers, told = 200, {}, {}
+        status, headers, payload = 200, {}, {}
         if signal in self.server.lacks:
             status = 404
         elif self.server.answers:
-            status, headers, told = self.server.answers.pop(0)
+            status, headers, payload = self.server.answers.pop(0)
         if status == 200:
             self.server.got.append((signal, read(signal, body)))
-        text = json.dumps(told).encode()
+        text = json.dumps(payload).encode()
         self.send_response(status)
         for name, value in {"Content-Length": len(text), **headers}.items():
             self.send_header(name, str(value))
@@ -204,8 +204,8 @@ def test_unsupported_signals_are_skipped_and_export_fails_if_none_remain(server)
 
 
 def test_partial_rejections_and_http_errors_are_reported(server):
-    told = {"partialSuccess": {"rejectedDataPoints": "3", "errorMessage": "too old"}}
-    server.answers = [(200, {}, told)]
+    body = {"partialSuccess": {"rejectedDataPoints": "3", "errorMessage": "too old"}}
+    server.answers = [(200, {}, body)]
     assert sent(server, EVENTS[:1]) == ["1 of 1 events did not reach it: metrics: 3 rejected: too old"]
     for status, word in ((401, "Unauthorized"), (500, "Internal Server Error")):
         server.answers = [(status, {}, {})]
@@ -245,9 +245,9 @@ def test_invalid_export_target_is_rejected(where):
 
 def test_malformed_headers_are_rejected_without_printing_their_value(monkeypatch):
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", "geheim")
-    with pytest.raises(BadTarget, match="NAME=VALUE,NAME=VALUE") as told:
+    with pytest.raises(BadTarget, match="NAME=VALUE,NAME=VALUE") as raised:
         exporter_of("otlp:http://127.0.0.1:4318")
-    assert "geheim" not in str(told.value)
+    assert "geheim" not in str(raised.value)
 
 
 COLLECTOR = """

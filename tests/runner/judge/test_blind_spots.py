@@ -36,8 +36,8 @@ SAFETY = "{always: [{no_conflict: finalized}, {never_back: finalized}]}"
 
 
 def journal(facts=lambda t, node: chain(t), until=40):
-    made = Journal(World(NODES, facts), until).split(ZERO + 2, ZERO + 6, [NODES[:2], NODES[2:]])
-    return made.kill(ZERO + 20, ZERO + 23, ["n4"])
+    instance = Journal(World(NODES, facts), until).split(ZERO + 2, ZERO + 6, [NODES[:2], NODES[2:]])
+    return instance.kill(ZERO + 20, ZERO + 23, ["n4"])
 
 
 def scenario(*expectations):

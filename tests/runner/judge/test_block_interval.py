@@ -22,7 +22,7 @@ def split(facts, *, until=40, end=30, learnt=None):
     return journal
 
 
-def said(journal, *expectations):
+def verdicts(journal, *expectations):
     verdict = judge(scenario(*expectations), journal.events())
     return {e.name: e.verdict for e in verdict.expectations}
 
@@ -34,14 +34,14 @@ PROGRESS = expect("before", {"progress": "height"}, of="faults")
 
 def test_a_chain_with_a_block_every_eleven_seconds_is_healthy():
     slow = blocks(2, 13, 24, 35, 46, 57)
-    assert said(split(slow, until=60), DURING, AFTER) == {"during split": "held", "after split": "held"}
+    assert verdicts(split(slow, until=60), DURING, AFTER) == {"during split": "held", "after split": "held"}
 
 
 def test_idle_chain_is_unknown_if_the_block_interval_is_unknown():
-    assert said(split(blocks(2)), DURING) == {"during split": "unknown"}
+    assert verdicts(split(blocks(2)), DURING) == {"during split": "unknown"}
     stands = expect("during", {"stalled": "height"}, of="split")
-    assert said(split(blocks(2)), stands) == {"during split": "unknown"}
-    assert said(split(blocks(2, 13, 31), end=20), stands) == {"during split": "violated"}
+    assert verdicts(split(blocks(2)), stands) == {"during split": "unknown"}
+    assert verdicts(split(blocks(2, 13, 31), end=20), stands) == {"during split": "violated"}
 
 
 def test_chain_that_halts_when_the_fault_starts_violates_progress():
@@ -49,13 +49,13 @@ def test_chain_that_halts_when_the_fault_starts_violates_progress():
     quick = [1, 2, 3, 4, 5, 6, 7, 8, 9]
     for end, answer in ((30, "violated"), (16, "violated"), (13, "unknown")):
         short = expect("during", {"progress": "height"}, of="split", within="2s")
-        assert said(split(blocks(*quick), end=end), short) == {"during split": answer}, end
+        assert verdicts(split(blocks(*quick), end=end), short) == {"during split": answer}, end
 
 
 def test_pause_shorter_than_the_block_interval_does_not_prove_a_stall():
     slow = blocks(1, 5, 9, 13, 17, 21, 25, 29, 33)
     brief = expect("during", {"stalled": "height"}, of="split")
-    assert said(split(slow, end=12.5), brief) == {"during split": "unknown"}
+    assert verdicts(split(slow, end=12.5), brief) == {"during split": "unknown"}
 
 
 def test_steady_state_waits_until_the_block_interval_is_learned():
@@ -83,8 +83,8 @@ def test_isolated_height_jump_does_not_affect_the_block_interval_estimate():
         pace.record(t, height)
     assert pace.interval() == (12, 12)
     fast = IntervalEstimator()
-    for look in range(10):
-        fast.record(look / 2, look * 5)
+    for sample in range(10):
+        fast.record(sample / 2, sample * 5)
     assert fast.interval() == (0.5, 0.1)
 
 
@@ -95,16 +95,16 @@ def test_log_lines_and_gains_count_from_the_fault_start_regardless_of_within(wit
         "during", {"progress": {"fact": "height", "gain": 2}}, name="gain", of="split", within=within
     )
     journal = split(blocks(2, 7, 12, 15)).add("log", 11.0, node="n1", pattern="lost", text="lost")
-    assert said(journal, line, gain) == {"line": "held", "gain": "held"}
+    assert verdicts(journal, line, gain) == {"line": "held", "gain": "held"}
     early = split(blocks(2, 7, 8, 9)).add("log", 9.0, node="n1", pattern="lost", text="lost")
-    assert said(early, line, gain) == {"line": "violated", "gain": "violated"}
+    assert verdicts(early, line, gain) == {"line": "violated", "gain": "violated"}
 
 
 def test_forbidden_log_line_is_ignored_during_the_within_period():
     journal = split(lambda t, n: chain(t)).add("log", 11.0, node="n1", pattern="lost", text="x")
     for within, answer in (("0s", "violated"), ("5s", "held")):
         never = expect("during", {"not": {"log": "lost"}}, of="split", within=within)
-        assert said(journal, never) == {"during split": answer}
+        assert verdicts(journal, never) == {"during split": answer}
 
 
 def test_sample_with_a_stale_scan_timestamp_does_not_disprove_a_partition():

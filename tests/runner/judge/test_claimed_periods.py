@@ -1,4 +1,4 @@
-"""An expectation looks at the whole period and at the nodes that it claims."""
+"""An expectation examines the whole period and all nodes that it claims."""
 
 from dataclasses import replace
 

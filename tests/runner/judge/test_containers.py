@@ -106,8 +106,10 @@ def test_no_allowance_excuses_a_failure(tmp_path, has_verdict, step, is_interrup
         (tmp_path / "verdict.json").write_text(judged(step).to_text())
     found = read_result(GateTrial("a", 3), tmp_path)
     extra = [replace(results("a", "?", first=3)[0], containers=found.containers)]
-    asked, good = gate(("a", 2), inconclusive=5), results("a", "++")
-    decision = decide(asked, good, interrupted=extra) if is_interrupted else decide(asked, good + extra)
+    definition, good = gate(("a", 2), inconclusive=5), results("a", "++")
+    decision = (
+        decide(definition, good, interrupted=extra) if is_interrupted else decide(definition, good + extra)
+    )
     assert decision.answer == answer
 
 

@@ -12,7 +12,7 @@ CUT = {"cuts": {"blocks": SIDES, "cut": [[0, 1], [1, 0]]}}
 PAIRS = [("n1", "n3"), ("n3", "n1")]
 
 
-def plain(until=30.0, **rest):
+def healthy_journal(until=30.0, **rest):
     return Journal(World(list(N)), until=until, **rest)
 
 
@@ -28,7 +28,7 @@ def commanded(journal, start=10.0, end=20.0):
 
 
 def test_heartbeats_verify_a_partition_and_give_its_start_and_heal_times():
-    found, verdict = fault(commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True)))
+    found, verdict = fault(commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True)))
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     interval = found.intervals[0]
     assert (interval.started_s, interval.effective_s, interval.ended_s) == (5.0, pytest.approx(5.04), 15.0)
@@ -37,7 +37,7 @@ def test_heartbeats_verify_a_partition_and_give_its_start_and_heal_times():
 
 
 def test_packets_crossing_a_partition_disprove_it_with_the_time_range():
-    journal = commanded(plain()).beats(
+    journal = commanded(healthy_journal()).beats(
         PAIRS[:1], (10.04, False), (12.31, True), (14.02, False), (20.05, True)
     )
     found, verdict = fault(journal)
@@ -48,14 +48,14 @@ def test_packets_crossing_a_partition_disprove_it_with_the_time_range():
 
 
 def test_a_cut_that_never_took_effect_is_disproved():
-    found, _ = fault(commanded(plain()).beats(PAIRS))
+    found, _ = fault(commanded(healthy_journal()).beats(PAIRS))
     assert found.effective is False
     assert "packets passed" in found.reason
 
 
 def test_injection_problems_are_reported_but_do_not_override_measurements():
     def judged(*beats):
-        journal = commanded(plain()).beats(PAIRS, *beats)
+        journal = commanded(healthy_journal()).beats(PAIRS, *beats)
         events = [
             {**e, "problems": ["nobody did it"]} if e.get("asked") == 10.0 else e for e in journal.events()
         ]
@@ -67,7 +67,7 @@ def test_injection_problems_are_reported_but_do_not_override_measurements():
 
 
 def test_packets_passing_close_to_injection_or_heal_are_tolerated():
-    found, _ = fault(commanded(plain()).beats(PAIRS, (10.12, False), (19.9, True)))
+    found, _ = fault(commanded(healthy_journal()).beats(PAIRS, (10.12, False), (19.9, True)))
     assert found.effective is True
 
 
@@ -76,7 +76,7 @@ def test_packets_passing_close_to_injection_or_heal_are_tolerated():
     [(13.0, 18.0, None), (13.0, 13.9, True), (21.0, 26.0, True), (9.0, 10.5, True)],
 )
 def test_long_heartbeat_gap_during_a_partition_leaves_it_unverified(since, until, effective):
-    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal = commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add("blind", until, **{"from": since, "to": until})
     found, _ = fault(journal)
     assert found.effective is effective
@@ -85,7 +85,7 @@ def test_long_heartbeat_gap_during_a_partition_leaves_it_unverified(since, until
 
 
 def test_without_any_measurement_there_is_no_evidence():
-    found, verdict = fault(commanded(plain()))
+    found, verdict = fault(commanded(healthy_journal()))
     assert (found.effective, found.healed) == (None, None)
     assert verdict.exit_code == 3
     assert (
@@ -95,19 +95,19 @@ def test_without_any_measurement_there_is_no_evidence():
 
 
 def test_pairs_unreachable_before_the_fault_are_excluded_and_listed():
-    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal = commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add("beat", 1.0, pair=["n2", "n4"], through=False, since=1.0)
     found, _ = fault(journal)
     assert found.effective is True
     assert any("unreachable before the fault: n2→n4" in e.seen for e in found.evidence)
-    alone = commanded(plain()).add("beat", 1.0, pair=["n2", "n4"], through=False, since=1.0)
+    alone = commanded(healthy_journal()).add("beat", 1.0, pair=["n2", "n4"], through=False, since=1.0)
     assert fault(alone)[0].effective is None
 
 
 @pytest.mark.parametrize(("first_passed", "verified"), [(10.003, True), (10.007, None)])
 def test_a_pair_counts_if_it_passed_before_a_late_cut_was_applied(first_passed, verified):
     """The cut is due at 10 s and applied from 10.005 s."""
-    journal = commanded(plain())
+    journal = commanded(healthy_journal())
     for pair in PAIRS:
         for since, through in [(first_passed, True), (10.04, False), (20.06, True)]:
             journal.add("beat", since + 0.2, pair=list(pair), through=through, since=since)
@@ -116,7 +116,7 @@ def test_a_pair_counts_if_it_passed_before_a_late_cut_was_applied(first_passed, 
 
 
 def test_a_scan_whose_probes_never_passed_does_not_verify_a_partition():
-    journal = commanded(plain())
+    journal = commanded(healthy_journal())
     for pair in PAIRS:
         journal.add("beat", 1.0, pair=list(pair), through=False, since=1.0)
     found, _ = fault(journal.add("sweep", 15.0, at=15.0, reach={"blocks": [list(N)], "cut": [[0, 0]]}))
@@ -125,14 +125,14 @@ def test_a_scan_whose_probes_never_passed_does_not_verify_a_partition():
 
 
 def test_a_direction_whose_probes_never_passed_is_not_verified():
-    journal = commanded(plain()).beats(PAIRS[:1], (10.04, False), (20.06, True))
+    journal = commanded(healthy_journal()).beats(PAIRS[:1], (10.04, False), (20.06, True))
     found, verdict = fault(journal.add("beat", 1.0, pair=["n4", "n2"], through=False, since=1.0))
     assert "probes n4→n2 never passed" in found.reason
     assert verdict.exit_code == 3
 
 
 def test_partition_is_unverified_if_one_direction_was_not_probed():
-    found, verdict = fault(commanded(plain()).beats(PAIRS[:1], (10.04, False), (20.06, True)))
+    found, verdict = fault(commanded(healthy_journal()).beats(PAIRS[:1], (10.04, False), (20.06, True)))
     assert found.effective is None
     assert found.reason == "no heartbeat or reachability scan confirmed that n3, n4 could not reach n1, n2"
     assert verdict.exit_code == 3
@@ -141,7 +141,7 @@ def test_partition_is_unverified_if_one_direction_was_not_probed():
 def test_reachability_scan_disproves_a_partition_except_near_its_boundary():
     whole = {"blocks": [list(N)], "cut": []}
     inside = (
-        commanded(plain())
+        commanded(healthy_journal())
         .beats(PAIRS, (10.04, False), (20.06, True))
         .add("sweep", 15.0, at=15.0, reach=whole)
     )
@@ -149,7 +149,7 @@ def test_reachability_scan_disproves_a_partition_except_near_its_boundary():
     assert found.effective is False
     assert "at 10.00 s packets passed n1→n3" in found.reason
     edge = (
-        commanded(plain())
+        commanded(healthy_journal())
         .beats(PAIRS, (10.04, False), (20.06, True))
         .add("sweep", 19.8, at=19.8, reach=whole)
     )
@@ -157,14 +157,14 @@ def test_reachability_scan_disproves_a_partition_except_near_its_boundary():
 
 
 def test_reachability_scan_alone_verifies_a_partition():
-    journal = commanded(plain()).add("sweep", 15.0, at=15.0, reach=CUT["cuts"])
+    journal = commanded(healthy_journal()).add("sweep", 15.0, at=15.0, reach=CUT["cuts"])
     found, _ = fault(journal)
     assert found.effective is True
     assert found.healed is None
 
 
 def test_data_transfer_across_a_partition_disproves_it():
-    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal = commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add(
         "streams", 19.9, **{"trial": "split", "moved": [["n2", "n4"]], "idle": 3, "from": 11.0, "to": 19.8}
     )
@@ -187,7 +187,7 @@ def test_heartbeat_reachability_in_a_large_network_is_not_treated_as_a_scan():
 
 
 def test_partition_is_unverified_if_a_unix_socket_can_bypass_it():
-    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal = commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True))
     beyond = [["n2", "n4", "are connected by a Unix socket"]]
     journal.add("streams", 19.9, trial="split", moved=[], idle=0, beyond=beyond, **{"from": 11.0, "to": 19.8})
     found, _ = fault(journal)
@@ -199,7 +199,7 @@ def test_partition_is_unverified_if_a_unix_socket_can_bypass_it():
     ("checks", "effective"), [([False], None), ([False, True], True), ([False, True, False], None)]
 )
 def test_a_partition_is_unverified_while_a_nat_check_is_pending(checks, effective):
-    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal = commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True))
     for at, done in enumerate(checks, 11):
         journal.add("nat_check", at, trial="split", done=done)
     found, _ = fault(journal)
@@ -208,7 +208,7 @@ def test_a_partition_is_unverified_while_a_nat_check_is_pending(checks, effectiv
 
 
 def test_lapsed_partition_rules_are_reported_with_the_time_range():
-    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal = commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add(
         "lapsed", 14.0, what="cuts", node=None, detail="the table is gone", **{"from": 13.0, "to": 14.0}
     )
@@ -218,27 +218,27 @@ def test_lapsed_partition_rules_are_reported_with_the_time_range():
 
 
 def test_lapse_after_the_heal_does_not_disprove_the_fault():
-    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal = commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add("lapsed", 25.0, what="cuts", node=None, **{"from": 24.0, "to": 25.0})
     assert fault(journal)[0].effective is True
 
 
 def test_pairs_that_stay_blocked_are_reported_as_not_healed():
-    found, verdict = fault(commanded(plain()).beats(PAIRS, (10.04, False)))
+    found, verdict = fault(commanded(healthy_journal()).beats(PAIRS, (10.04, False)))
     assert (found.effective, found.healed) == (True, False)
     assert "n1→n3, n3→n1 still blocked" in found.reason
     assert verdict.exit_code == 5
 
 
 def test_heal_too_close_to_the_end_of_the_run_is_unverified():
-    found, verdict = fault(commanded(plain(until=20.5)).beats(PAIRS, (10.04, False)))
+    found, verdict = fault(commanded(healthy_journal(until=20.5)).beats(PAIRS, (10.04, False)))
     assert (found.effective, found.healed) == (True, None)
     assert "too soon to verify it" in found.reason
     assert verdict.exit_code == 3
 
 
 def test_a_permanent_fault_needs_no_healing():
-    journal = plain().step("split", "partition", 10, None, sides={"a": SIDES[0], "b": SIDES[1]})
+    journal = healthy_journal().step("split", "partition", 10, None, sides={"a": SIDES[0], "b": SIDES[1]})
     journal.model(10.0, CUT).beats(PAIRS, (10.04, False))
     found, verdict = fault(journal)
     assert (found.effective, found.permanent, found.ended_by) == (True, True, "run_end")
@@ -247,7 +247,7 @@ def test_a_permanent_fault_needs_no_healing():
 
 
 def test_each_flap_is_verified_as_a_separate_interval():
-    journal = plain()
+    journal = healthy_journal()
     spans = [[10, 12, None], [14, 16, None], [18, 20, None]]
     journal.step("flapping", "cut", 10, 20, targets=["n1"], sides={"to": ["n3"]}, spans=spans)
     changes = []
@@ -258,7 +258,9 @@ def test_each_flap_is_verified_as_a_separate_interval():
     assert found.effective is True
     assert [round(i.effective_s, 2) for i in found.intervals] == [5.04, 9.04, 13.04]
     broken = [c for c in changes if not 13 < c[0] < 17]
-    journal = plain().step("flapping", "cut", 10, 20, targets=["n1"], sides={"to": ["n3"]}, spans=spans)
+    journal = healthy_journal().step(
+        "flapping", "cut", 10, 20, targets=["n1"], sides={"to": ["n3"]}, spans=spans
+    )
     for start, end, _ in spans:
         journal.model(start, CUT).model(end, {})
     found, _ = fault(journal.beats(PAIRS, *broken), "flapping")
@@ -267,7 +269,7 @@ def test_each_flap_is_verified_as_a_separate_interval():
 
 
 def test_overlapping_partitions_are_both_verified():
-    journal = commanded(plain(until=40)).step(
+    journal = commanded(healthy_journal(until=40)).step(
         "second", "partition", 15, 30, sides={"a": SIDES[0], "b": SIDES[1]}
     )
     journal.extra = [e for e in journal.extra if not (e["event"] == "model" and e["asked"] == 20.0)]
@@ -277,14 +279,14 @@ def test_overlapping_partitions_are_both_verified():
 
 
 def test_kill_and_heal_are_verified_by_process_exit_and_restart():
-    found, verdict = fault(plain().kill(10, 20, ["n1", "n2"]), "crash")
+    found, verdict = fault(healthy_journal().kill(10, 20, ["n1", "n2"]), "crash")
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     assert found.intervals[0].effective_s == pytest.approx(5.03)
     assert found.intervals[0].healed_s == pytest.approx(15.1)
 
 
 def test_kill_is_unverified_without_the_agents_report():
-    journal = plain().kill(10, 20, ["n1", "n2"])
+    journal = healthy_journal().kill(10, 20, ["n1", "n2"])
     journal.extra = [e for e in journal.extra if (e["event"], e.get("node")) != ("down", "n2")]
     found, _ = fault(journal, "crash")
     assert found.effective is None
@@ -293,14 +295,15 @@ def test_kill_is_unverified_without_the_agents_report():
 
 def test_supervisor_restart_of_a_killed_node_disproves_the_kill():
     found, _ = fault(
-        plain().kill(10, 20, ["n1"]).add("started", 13.0, node="n1", pid=9, why="supervisor"), "crash"
+        healthy_journal().kill(10, 20, ["n1"]).add("started", 13.0, node="n1", pid=9, why="supervisor"),
+        "crash",
     )
     assert found.effective is False
     assert "n1 was started again (supervisor) at 8.00 s while 'crash' should have been active" in found.reason
 
 
 def test_a_node_that_is_not_started_again_is_not_healed():
-    journal = plain().kill(10, 20, ["n1"])
+    journal = healthy_journal().kill(10, 20, ["n1"])
     journal.extra = [e for e in journal.extra if e["event"] != "started"]
     found, verdict = fault(journal, "crash")
     assert found.healed is False
@@ -309,7 +312,7 @@ def test_a_node_that_is_not_started_again_is_not_healed():
 
 def test_pause_is_verified_by_paused_and_resumed_events():
     def journal():
-        made = plain().step("nap", "pause", 10, 20, targets=["n1"], claims=("paused",))
+        made = healthy_journal().step("nap", "pause", 10, 20, targets=["n1"], claims=("paused",))
         made.model(10.0, {"status": {"n1": {"is": "paused"}}}).model(20.0, {})
         return made.add("paused", 10.02, node="n1", pids=[4], leaked_s=0.02)
 
@@ -320,7 +323,7 @@ def test_pause_is_verified_by_paused_and_resumed_events():
 
 
 def clocked(offset_ns, *, restored=True, checks=(), condition=None):
-    journal = plain().step("ahead", "clock", 10, 20, targets=["n1"], claims=("clock",))
+    journal = healthy_journal().step("ahead", "clock", 10, 20, targets=["n1"], claims=("clock",))
     state = condition or {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}
     journal.model(10.0, {"clocks": {"n1": state}}).model(20.0, {})
     if offset_ns is not None:
@@ -393,25 +396,25 @@ def test_clock_drift_and_freeze_are_checked_against_the_expected_offset():
 
 
 def test_restart_and_start_are_verified_by_process_start_events():
-    journal = plain().step("rude", "restart", 10, 10, targets=["n1"], claims=("restarted",))
+    journal = healthy_journal().step("rude", "restart", 10, 10, targets=["n1"], claims=("restarted",))
     journal.add("exited", 10.01, node="n1", pid=4, code=-9, expected=True)
     assert fault(journal, "rude")[0].effective is None
     journal.add("started", 10.3, node="n1", pid=5, why="restart")
     found, verdict = fault(journal, "rude")
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
-    joined = plain().step("join", "start", 10, 10, targets=["n4"], claims=("started",))
+    joined = healthy_journal().step("join", "start", 10, 10, targets=["n4"], claims=("started",))
     joined.add("started", 10.2, node="n4", pid=5, why="first")
     assert fault(joined, "join")[0].effective is True
 
 
 def test_fault_without_claims_is_unverified():
-    found, verdict = fault(plain().step("odd", "odd", 10, 20, claims=()), "odd")
+    found, verdict = fault(healthy_journal().step("odd", "odd", 10, 20, claims=()), "odd")
     assert found.effective is None
     assert verdict.exit_code == 3
 
 
 def test_lease_expiry_is_recorded_as_ending_the_fault():
-    journal = commanded(plain(until=30)).beats(PAIRS, (10.04, False), (15.06, True))
+    journal = commanded(healthy_journal(until=30)).beats(PAIRS, (10.04, False), (15.06, True))
     journal.add("lease", 15.0)
     found, _ = fault(journal)
     assert found.ended_by == "lease"
@@ -419,7 +422,7 @@ def test_lease_expiry_is_recorded_as_ending_the_fault():
 
 def test_heal_of_an_overlapped_partition_is_verified_when_the_later_one_ends():
     def journal(*back):
-        made = commanded(plain(until=40)).step(
+        made = commanded(healthy_journal(until=40)).step(
             "second", "partition", 15, 30, sides={"a": SIDES[0], "b": SIDES[1]}
         )
         made.extra = [e for e in made.extra if not (e["event"] == "model" and e["asked"] == 20.0)]
@@ -434,11 +437,13 @@ def test_heal_of_an_overlapped_partition_is_verified_when_the_later_one_ends():
 
 def napping(**after):
     """A pause that ends while the node is killed; ``after`` is the event that follows the end of the kill."""
-    made = plain().step("nap", "pause", 8, 12, targets=["n1"], claims=("paused",)).kill(10, 20, ["n1"])
-    made.model(8.0, {"status": {"n1": {"is": "paused"}}})
-    made.add("paused", 8.02, node="n1", pids=[4], leaked_s=0.02)
+    journal = (
+        healthy_journal().step("nap", "pause", 8, 12, targets=["n1"], claims=("paused",)).kill(10, 20, ["n1"])
+    )
+    journal.model(8.0, {"status": {"n1": {"is": "paused"}}})
+    journal.add("paused", 8.02, node="n1", pids=[4], leaked_s=0.02)
     down = {"status": {"n1": {"is": "down", "signal": "kill", "wipe": False}}}
-    return made.model(12.0, down)
+    return journal.model(12.0, down)
 
 
 def test_heal_of_a_pause_overlapped_by_a_kill_is_verified_on_restart():
@@ -452,7 +457,7 @@ def test_heal_of_a_pause_overlapped_by_a_kill_is_verified_on_restart():
 
 def test_kill_of_a_node_that_had_already_crashed_is_unverified():
     def journal(expected):
-        made = plain().kill(10, 20, ["n1"])
+        made = healthy_journal().kill(10, 20, ["n1"])
         made.extra = [
             e | ({"gone": []} if e["event"] == "down" else {}) for e in made.extra if e["event"] != "exited"
         ]
@@ -465,7 +470,7 @@ def test_kill_of_a_node_that_had_already_crashed_is_unverified():
 
 
 def test_permanent_fault_is_not_disproved_by_the_final_heal():
-    journal = plain().kill(10, 30, ["n1"])
+    journal = healthy_journal().kill(10, 30, ["n1"])
     journal.extra = [
         e | ({"end": None, "spans": [[10, None, None]], "permanent": True} if e["event"] == "step" else {})
         for e in journal.extra
@@ -496,20 +501,22 @@ def test_clock_skew_is_unverified_if_the_clock_was_never_measured():
     assert fault(journal((17.0, {**seen, "offset_ns": 0})), "ahead")[0].effective is False
 
 
-def looked(journal, looks):
-    journal.world.looks = looks
+def with_process_samples(journal, samples):
+    journal.world.looks = samples
     return journal
 
 
 def test_process_sampled_as_running_disproves_a_reported_kill():
-    journal = looked(plain().kill(10, 20, ["n1"]), lambda t, n: "running" if t > 14 else "none")
+    journal = with_process_samples(
+        healthy_journal().kill(10, 20, ["n1"]), lambda t, n: "running" if t > 14 else "none"
+    )
     found, verdict = fault(journal, "crash")
     assert (found.effective, verdict.exit_code) == (False, 3)
     assert "n1 ran at 9.50 s" in found.reason
 
 
 def test_kill_is_unverified_without_process_samples():
-    journal = plain().kill(10, 20, ["n1"])
+    journal = healthy_journal().kill(10, 20, ["n1"])
     journal.world.missed = lambda t: 9.9 < t < 20.1
     found, _ = fault(journal, "crash")
     assert found.effective is None
@@ -517,17 +524,19 @@ def test_kill_is_unverified_without_process_samples():
 
 
 def test_process_that_is_only_stopped_disproves_a_kill():
-    journal = looked(plain().kill(10, 20, ["n1"]), lambda t, n: "stopped" if 10 < t < 20 else "running")
+    journal = with_process_samples(
+        healthy_journal().kill(10, 20, ["n1"]), lambda t, n: "stopped" if 10 < t < 20 else "running"
+    )
     assert fault(journal, "crash")[0].effective is False
 
 
 def test_clock_check_requested_before_the_heal_does_not_disprove_the_heal():
     late = {"pid": 4, "offset_ns": int(30e9), "error_ns": 100, "covered": True}
-    for asked, healed in ((15.0, True), (24.9, False)):
+    for scheduled_at, healed in ((15.0, True), (24.9, False)):
         journal = clocked(30e9)
-        journal.add("clock_check", 25.0, nodes={"n1": [late]}, asked=asked)
+        journal.add("clock_check", 25.0, nodes={"n1": [late]}, asked=scheduled_at)
         found, _ = fault(journal, "ahead")
-        assert found.healed is healed, (asked, found.reason)
+        assert found.healed is healed, (scheduled_at, found.reason)
 
 
 def test_fault_active_until_the_end_of_the_run_is_reported_as_heal_not_checked():

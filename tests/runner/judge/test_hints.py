@@ -12,13 +12,13 @@ def test_node_stalled_after_a_clock_fault_gets_a_wall_clock_timer_hint():
 
     journal = Journal(World(list(N), facts), until=45)
     journal.step("ahead", "clock", 10, 20, targets=["n1"], claims=("clock",))
-    bent = {"clocks": {"n1": {"offset_s": 30.0}}}
-    journal.model(10, bent).model(20, {})
+    skewed = {"clocks": {"n1": {"offset_s": 30.0}}}
+    journal.model(10, skewed).model(20, {})
     for t, offset in ((10.1, 30e9), (19.0, 30e9)):
         journal.add("clock", t, node="n1", offset_ns=[[7, offset]], restored=False)
     journal.add("clock", 20.1, node="n1", offset_ns=[[7, 0]], restored=True)
-    asked = expect("after", {"progress": "height"}, of="ahead", within="10s", hold="3s")
-    (row,) = judge(scenario(asked), journal.events()).expectations
+    expectation = expect("after", {"progress": "height"}, of="ahead", within="10s", hold="3s")
+    (row,) = judge(scenario(expectation), journal.events()).expectations
     assert row.verdict == "violated"
     assert "the clock of n1 was skewed by 'ahead': a wall-clock timer" in row.reason
     up = expect("after", "height >= 100", of="ahead", within="10s", hold="3s")
@@ -44,12 +44,12 @@ def test_recovery_time_is_reported_from_both_the_verified_and_planned_heal():
 
 def test_fact_that_no_node_reports_gets_a_hint_to_map_it_in_observe():
     journal = Journal(World(list(N), lambda t, n: {"peers": 3}), until=20)
-    wanted = {
+    expected = {
         "height >= 1": "map height in 'observe'",
         "lag <= 1": "map height in 'observe'",
         "finality_age < 1m": "map finalized in 'observe'",
     }
-    for bound, words in wanted.items():
+    for bound, words in expected.items():
         verdict = judge(scenario(expect("always", bound)), journal.events())
         assert (verdict.exit_code, words in verdict.reasons[0]) == (3, True), verdict.reasons
     verdict = judge(scenario(expect("always", {"no_conflict": "finalized"})), journal.events())

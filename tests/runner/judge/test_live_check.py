@@ -10,11 +10,11 @@ from tests.builders.journals import ZERO, Journal, World, chain, expect, names, 
 def journal(synced, called, *, until=60, watched=True, origin="call"):
     """A partition from 20 s to 35 s. ``synced(t)`` is every node's fact."""
     world = World(names(4), lambda t, node: {**chain(t), "synced": synced(t)})
-    made = Journal(world, until, ends=False).split(20, 35, [["n1", "n2"], ["n3", "n4"]], watched=watched)
-    return [e for e in made.add("check", called, name="c", origin=origin).events() if e["t"] <= until]
+    instance = Journal(world, until, ends=False).split(20, 35, [["n1", "n2"], ["n3", "n4"]], watched=watched)
+    return [e for e in instance.add("check", called, name="c", origin=origin).events() if e["t"] <= until]
 
 
-def wanted(phase, within="6s"):
+def check_scenario(phase, within="6s"):
     of = "faults" if phase == "before" else "split"
     return scenario(
         expect(phase, "synced == true", of=of, name="c", within=within, hold="3s"), steps=("split",)
@@ -38,18 +38,20 @@ PHASES = [("before", 8), ("during", 23), ("after", 40)]
 )
 def test_a_check_of_the_present_counts_from_the_call(phase, called, synced, result):
     events = journal(lambda t: synced(t - called), called, until=65)
-    status = check_status(wanted(phase), events)
+    status = check_status(check_scenario(phase), events)
     if result == "unknown":  # a fact that stays away also misses a deadline
         assert status.result.verdict != "held"
     else:
         assert status.result.verdict == result
     assert status.is_final
-    assert judge(wanted(phase), events).expectations == (status.result,)
+    assert judge(check_scenario(phase), events).expectations == (status.result,)
 
 
 @pytest.mark.parametrize(("phase", "called"), PHASES)
 def test_a_result_is_final_only_once_the_window_has_closed(phase, called):
-    early, late = (check_status(wanted(phase), journal(bool, called, until=called + s)) for s in (8, 11))
+    early, late = (
+        check_status(check_scenario(phase), journal(bool, called, until=called + s)) for s in (8, 11)
+    )
     assert (early.is_final, late.is_final, late.result.verdict) == (False, True, "held")
     bounds = [t + ZERO - called for t in late.result.window_s]
     assert bounds == ([6, 9] if phase == "during" else [0, 6])
@@ -57,7 +59,7 @@ def test_a_result_is_final_only_once_the_window_has_closed(phase, called):
 
 @pytest.mark.parametrize(("phase", "called"), PHASES[1:])
 def test_nothing_holds_with_an_unverified_fault(phase, called):
-    result = check_status(wanted(phase), journal(bool, called, watched=False)).result
+    result = check_status(check_scenario(phase), journal(bool, called, watched=False)).result
     assert result.verdict == "unknown"
     assert "no evidence that 'split' took effect" in result.reason
 
@@ -67,20 +69,22 @@ def test_nothing_holds_with_an_unverified_fault(phase, called):
 @pytest.mark.parametrize(("needs_s", "result"), [(4, "held"), (9, "violated")])
 def test_a_deadline_counts_from_the_heal_however_late_the_call(origin, called, needs_s, result):
     events = journal(lambda t: not 20 < t < 35 + needs_s, called, until=85, origin=origin)
-    status = check_status(wanted("after"), events)
+    status = check_status(check_scenario("after"), events)
     assert (status.result.verdict, status.is_final) == (result, True)
     assert status.result.recovery_s == (pytest.approx(needs_s, abs=0.6) if result == "held" else None)
-    assert judge(wanted("after"), events).expectations == (status.result,)
+    assert judge(check_scenario("after"), events).expectations == (status.result,)
 
 
 def test_a_released_check_with_the_default_deadline_counts_from_the_call():
     events = journal(lambda t: not 20 < t < 44, 50, origin=None)
-    assert check_status(wanted("after", "2s"), events).result.verdict == "held"
+    assert check_status(check_scenario("after", "2s"), events).result.verdict == "held"
 
 
 def test_a_late_call_still_watches_the_present():
     def status(until, lost):
-        return check_status(wanted("after"), journal(lambda t: t < lost, 60, until=until, origin="fault"))
+        return check_status(
+            check_scenario("after"), journal(lambda t: t < lost, 60, until=until, origin="fault")
+        )
 
     assert [status(until, 99).has_recovered for until in (60.5, 64)] == [False, True]
     assert not status(64, 59).has_recovered
@@ -91,4 +95,4 @@ def test_a_late_call_still_watches_the_present():
 @pytest.mark.parametrize(("needs_s", "result"), [(4, "held"), (9, "violated")])
 def test_a_deadline_during_a_fault_counts_from_its_start(called, needs_s, result):
     events = journal(lambda t: not 20 < t < 20 + needs_s, called, origin="fault")
-    assert check_status(wanted("during"), events).result.verdict == result
+    assert check_status(check_scenario("during"), events).result.verdict == result

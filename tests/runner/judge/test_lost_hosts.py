@@ -31,7 +31,7 @@ class OnTwoHosts(Journal):
 
 
 def after_it(east, west=None):
-    """What nodes say once the host is lost; before that all is well."""
+    """Build the nodes' facts after the host is lost. Before that, the network is healthy."""
 
     def facts(t, node):
         if t < LOST:
@@ -41,7 +41,7 @@ def after_it(east, west=None):
     return facts
 
 
-def stands_still(t):
+def halted_chain(t):
     return chain(LOST)
 
 
@@ -53,14 +53,14 @@ def judged(facts, *expectations, lose=True, **how):
 
 
 def test_stall_after_a_host_is_lost_is_inconclusive():
-    verdict = judged(after_it(stands_still), PROGRESS)
+    verdict = judged(after_it(halted_chain), PROGRESS)
     assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
     assert verdict.reasons[0] == f"host west was unreachable from 7.0 s on: {WHY}"
     assert "host west" in verdict.expectations[0].reason
 
 
 def test_stall_without_a_lost_host_is_violated():
-    assert judged(after_it(stands_still, stands_still), PROGRESS, lose=False).verdict == "violated"
+    assert judged(after_it(halted_chain, halted_chain), PROGRESS, lose=False).verdict == "violated"
 
 
 def test_safety_violation_counts_despite_a_lost_host():
@@ -79,7 +79,7 @@ def test_violation_before_the_host_was_lost_still_counts():
 
 def test_other_nodes_are_judged_if_only_the_connection_to_a_host_is_lost():
     some = expect("always", {"progress": {"fact": "finalized", "share": "3"}}, name="most go on")
-    verdict = judged(after_it(stands_still), some, why="")
+    verdict = judged(after_it(halted_chain), some, why="")
     assert verdict.verdict == "violated"
 
 
@@ -131,16 +131,16 @@ def test_node_on_a_host_without_an_agent_is_unknown_until_rediscovered(found, ve
 def test_node_that_responds_from_a_host_without_an_agent_counts_as_up():
     journal = OnTwoHosts(World(list(N), lambda t, node: chain(t)), until=40.0)
     journal.add("problem", 2.0, node=N[3], host="north", text="v4 is on north now", unseen=True)
-    told = judge(scenario(expect("always", "up", name="all are up")), journal.events())
-    assert told.verdict == "held", told.reasons
+    verdict = judge(scenario(expect("always", "up", name="all are up")), journal.events())
+    assert verdict.verdict == "held", verdict.reasons
 
 
-@pytest.mark.parametrize("asked", ["no_crash", {"not": {"log": "panic"}}])
-def test_crashes_and_logs_are_unknown_on_a_host_without_an_agent(asked):
+@pytest.mark.parametrize("expectation", ["no_crash", {"not": {"log": "panic"}}])
+def test_crashes_and_logs_are_unknown_on_a_host_without_an_agent(expectation):
     """The results are unknown even though the node responds."""
     journal = OnTwoHosts(World(list(N)), until=40.0)
-    assert judge(scenario(expect("always", asked)), journal.events()).verdict == "held"
+    assert judge(scenario(expect("always", expectation)), journal.events()).verdict == "held"
     journal.add("problem", LOST, node=N[3], host="north", text="v4 is on north now", unseen=True)
-    assert judge(scenario(expect("always", asked)), journal.events()).verdict == "inconclusive"
+    assert judge(scenario(expect("always", expectation)), journal.events()).verdict == "inconclusive"
     journal.add("place", 20.0, node=N[3], host="north", pids=[7], why="it is on another host")
-    assert judge(scenario(expect("always", asked)), journal.events()).verdict == "held"
+    assert judge(scenario(expect("always", expectation)), journal.events()).verdict == "held"

@@ -12,9 +12,9 @@ class Checked(Journal):
     """A network whose nodes have a check; ``passed``: when it did after the kill."""
 
     def events(self):
-        made = super().events()
-        made[0] |= {"nodes": [{**n, "ready": True} for n in made[0]["nodes"]]}
-        return made
+        events = super().events()
+        events[0] |= {"nodes": [{**n, "ready": True} for n in events[0]["nodes"]]}
+        return events
 
 
 def killed(ready_after, *, until=40):

@@ -27,7 +27,7 @@ def test_node_marks_keep_both_ends_of_each_period(seed):
 
 
 @pytest.mark.parametrize(
-    ("asked", "later", "said"),
+    ("expectation", "later", "message"),
     [
         ({"never_back": "height"}, lambda t: chain(t - 3), "at 3.0 s: n2 height fell from 7 to 5 at 3.0 s"),
         (
@@ -38,13 +38,13 @@ def test_node_marks_keep_both_ends_of_each_period(seed):
         ("no_crash", chain, "at 3.0 s: n2 exited unexpectedly at 2.9 s"),
     ],
 )
-def test_cumulative_predicate_reports_the_time_of_its_first_violation(asked, later, said):
+def test_cumulative_predicate_reports_the_time_of_its_first_violation(expectation, later, message):
     world = World(list(N), lambda t, node: later(t) if t >= 8.0 and node == "n2" else chain(t))
     journal = Journal(world, until=20)
-    if asked == "no_crash":
+    if expectation == "no_crash":
         journal.add("exited", 7.9, node="n2", pid=3, code=-11, expected=False)
-    (found,) = judge(scenario(expect("always", asked)), journal.events()).expectations
-    assert (found.verdict, found.reason[: len(said)]) == ("violated", said)
+    (found,) = judge(scenario(expect("always", expectation)), journal.events()).expectations
+    assert (found.verdict, found.reason[: len(message)]) == ("violated", message)
 
 
 def test_a_conflict_names_the_height_that_dates_it_if_a_lower_one_is_found_later():
@@ -58,7 +58,7 @@ def test_a_conflict_names_the_height_that_dates_it_if_a_lower_one_is_found_later
     assert found.reason.endswith("at height 20")
 
 
-class Growing:
+class GrowingJournal:
     """A journal that a run is still writing: there is more of it whenever it is read again."""
 
     def __init__(self, events, more):
@@ -73,8 +73,8 @@ class Growing:
 
 def test_events_appended_to_the_journal_during_judging_are_ignored():
     events = [e for e in Journal(World(list(N)), until=20).events() if e["event"] != "end"]
-    asked = scenario(expect("always", "no_crash"))
+    expectation = scenario(expect("always", "no_crash"))
     crash = {"t": events[-1]["t"] - 1, "event": "exited", "node": "n2", "code": -11, "expected": False}
-    growing = Growing(events, [crash])
-    assert judge(asked, growing).to_json() == judge(asked, events).to_json()
+    growing = GrowingJournal(events, [crash])
+    assert judge(expectation, growing).to_json() == judge(expectation, events).to_json()
     assert growing.reads == 2

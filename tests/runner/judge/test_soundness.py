@@ -149,10 +149,10 @@ def test_one_jump_is_no_recovery():
 
 
 def test_the_hold_and_the_run_are_extended_for_a_slow_chain():
-    wanted = after({"progress": {"fact": "height", "interval": "6s"}}, within="5s", hold="1s")
+    expectation = after({"progress": {"fact": "height", "interval": "6s"}}, within="5s", hold="1s")
     journal = split(lambda t, n: chain(t // 6))
-    assert result(journal, wanted).recovery_s == pytest.approx(4, abs=0.1)
-    watch, awaited = LiveJudge(scenario(wanted)), []
+    assert result(journal, expectation).recovery_s == pytest.approx(4, abs=0.1)
+    watch, awaited = LiveJudge(scenario(expectation)), []
     for event in journal.events():
         watch.feed(event)
         awaited += [event["t"]] if watch.awaits_progress else []
@@ -193,8 +193,8 @@ def test_an_interval_that_the_steady_state_missed_is_taken_from_the_whole_run():
 
 @pytest.mark.parametrize("rate", [{}, {"rate": "10%"}])
 def test_a_block_before_the_window_opens_is_no_progress_in_it(rate):
-    wanted = expect("during", {"progress": {"fact": "height", **rate}}, of="split", within="2s")
-    assert result(split(lambda t, n: chain(min(t, 12))), wanted).verdict == "violated"
+    expectation = expect("during", {"progress": {"fact": "height", **rate}}, of="split", within="2s")
+    assert result(split(lambda t, n: chain(min(t, 12))), expectation).verdict == "violated"
 
 
 @pytest.mark.parametrize(("blocks", "verdict"), [((15,), "unknown"), ((13, 14, 15), "held")])
@@ -228,9 +228,11 @@ def test_tolerate_limits_each_failure(start, end, verdict):
 
 @pytest.mark.parametrize(("first", "second"), [(2, 3), ("a", "b"), (True, False), ([1, "a"], [1, "b"])])
 def test_unchanged_sees_a_change_that_is_undone(first, second):
-    wanted = expect("always", {"unchanged": "term"})
-    assert result(split(lambda t, n: {"term": first}), wanted).verdict == "held"
-    assert result(split(lambda t, n: {"term": second if t == 12 else first}), wanted).verdict == "violated"
+    expectation = expect("always", {"unchanged": "term"})
+    assert result(split(lambda t, n: {"term": first}), expectation).verdict == "held"
+    assert (
+        result(split(lambda t, n: {"term": second if t == 12 else first}), expectation).verdict == "violated"
+    )
 
 
 def test_a_fact_that_never_rises_is_always_stalled():
@@ -285,14 +287,14 @@ def test_a_short_gap_does_not_excuse_a_target_that_was_never_checked():
 
 def test_recovery_figures_agree_with_a_collective_condition():
     journal = split(lambda t, n: {"leader": n == "n2" or (n == "n1" and t < 30)})
-    wanted = leaders("after", "exactly 1", of="split", within=parse_duration("12s"))
-    verdict = judge(scenario(wanted), journal.events())
+    expectation = leaders("after", "exactly 1", of="split", within=parse_duration("12s"))
+    verdict = judge(scenario(expectation), journal.events())
     assert verdict.recovery["faulted"]["max_s"] == verdict.expectations[0].recovery_s == pytest.approx(9.99)
 
 
 def test_coverage_and_remedies_are_printed_and_stored():
-    wanted = scenario(expect("always", "connected"), expect("always", "synced", name="synced"))
-    stored = judge(wanted, silent(12, 18).events()).to_json()
+    expectation = scenario(expect("always", "connected"), expect("always", "synced", name="synced"))
+    stored = judge(expectation, silent(12, 18).events()).to_json()
     assert Verdict.from_json(stored).to_json() == stored
     text = summary(stored, directory="run")
     assert "4 of 4 nodes; 71 of 71 samples" in text
@@ -307,9 +309,9 @@ def test_a_forbidden_line_before_the_steady_state_is_noted():
 
 
 def test_one_early_block_does_not_satisfy_not_stalled_for_ever():
-    wanted = expect("always", {"not": {"stalled": "height"}})
-    assert result(split(lambda t, n: chain(min(t, 16))), wanted).verdict == "violated"
-    assert result(split(lambda t, n: chain(t)), wanted).verdict == "held"
+    expectation = expect("always", {"not": {"stalled": "height"}})
+    assert result(split(lambda t, n: chain(min(t, 16))), expectation).verdict == "violated"
+    assert result(split(lambda t, n: chain(t)), expectation).verdict == "held"
 
 
 def test_an_empty_selection_does_not_hide_the_loss_of_the_leader():
@@ -331,8 +333,8 @@ def test_unchanged_compares_with_the_report_before_the_window():
 @pytest.mark.parametrize(("jump", "speed", "verdict"), [(40, 2, "violated"), (0, 5, "held")])
 def test_a_rate_after_a_fault_excludes_the_stall_and_the_catch_up(jump, speed, verdict):
     journal = split(lambda t, n: {"height": 5 * min(t, 10) + (jump + speed * (t - 22) if t > 22 else 0)})
-    wanted = after({"progress": {"fact": "height", "rate": "90%"}}, within="6s")
-    assert result(journal, wanted).verdict == verdict
+    expectation = after({"progress": {"fact": "height", "rate": "90%"}}, within="6s")
+    assert result(journal, expectation).verdict == verdict
 
 
 def slow_responder(facts, delay_s=1.5):
@@ -365,9 +367,9 @@ def test_a_slow_response_does_not_miss_a_deadline():
 
 
 def test_an_awaited_event_is_not_missed_before_the_run_is_over():
-    wanted = expect("always", {"progress": {"fact": "height", "gain": 5}})
-    assert result(Journal(World(list(N)), until=7, ends=False), wanted).verdict == "unknown"
-    assert result(Journal(World(list(N)), until=7), wanted).verdict == "violated"
+    expectation = expect("always", {"progress": {"fact": "height", "gain": 5}})
+    assert result(Journal(World(list(N)), until=7, ends=False), expectation).verdict == "unknown"
+    assert result(Journal(World(list(N)), until=7), expectation).verdict == "violated"
 
 
 def test_a_brief_failure_after_the_hold_is_noted():

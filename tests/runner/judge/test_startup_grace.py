@@ -24,10 +24,10 @@ class Checked(Journal):
     grace_s: float | None = 80.0
 
     def events(self):
-        made = super().events()
+        events = super().events()
         fields = {"ready": True} | ({} if self.grace_s is None else {"grace_s": self.grace_s})
-        made[0] |= {"nodes": [node | fields for node in made[0]["nodes"]]}
-        return made
+        events[0] |= {"nodes": [node | fields for node in events[0]["nodes"]]}
+        return events
 
 
 def healthy(t):

@@ -12,17 +12,17 @@ SIDES = [["n1", "n2"], ["n3", "n4"]]
 
 
 def split(facts=None, *, until=20.0):
-    """From 8 to 14 s."""
+    """Build a partition from 8 to 14 s."""
     world = World(names(4), facts) if facts else World(names(4))
     return Journal(world, until=until).split(8.0, 14.0, SIDES)
 
 
 def verdict(journal, *, abort=None, ends=None):
-    made = scenario(expect("always", "up"), steps=("split",))
-    (step,) = made.timeline
+    parsed = scenario(expect("always", "up"), steps=("split",))
+    (step,) = parsed.timeline
     timeline = (step.model_copy(update={"until": that(ends)}) if ends else step,)
     aborts = (Abort(when=that(abort)),) if abort else ()
-    return judge(replace(made, abort=aborts, timeline=timeline), journal.events())
+    return judge(replace(parsed, abort=aborts, timeline=timeline), journal.events())
 
 
 @pytest.mark.parametrize("what", ["abort", "ends"])
@@ -56,8 +56,8 @@ def test_stop_condition_that_is_evaluable_most_of_the_time_is_accepted(what):
 
 def test_killed_nodes_do_not_make_an_abort_condition_unevaluable():
     journal = Journal(World(names(4)), until=20.0).kill(6.0, 18.0, names(4))
-    made = scenario(expect("after", "up", of="crash", within="1s", hold="500ms"), steps=("crash",))
-    found = judge(replace(made, abort=(Abort(when=that({"not": "up"})),)), journal.events())
+    parsed = scenario(expect("after", "up", of="crash", within="1s", hold="500ms"), steps=("crash",))
+    found = judge(replace(parsed, abort=(Abort(when=that({"not": "up"})),)), journal.events())
     assert not [r for r in found.reasons if "could not be evaluated" in r]
 
 

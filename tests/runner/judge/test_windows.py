@@ -470,7 +470,7 @@ def test_judging_the_same_journal_gives_the_same_bytes_in_any_process():
 
 def test_malformed_event_raises_a_journal_error_with_its_index():
     events = Journal(split_world(10, 20), until=30).split(10, 20, SIDES).events()
-    complaints = []
+    errors = []
     for i, event in enumerate(events[:40]):
         for key in list(event):
             broken = [*events[:i], {k: v for k, v in event.items() if k != key}, *events[i + 1 :]]
@@ -479,9 +479,9 @@ def test_malformed_event_raises_a_journal_error_with_its_index():
             try:
                 judge(scenario(expect("always", "connected")), broken)
             except JournalError as error:
-                complaints.append((i + 1, str(error)))
-    assert complaints
-    assert all(f"event {i} " in text for i, text in complaints)
+                errors.append((i + 1, str(error)))
+    assert errors
+    assert all(f"event {i} " in text for i, text in errors)
 
 
 def test_window_with_no_node_to_check_is_unknown_not_violated():
@@ -516,13 +516,13 @@ def test_stale_responses_make_agreement_unknown():
 
 
 def test_injected_clock_skew_does_not_mark_responses_as_stale():
-    bent = {"offset_s": -30.0, "drifts": [], "strobes": [], "frozen_since": None}
+    skewed = {"offset_s": -30.0, "drifts": [], "strobes": [], "frozen_since": None}
 
     def facts(t, n):
         return chain(t) | {"clock_error": -30.0 if n == "n1" and 10 <= t < 20 else 0.0}
 
     journal = Journal(World(list(N), facts), until=40)
-    journal.model(10.0, {"clocks": {"n1": bent}}).model(20.0, {})
+    journal.model(10.0, {"clocks": {"n1": skewed}}).model(20.0, {})
     _, by = run(journal, expect("always", {"agree": {"fact": "head"}}))
     assert by["always"].verdict == "held", by
 
@@ -537,10 +537,10 @@ def test_one_stale_response_does_not_mark_later_responses_as_stale():
 
 
 def test_sample_just_before_the_first_clock_skew_is_not_marked_as_stale():
-    bent = {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}
+    skewed = {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}
     facts = lambda t, n: chain(t) | {"clock_error": 30.0 if n == "n1" and 10.1 <= t < 20 else 0.0}  # noqa: E731
     journal = Journal(World(list(N), facts), until=40)
-    journal.model(10.3, {"clocks": {"n1": bent}}).model(20.0, {})
+    journal.model(10.3, {"clocks": {"n1": skewed}}).model(20.0, {})
     _, by = run(journal, expect("always", {"agree": {"fact": "head"}}))
     assert by["always"].verdict == "held", by
 
@@ -578,7 +578,7 @@ def test_sample_during_a_restarted_nodes_injection_lag_is_tolerated():
     usual = world.reach
     free = {"blocks": [["n1"], ["n2"], ["n3", "n4"]], "cut": [[1, 2], [2, 1]]}
     world.reach = lambda t: free if t == 15.0 else usual(t)
-    asked = expect(
+    expectation = expect(
         "during",
         "matches_model",
         "components == 2",
@@ -586,9 +586,9 @@ def test_sample_during_a_restarted_nodes_injection_lag_is_tolerated():
         of="split",
     )
     journal = Journal(world, until=40).split(10, 20, SIDES)
-    assert run(journal, asked)[1]["during split"].verdict != "held"
+    assert run(journal, expectation)[1]["during split"].verdict != "held"
     journal.add("place", 15.2, node="n1", pids=[9], leaked_s=0.4, why="its container was started again")
-    verdict, by = run(journal, asked)
+    verdict, by = run(journal, expectation)
     assert (by["during split"].verdict, verdict.faults[0].effective) == ("held", True)
 
 
@@ -601,7 +601,7 @@ def test_missing_peer_graph_makes_the_expectation_unknown():
 
 
 def run_events(events):
-    """What becomes of ``connected`` in all of a run."""
+    """Return the result of ``connected`` over a whole run."""
     return judge(scenario(expect("always", "connected")), events).expectations[0].verdict
 
 

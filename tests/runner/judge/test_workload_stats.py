@@ -96,7 +96,7 @@ def test_verdict_has_no_workload_section_without_a_workload():
 
 
 @pytest.mark.parametrize(
-    ("event", "field", "value", "said"),
+    ("event", "field", "value", "message"),
     [
         ("load", "sent", 10**15, "before its scheduled time"),
         ("load", "acked", f"0-{10**15}", "before its scheduled time"),
@@ -107,11 +107,11 @@ def test_verdict_has_no_workload_section_without_a_workload():
         ("found", "of", {"77": "0-1"}, "damaged"),
     ],
 )
-def test_corrupt_request_counts_are_rejected_without_exhausting_memory(event, field, value, said):
+def test_corrupt_request_counts_are_rejected_without_exhausting_memory(event, field, value, message):
     journal = Load(list(N), until=38.0).write(Journal(World(list(N)), until=40.0))
     damaged = next(e for e in journal.extra if e["event"] == event)
     (damaged["nodes"]["n1"] if event == "load" else damaged)[field] = value
-    with pytest.raises(JournalError, match=said):
+    with pytest.raises(JournalError, match=message):
         judge(scenario(expect("always", "nothing_lost")), journal.events())
 
 

@@ -72,11 +72,11 @@ def test_impaired_link_is_a_one_way_netem_resource_with_all_impairments():
 
 
 def test_rate_and_reorder_are_reported_as_unsupported_only_with_chaos_mesh():
-    asked = LinkCondition(delay_s=1, reorder=0.1, rate_bit_s=1e6)
+    condition = LinkCondition(delay_s=1, reorder=0.1, rate_bit_s=1e6)
     by_it = Network("kubernetes", (), place={"mechanism": chaos_mesh_specs.NAME})
-    assert [text.split("'")[1] for text in unable(by_it, asked)] == ["rate", "reorder"]
+    assert [text.split("'")[1] for text in unable(by_it, condition)] == ["rate", "reorder"]
     assert unable(by_it, LinkCondition(delay_s=1)) == []
-    assert unable(Network("kubernetes", ()), asked) == []
+    assert unable(Network("kubernetes", ()), condition) == []
 
 
 def test_last_failure_returns_the_most_recent_failure_message():

@@ -71,8 +71,8 @@ def pod(name: str, *, ended_with: int = 0, why: str = "Error", emptydir: bool = 
     }
 
 
-class Kept:
-    """A cluster that only keeps objects, and what was deleted of them; its clock stands at midnight."""
+class FakeCluster:
+    """A fake cluster that stores objects and records deletions. Its clock is fixed at midnight."""
 
     context = "test"
     about, renew, find = Cluster.about, Cluster.renew, Cluster.find
@@ -104,33 +104,35 @@ NETWORK = Network("kubernetes", (Group("g", (), find={"statefulset": "n"}),), pl
 
 def test_killed_pods_in_a_locked_namespace_are_attributed_to_the_lock_holder():
     with pytest.raises(Held, match=r"locked by run one; .*'seatrial heal --network FILE'.* by me at 2025"):
-        discovery.discover(Kept(pod("n-0", ended_with=137), renewed="2025-12-31T23:59:50.000000Z"), NETWORK)
+        discovery.discover(
+            FakeCluster(pod("n-0", ended_with=137), renewed="2025-12-31T23:59:50.000000Z"), NETWORK
+        )
 
 
 @pytest.mark.parametrize("ended", [{"ended_with": 1}, {"ended_with": 137, "why": "OOMKilled"}])
 def test_pods_that_crash_on_their_own_are_not_attributed_to_an_earlier_run(ended):
     with pytest.raises(NetworkError, match=r"not running: n-0 \(CrashLoopBackOff\)") as error:
-        discovery.discover(Kept(pod("n-0", **ended), renewed="2025-12-31T23:00:00.000000Z"), NETWORK)
+        discovery.discover(FakeCluster(pod("n-0", **ended), renewed="2025-12-31T23:00:00.000000Z"), NETWORK)
     assert not isinstance(error.value, Held)
 
 
 def test_killed_pods_in_crash_loop_backoff_are_discovered_and_awaited(monkeypatch):
-    found = discovery.discover(Kept(pod("n-0", ended_with=137), pod("n-1")), NETWORK)
+    found = discovery.discover(FakeCluster(pod("n-0", ended_with=137), pod("n-1")), NETWORK)
     assert set(found.pods) == {"n-0", "n-1"}
     driver = KubernetesDriver(NETWORK, folder=".")
     driver._pods = dict(found.pods)
     driver.link = SimpleNamespace(undone=[])
-    looks, said = [], []
+    checks, messages = [], []
 
     def meanwhile():
-        looks.append(1)
-        if len(looks) == 3:
+        checks.append(1)
+        if len(checks) == 3:
             driver._pods["n-0"] = read(pod("n-0"))
 
     monkeypatch.setattr("runner.networks.existing_base.wait_ready", lambda *_: None)
-    driver.start(said.append, meanwhile)
-    assert len(looks) == 3
-    assert said[0].startswith("waiting for n-0: in CrashLoopBackOff after being killed")
+    driver.start(messages.append, meanwhile)
+    assert len(checks) == 3
+    assert messages[0].startswith("waiting for n-0: in CrashLoopBackOff after being killed")
 
 
 def agent(host: str, namespace: str) -> dict:
@@ -141,29 +143,29 @@ def agent(host: str, namespace: str) -> dict:
 
 @pytest.fixture
 def cluster(monkeypatch):
-    """Two hosts with agents, one of them for another namespace; what they answer is ``said``."""
-    made = Kept(
+    """Two hosts with agents, one of them for another namespace. Both respond with ``heal_report``."""
+    instance = FakeCluster(
         pod("n-0", ended_with=137), pod("n-1", ended_with=137, emptydir=True), pod("n-2", ended_with=1),
         renewed="2025-12-31T23:59:50.000000Z",
     )  # fmt: skip
-    made.lease["spec"]["leaseDurationSeconds"] = 1
-    made.agents = [agent("h1", "net"), agent("h2", "other")]
-    made.heal_report = {"undone": [{"n": 1, "what": "table", "of": DEAD}], "left": [], "holder": None}
-    monkeypatch.setattr(healing, "Cluster", lambda context: made)
+    instance.lease["spec"]["leaseDurationSeconds"] = 1
+    instance.agents = [agent("h1", "net"), agent("h2", "other")]
+    instance.heal_report = {"undone": [{"n": 1, "what": "table", "of": DEAD}], "left": [], "holder": None}
+    monkeypatch.setattr(healing, "Cluster", lambda context: instance)
     monkeypatch.setattr("runner.networks.kubernetes.namespace_lock.LATE_S", 0.0)
     monkeypatch.setattr("runner.networks.kubernetes.namespace_lock.POLL_S", 0.01)
     monkeypatch.setattr(
         "runner.networks.kubernetes.agent_pods.AgentPods._exec",
-        lambda *_: json.dumps(made.heal_report).encode(),
+        lambda *_: json.dumps(instance.heal_report).encode(),
     )
-    return made
+    return instance
 
 
 def test_heal_reverts_and_lists_the_leftovers_of_a_dead_run_in_a_cluster(cluster):
-    told = dict(healing.heal(NETWORK))
-    assert told["h1"] == state_directories.HealResult(("packet filter rules",), former=(NAMED,))
-    assert list(told) == ["h1", "namespace net"]
-    assert told["namespace net"].undone == (
+    reports = dict(healing.heal(NETWORK))
+    assert reports["h1"] == state_directories.HealResult(("packet filter rules",), former=(NAMED,))
+    assert list(reports) == ["h1", "namespace net"]
+    assert reports["namespace net"].undone == (
         "the namespace lock of run one of me",
         "n-0 was kept down: deleted the pod, so that its StatefulSet replaces it",
         "n-1 was kept down: the cluster will restart it within five minutes",
@@ -179,13 +181,13 @@ def test_heal_skips_a_run_that_renews_its_lock_but_has_no_agents_yet(cluster, mo
         "get",
         lambda *_: {**cluster.lease, "spec": {**cluster.lease["spec"], "renewTime": next(renewals)}},
     )
-    (told,) = dict(healing.heal(NETWORK)).values()
-    assert told.holder["run"] == "one"
+    (reports,) = dict(healing.heal(NETWORK)).values()
+    assert reports.holder["run"] == "one"
     assert cluster.deleted == []
 
 
 def test_heal_skips_a_run_whose_client_is_connected(cluster):
     cluster.heal_report["holder"] = {**DEAD, "pid": 9, "client": True}
-    told = dict(healing.heal(NETWORK))
-    assert told["h1"].holder["run"] == DEAD["run"]
-    assert (list(told), cluster.deleted) == (["h1"], [])
+    reports = dict(healing.heal(NETWORK))
+    assert reports["h1"].holder["run"] == DEAD["run"]
+    assert (list(reports), cluster.deleted) == (["h1"], [])

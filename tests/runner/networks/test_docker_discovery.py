@@ -23,8 +23,8 @@ class Telling:
         self.there = there
 
     def containers(self, labels):
-        wanted = dict(label.split("=") for label in labels)
-        return [c for c in self.there if wanted.items() <= c.labels.items()]
+        required = dict(label.split("=") for label in labels)
+        return [c for c in self.there if required.items() <= c.labels.items()]
 
 
 MINERS = [container(f"chain-miner-{i}", "miner") for i in (10, 2, 1)]
@@ -32,9 +32,9 @@ BOOT = container("chain-boot-1", "boot")
 OTHER = container("lonely")
 
 
-def look(*groups: Group, there=(*MINERS, BOOT, OTHER), **place: str):
+def discovered_names(*groups: Group, containers=(*MINERS, BOOT, OTHER), **place: str):
     network = Network("docker", groups, place=place)
-    found = discovery.node_infos(network, discovery.discover(Telling(*there), network))
+    found = discovery.node_infos(network, discovery.discover(Telling(*containers), network))
     return [node.name for nodes in found.values() for node in nodes]
 
 
@@ -43,9 +43,9 @@ def group(name: str = "miners", **fields) -> Group:
 
 
 def test_node_names_are_container_names_without_the_project_prefix():
-    assert look(group(), project="chain") == ["miner-1", "miner-2", "miner-10"]
+    assert discovered_names(group(), project="chain") == ["miner-1", "miner-2", "miner-10"]
     older = container("chain_miner_1", "miner")
-    assert look(group(), there=[older], project="chain") == ["miner_1"]
+    assert discovered_names(group(), containers=[older], project="chain") == ["miner_1"]
 
 
 @pytest.mark.parametrize(
@@ -57,23 +57,27 @@ def test_node_names_are_container_names_without_the_project_prefix():
     ],
 )
 def test_node_names_are_full_container_names_without_a_project(find, names):
-    assert look(group(find=find)) == names
+    assert discovered_names(group(find=find)) == names
 
 
 def test_one_off_compose_container_is_not_a_node():
     errand = container("chain-miner-run-1", "miner", labels={**MINERS[0].labels, ONE_OFF: "True"})
-    assert look(group(), there=[*MINERS, errand], project="chain") == ["miner-1", "miner-2", "miner-10"]
+    assert discovered_names(group(), containers=[*MINERS, errand], project="chain") == [
+        "miner-1",
+        "miner-2",
+        "miner-10",
+    ]
 
 
 def test_auto_removed_container_is_marked_as_not_restartable():
     network = Network("docker", (group(zone_from={"label": "zone"}),), place={"project": "chain"})
-    there = Telling(MINERS[0], container("chain-miner-3", "miner", passing=True))
-    three, ten = discovery.node_infos(network, discovery.discover(there, network))["miners"]
+    engine = Telling(MINERS[0], container("chain-miner-3", "miner", passing=True))
+    three, ten = discovery.node_infos(network, discovery.discover(engine, network))["miners"]
     assert (three.comes_back, ten.comes_back, ten.zone) == (False, True, "eu")
 
 
 @pytest.mark.parametrize(
-    ("there", "said"),
+    ("containers", "message"),
     [
         ([BOOT], r"no container matches service 'miner' in project 'chain'; available: boot"),
         ([], "available: none"),
@@ -89,17 +93,17 @@ def test_auto_removed_container_is_marked_as_not_restartable():
         ),
     ],
 )
-def test_missing_or_unusable_container_is_reported_with_a_fix(there, said):
-    with pytest.raises(Missing, match=said) as error:
-        look(group(), there=there, project="chain")
+def test_missing_or_unusable_container_is_reported_with_a_fix(containers, message):
+    with pytest.raises(Missing, match=message) as error:
+        discovered_names(group(), containers=containers, project="chain")
     assert error.value.group == "miners"
 
 
 def test_container_matching_two_groups_is_rejected():
     with pytest.raises(Missing, match="chain-miner-10 also matches the group 'miners'"):
-        look(group(), group("all", find={"labels": {"zone": "eu"}}), project="chain")
+        discovered_names(group(), group("all", find={"labels": {"zone": "eu"}}), project="chain")
 
 
 def test_host_network_container_is_accepted_if_ports_are_declared():
-    there = [container("chain-miner-1", "miner", shares="host")]
-    assert look(group(ports={"p2p": 7000}), there=there, project="chain") == ["miner-1"]
+    containers = [container("chain-miner-1", "miner", shares="host")]
+    assert discovered_names(group(ports={"p2p": 7000}), containers=containers, project="chain") == ["miner-1"]

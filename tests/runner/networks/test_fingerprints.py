@@ -14,7 +14,7 @@ from runner.networks import fingerprints
 from runner.networks.fingerprints import NodeProgram, of_command, of_image, of_process
 
 
-def told(programs):
+def journalled_programs(programs):
     events = queue.SimpleQueue()
     fingerprints.emit_programs(programs, events.put)
     event = events.get(timeout=20)
@@ -52,13 +52,13 @@ def test_secret_files_named_in_a_command_are_not_hashed(folder):
 
 def test_each_program_is_listed_once_with_its_sha256(folder):
     programs = [p for _ in range(3) for p in of_command("g", ["./node"], folder=str(folder), path="")]
-    assert told(programs) == [
+    assert journalled_programs(programs) == [
         {"group": "g", "program": str(folder / "node"), "sha256": sha256(folder / "node")}
     ]
 
 
 def test_unreadable_executable_is_listed_with_the_reason():
-    (one,) = told([NodeProgram("g", "/nowhere/node", "/nowhere/node", version="v2")])
+    (one,) = journalled_programs([NodeProgram("g", "/nowhere/node", "/nowhere/node", version="v2")])
     assert (one["sha256"], one["version"]) == (None, "v2")
     assert one["why"] == "cannot read the executable: No such file or directory"
 
@@ -72,7 +72,7 @@ def test_process_hash_is_of_the_running_binary_even_if_replaced_on_disk(folder):
             time.sleep(0.01)
         copy.unlink()
         copy.write_text("another")
-        found = told(of_process("g", process.pid))
+        found = journalled_programs(of_process("g", process.pid))
         process.kill()
     assert [p["sha256"] for p in found] == [before]
 
@@ -83,7 +83,7 @@ def test_interpreter_process_fingerprint_includes_its_script(folder):
         [sys.executable, "node.py"], cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE
     ) as process:
         process.stdout.readline()
-        found = told(of_process("g", process.pid))
+        found = journalled_programs(of_process("g", process.pid))
         process.kill()
     assert [p["program"] for p in found] == [os.path.realpath(sys.executable), str(folder / "node.py")]
     assert found[1]["sha256"] == sha256(folder / "node.py")

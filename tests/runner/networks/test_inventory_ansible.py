@@ -65,7 +65,7 @@ def test_hosts_combine_their_own_variables_with_those_of_parent_groups(text):
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ("[a:children]\nb\n", "group 'a' has an undefined child group 'b'"),
         ("[a:host]\n", "line 1: '[a:host]' is not a valid section"),
@@ -83,10 +83,10 @@ def test_hosts_combine_their_own_variables_with_those_of_parent_groups(text):
         ("--- 7\n", "defines no groups"),
     ],
 )
-def test_invalid_inventory_is_rejected_with_a_specific_error(text, said):
+def test_invalid_inventory_is_rejected_with_a_specific_error(text, message):
     with pytest.raises(InventoryError) as error:
         read(text)
-    assert said in str(error.value)
+    assert message in str(error.value)
 
 
 def loaded(folder, files, count=1):

@@ -31,7 +31,7 @@ def instance(node, *, status="passing", tags=("validator",), meta=None, service_
 
 @pytest.fixture
 def server():
-    """Gives ``answers`` one after the other, the last again and again, and keeps what it was ``asked``."""
+    """Return ``answers`` in order, repeating the last, and record the requests in ``asked``."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
@@ -59,7 +59,7 @@ def server():
     http.server_close()
 
 
-def found(server, token="", **more):
+def read_machines(server, token="", **more):
     more = {"service": "chain", **more}
     return consul.read(ConsulService(address=f"127.0.0.1:{server.server_port}", **more), token)[1]
 
@@ -76,7 +76,7 @@ def test_each_node_of_a_service_is_discovered_once(server):
             {},
         )
     ]
-    a, b = found(server, "s3cret", datacenter="dc1", tags=["x", "y"], health="passing")
+    a, b = read_machines(server, "s3cret", datacenter="dc1", tags=["x", "y"], health="passing")
     assert (a.name, a.address, a.zone, a.groups) == ("a", "10.0.0.1", "dc1", ("validator", "sentry"))
     assert (a.labels, a.source) == ({"rack": "r1", "id": "1"}, "node a in dc1, critical")
     assert b.source == "node b in dc1, passing"
@@ -90,35 +90,35 @@ def test_zone_tagged_address_and_health_filter_are_configurable(server):
     server.answers = [
         (200, [instance("a"), instance("b", status="critical"), instance("c", status="warning")], {})
     ]
-    a, c = found(server, zone="rack", tagged_address="wan", health="warning", user="admin")
+    a, c = read_machines(server, zone="rack", tagged_address="wan", health="warning", user="admin")
     assert (a.name, a.zone, a.address, a.user) == ("a", "r1", "192.0.2.1", "admin")
     assert c.name == "c"
-    assert [one.name for one in found(server)] == ["a", "b", "c"]
+    assert [one.name for one in read_machines(server)] == ["a", "b", "c"]
     with pytest.raises(
         InventoryError, match=r"no metadata 'shelf' to read its zone from \(available: rack\)"
     ):
-        found(server, zone="shelf")
-    assert found(server, tagged_address="wan6")[0].address == ""
+        read_machines(server, zone="shelf")
+    assert read_machines(server, tagged_address="wan6")[0].address == ""
 
 
 def test_request_is_retried_during_a_leader_election(server, monkeypatch):
     monkeypatch.setattr(consul, "AGAIN_S", 0.01)
     server.answers = [(500, "No cluster leader", {}), (429, "slow", {}), (200, [instance("a")], {})]
-    assert [one.name for one in found(server)] == ["a"]
+    assert [one.name for one in read_machines(server)] == ["a"]
     server.answers = [(500, "No cluster leader", {})]
     with pytest.raises(InventoryError, match="HTTP 500: No cluster leader"):
-        found(server)
+        read_machines(server)
 
 
 def test_redirects_are_not_followed_so_the_token_does_not_leak(server):
     server.answers = [(302, "", {"Location": f"http://localhost:{server.server_port}/elsewhere"})]
     with pytest.raises(InventoryError, match="redirects are not followed"):
-        found(server, "s3cret")
+        read_machines(server, "s3cret")
     assert [path for path, _, _ in server.asked] == ["/v1/health/service/chain"]
 
 
 @pytest.mark.parametrize(
-    ("answer", "how", "said"),
+    ("answer", "how", "message"),
     [
         ((403, "Permission denied", {}), {}, r"\(Permission denied\): add token: {env: NAME}"),
         ((403, "ACL not found", {}), {"token": "x"}, "needs service:read and node:read"),
@@ -139,18 +139,18 @@ def test_redirects_are_not_followed_so_the_token_does_not_leak(server):
         ),
     ],
 )
-def test_denied_or_empty_response_gives_a_specific_error(server, answer, how, said):
+def test_denied_or_empty_response_gives_a_specific_error(server, answer, how, message):
     server.answers = [answer]
-    with pytest.raises(InventoryError, match=said):
-        found(server, **how)
+    with pytest.raises(InventoryError, match=message):
+        read_machines(server, **how)
 
 
 def test_unresponsive_server_gives_a_specific_error():
     with socket.create_server(("127.0.0.1", 0)) as mute:
         threading.Thread(target=lambda: mute.accept()[0].close(), daemon=True).start()
-        wanted = ConsulService(address=f"http://127.0.0.1:{mute.getsockname()[1]}", service="chain")
+        service = ConsulService(address=f"http://127.0.0.1:{mute.getsockname()[1]}", service="chain")
         with pytest.raises(InventoryError, match="the server does not respond"):
-            consul.read(wanted, "")
+            consul.read(service, "")
 
 
 def test_discovery_works_against_a_real_consul_agent(tmp_path):
@@ -182,19 +182,19 @@ def test_discovery_works_against_a_real_consul_agent(tmp_path):
                 "r7",
                 ("validator",),
             )
-            for more, said in {
+            for more, message in {
                 ("service", "chian"): "there is no service 'chian'",
                 ("datacenter", "mars"): "unknown datacenter",
             }.items():
-                wanted = ConsulService(**{"address": address, "service": "chain", more[0]: more[1]})
-                with pytest.raises(InventoryError, match=said):
-                    consul.read(wanted, "")
+                service = ConsulService(**{"address": address, "service": "chain", more[0]: more[1]})
+                with pytest.raises(InventoryError, match=message):
+                    consul.read(service, "")
         finally:
             agent.terminate()
 
 
 def _await(url, within_s=30):
-    """Until the service is in the catalog."""
+    """Wait until the service is in the catalog."""
     end = time.monotonic() + within_s
     while time.monotonic() < end:
         try:
@@ -214,7 +214,7 @@ def test_the_token_is_not_sent_in_plain_text_if_the_environment_asks_for_tls(
     monkeypatch.setenv(f"CONSUL_HTTP_{variable}", value.format(server.server_port))
     monkeypatch.setattr(consul, "TIMEOUT_S", 1)
     with pytest.raises(InventoryError):
-        found(server, token="secret-token")
+        read_machines(server, token="secret-token")
     assert server.asked == []
 
 
@@ -229,10 +229,10 @@ def test_mutual_tls_uses_consuls_environment_variables(server, monkeypatch, tmp_
     server.answers = [(200, [instance("a")], {})]
     monkeypatch.setenv("CONSUL_HTTP_SSL", "1")
     with pytest.raises(InventoryError, match="CERTIFICATE_VERIFY_FAILED"):
-        found(server)
+        read_machines(server)
     for name, path in {"CACERT": pem, "CLIENT_CERT": pem, "CLIENT_KEY": key}.items():
         monkeypatch.setenv(f"CONSUL_{name}", str(path))
-    assert [machine.name for machine in found(server)] == ["a"]
+    assert [machine.name for machine in read_machines(server)] == ["a"]
 
 
 @pytest.mark.parametrize("filtered", ["true", "false"])

@@ -27,7 +27,7 @@ def state(*resources, modules=(), **more):
     return json.dumps({"format_version": "1.0", "values": {"root_module": root}, **more}).encode()
 
 
-def wanted(**more):
+def state_source(**more):
     return TerraformState(path="state.json", **more)
 
 
@@ -117,7 +117,7 @@ def wanted(**more):
     ],
 )
 def test_common_providers_need_no_attribute_mapping(kind, values, name, address, zone):
-    (found,) = machines(state(resource(kind, values)), wanted())
+    (found,) = machines(state(resource(kind, values)), state_source())
     assert (found.name, found.address, found.zone) == (name or f"{kind}.node", address, zone)
     assert found.user == values.get("admin_username")
 
@@ -141,7 +141,7 @@ def test_resources_in_modules_or_with_count_or_for_each_form_groups():
     }
     outer = {"address": "module.eu", "child_modules": [inner]}
     text = state(server("a", "192.0.2.1", index=0), server("b", "192.0.2.2", index="x.y"), modules=[outer])
-    a, b, c = machines(text, wanted())
+    a, b, c = machines(text, state_source())
     assert (a.groups, a.source) == (("hcloud_server.node",), "hcloud_server.node[0]")
     assert (b.groups, b.source) == (("hcloud_server.node",), 'hcloud_server.node["x.y"]')
     assert c.groups == ("module.eu.module.v", "module.eu.module.v.hcloud_server.node")
@@ -152,7 +152,7 @@ def test_resources_in_modules_or_with_count_or_for_each_form_groups():
         "module.eu.*": [c],
         "*": [a, b, c],
     }.items():
-        assert machines(text, wanted(resources=[pattern])) == meant
+        assert machines(text, state_source(resources=[pattern])) == meant
 
 
 def test_data_sources_deposed_resources_and_sensitive_labels_are_excluded():
@@ -162,9 +162,9 @@ def test_data_sources_deposed_resources_and_sensitive_labels_are_excluded():
         server("old", "192.0.2.3", deposed_key="0123abcd"),
         resource("hcloud_network", {"name": "net"}),
     )
-    (kept,) = machines(text, wanted())
+    (kept,) = machines(text, state_source())
     assert (kept.name, kept.labels) == ("kept", {})
-    assert [one.name for one in machines(text, wanted(resources=["data.*"]))] == ["read"]
+    assert [one.name for one in machines(text, state_source(resources=["data.*"]))] == ["read"]
 
 
 def test_unknown_resource_type_is_read_with_an_explicit_attribute_mapping():
@@ -173,14 +173,14 @@ def test_unknown_resource_type_is_read_with_an_explicit_attribute_mapping():
             "acme_box", {"id": "7", "net": [{"ip": "127.0.0.1"}, {"ip": "192.0.2.2"}], "at": {"dc": "x"}}
         )
     )
-    how = wanted(resources=["acme_box.*"], address="net.1.ip", name="id", zone="at.dc", user="root")
+    how = state_source(resources=["acme_box.*"], address="net.1.ip", name="id", zone="at.dc", user="root")
     (box,) = machines(text, how)
     assert (box.name, box.address, box.zone, box.user) == ("7", "192.0.2.2", "x", "root")
-    assert machines(text, wanted(resources=["acme_box.*"], address="net.ip"))[0].address == "127.0.0.1"
+    assert machines(text, state_source(resources=["acme_box.*"], address="net.ip"))[0].address == "127.0.0.1"
 
 
 @pytest.mark.parametrize(
-    ("text", "how", "said"),
+    ("text", "how", "message"),
     [
         (b"", {}, "not the output of 'terraform show -json'"),
         (b'{"a": 1}', {}, "not the output of 'terraform show -json'"),
@@ -200,26 +200,26 @@ def test_unknown_resource_type_is_read_with_an_explicit_attribute_mapping():
         (state(server("a", "192.0.2.1")), {"name": "tags.Name"}, "has no attribute 'tags.Name'"),
     ],
 )
-def test_unusable_state_is_rejected_with_a_specific_error(text, how, said):
-    with pytest.raises(InventoryError, match=said):
-        machines(text, wanted(**how))
+def test_unusable_state_is_rejected_with_a_specific_error(text, how, message):
+    with pytest.raises(InventoryError, match=message):
+        machines(text, state_source(**how))
 
 
 def test_only_allowlisted_machines_are_validated():
     text = state(
         server("a", "192.0.2.1"), server("b", ""), server("c", "192.0.2.3"), server("c", "192.0.2.4")
     )
-    found = machines(text, wanted())
+    found = machines(text, state_source())
     assert [(host.name, host.address, host.source) for host in allowed_hosts(found, ["a*"])] == [
         ("a", "192.0.2.1", "hcloud_server.node")
     ]
     assert allowed_hosts(found, []) == []
-    for pattern, said in {
+    for pattern, message in {
         "b": "has no address",
         "c": "two machines are named 'c'",
         "d": "'d' matches no machine",
     }.items():
-        with pytest.raises(InventoryError, match=said):
+        with pytest.raises(InventoryError, match=message):
             allowed_hosts(found, [pattern])
 
 
@@ -248,7 +248,7 @@ def test_real_terraform_and_opentofu_output_is_parsed(tmp_path, program, monkeyp
         subprocess.run([program, *words], cwd=tmp_path, check=True, capture_output=True)
     shown = subprocess.run([program, "show", "-json"], cwd=tmp_path, check=True, capture_output=True)
     (tmp_path / "state.json").write_bytes(shown.stdout)
-    how = wanted(resources=["terraform_data.node"], address="output.ip", name="output.name")
+    how = state_source(resources=["terraform_data.node"], address="output.ip", name="output.name")
     assert [(m.name, m.address, m.source) for m in read(tmp_path / "state.json", how)] == [
         ("testnet-eu", "192.0.2.1", 'terraform_data.node["eu"]'),
         ("testnet-us", "2001:db8::2", 'terraform_data.node["us"]'),
@@ -257,7 +257,7 @@ def test_real_terraform_and_opentofu_output_is_parsed(tmp_path, program, monkeyp
 
 def test_directory_is_rejected_with_a_hint_to_run_terraform_show(tmp_path):
     with pytest.raises(InventoryError, match=r"is a directory: run 'terraform show -json"):
-        read(tmp_path, wanted())
+        read(tmp_path, state_source())
 
 
 def aws_instances(*names):
@@ -272,18 +272,18 @@ def aws_instances(*names):
 @pytest.mark.parametrize(("kind", "key"), [("aws_eip", "instance"), ("aws_eip_association", "instance_id")])
 def test_an_elastic_address_replaces_the_stale_public_address(kind, key):
     elastic = resource(kind, {key: "i-1", "public_ip": "203.0.113.9"})
-    found = machines(state(*aws_instances("a", "b"), elastic), wanted())
+    found = machines(state(*aws_instances("a", "b"), elastic), state_source())
     assert [machine.address for machine in found] == ["192.0.2.0", "203.0.113.9"]
 
 
 def test_a_module_name_selects_all_its_instances():
     path = 'module.eu["a]"]'
     module = {"address": path, "resources": [resource("aws_instance", {}, module=path)]}
-    (machine,) = machines(state(modules=[module]), wanted())
+    (machine,) = machines(state(modules=[module]), state_source())
     assert {path, "module.eu", "module.eu.aws_instance.node"} <= set(machine.groups)
 
 
 @pytest.mark.parametrize(("pattern", "expected"), [("testnet-*", ["i-0", "i-1"]), ("i-0", ["i-0"])])
 def test_allow_falls_back_to_the_default_name(pattern, expected):
-    found = machines(state(*aws_instances("testnet-v", "testnet-v", "i-0")), wanted(name="id"))
+    found = machines(state(*aws_instances("testnet-v", "testnet-v", "i-0")), state_source(name="id"))
     assert [host.name for host in allowed_hosts(found, [pattern])] == expected

@@ -13,20 +13,20 @@ def pod(name: str, *, host: str = "h1", shared: bool = False) -> Pod:
     return read({"metadata": about, "spec": spec, "status": {"phase": "Running"}})
 
 
-def said(*pods: Pod, **fields) -> str:
+def problem_text(*pods: Pod, **fields) -> str:
     network = Network("kubernetes", (Group("g", (), **fields),))
     return "; ".join(problems(network, {"g": {p.name: p for p in pods}}))
 
 
 def test_pods_with_their_own_network_namespace_are_accepted():
-    assert said(pod("a"), pod("b")) == ""
+    assert problem_text(pod("a"), pod("b")) == ""
 
 
 def test_host_network_pods_need_declared_ports_and_separate_hosts():
-    assert "a uses hostNetwork" in said(pod("a", shared=True))
-    assert said(pod("a", shared=True), ports={"p2p": 7000}) == ""
-    assert said(pod("a", shared=True), pod("b", host="h2", shared=True), ports={"p2p": 7000}) == ""
-    two = said(pod("a", shared=True), pod("b", shared=True), ports={"p2p": 7000})
+    assert "a uses hostNetwork" in problem_text(pod("a", shared=True))
+    assert problem_text(pod("a", shared=True), ports={"p2p": 7000}) == ""
+    assert problem_text(pod("a", shared=True), pod("b", host="h2", shared=True), ports={"p2p": 7000}) == ""
+    two = problem_text(pod("a", shared=True), pod("b", shared=True), ports={"p2p": 7000})
     assert "a and b cannot be distinguished" in two
 
 

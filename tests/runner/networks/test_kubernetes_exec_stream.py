@@ -9,7 +9,7 @@ from runner.networks.kubernetes.exec_stream import CHUNK, MAX_BUFFERED_BYTES, ST
 
 
 class Counted(ExecStream):
-    """Counts how often it looks for something to do."""
+    """Counts its polls."""
 
     turns = 0
 
@@ -24,11 +24,11 @@ def as_server(data: bytes) -> bytes:
 
 
 def test_slow_reader_gets_all_output_and_the_stream_does_not_busy_wait():
-    ours, theirs = socket.socketpair()
-    stream = Counted(ours)
+    near_end, far_end = socket.socketpair()
+    stream = Counted(near_end)
     os.close(stream.write_fd)
     sent = os.urandom(CHUNK) * (MAX_BUFFERED_BYTES // CHUNK + 8)
-    server = threading.Thread(target=lambda: (theirs.sendall(as_server(sent)), theirs.close()))
+    server = threading.Thread(target=lambda: (far_end.sendall(as_server(sent)), far_end.close()))
     server.start()
     before = -1
     while before != stream.turns:  # nobody reads: it comes to rest

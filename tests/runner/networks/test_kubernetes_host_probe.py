@@ -21,17 +21,17 @@ DIAL = "dial tcp 192.0.2.7:10250: connect: no route to host"
 
 
 class Old:
-    """Takes up each stream, and says at its end how the command ended."""
+    """Accepts each stream, and reports the command's status when the stream ends."""
 
     def __init__(self, status: dict) -> None:
         self._end = json.dumps(status).encode()
 
     def execute(self, *_: object) -> socket.socket:
-        ours, theirs = socket.socketpair()
-        theirs.sendall(b"\x82\x7e" + (len(self._end) + 1).to_bytes(2, "big") + bytes([STATUS]) + self._end)
-        theirs.sendall(b"\x88\x00")
-        theirs.close()
-        return ours
+        near_end, far_end = socket.socketpair()
+        far_end.sendall(b"\x82\x7e" + (len(self._end) + 1).to_bytes(2, "big") + bytes([STATUS]) + self._end)
+        far_end.sendall(b"\x88\x00")
+        far_end.close()
+        return near_end
 
 
 class New:
@@ -45,15 +45,15 @@ class New:
 
 
 def agents(cluster: object, tmp_path: Path) -> AgentPods:
-    made = AgentPods(cluster, {}, run="one", state="/run/x", complaints=tmp_path / "log")
-    made._pods["h1"] = "agent"
-    return made
+    agent_pods = AgentPods(cluster, {}, run="one", state="/run/x", complaints=tmp_path / "log")
+    agent_pods._pods["h1"] = "agent"
+    return agent_pods
 
 
-def tried(made: AgentPods, times: int) -> None:
-    """Make ways again that nobody answers at, as a relay does."""
+def tried(agent_pods: AgentPods, times: int) -> None:
+    """Reconnect repeatedly to an unresponsive host, as a relay does."""
     for _ in range(times):
-        pipe = made.connect("h1")
+        pipe = agent_pods.connect("h1")
         pipe.end()
         os.close(pipe.read_fd)
         os.close(pipe.write_fd)
@@ -65,27 +65,27 @@ def tried(made: AgentPods, times: int) -> None:
     [Old({"status": "Failure", "message": f"Internal error occurred: {POST}: {DIAL}", "code": 500}), New()],
 )
 def test_host_unreachable_from_the_cluster_is_reported_as_lost(cluster: object, tmp_path: Path) -> None:
-    made = agents(cluster, tmp_path)
+    agent_pods = agents(cluster, tmp_path)
     with pytest.raises(HostLost) as lost:
-        tried(made, 400)
+        tried(agent_pods, 400)
     assert lost.value.strerror == "the cluster cannot reach the host either (no route to host)"
-    made.remove()
+    agent_pods.remove()
 
 
 def test_slow_host_probe_runs_only_once_per_connection_attempt(tmp_path: Path) -> None:
     cluster = New()
-    made = agents(cluster, tmp_path)
-    for asked in (1, 2, 3):
+    agent_pods = agents(cluster, tmp_path)
+    for count in (1, 2, 3):
         with pytest.raises(HostLost):
-            made.connect("h1")
-        assert cluster.asked == asked
+            agent_pods.connect("h1")
+        assert cluster.asked == count
 
 
 def test_expired_probe_result_does_not_mark_the_host_as_lost(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(host_probe, "MAX_AGE_S", 0.0)
-    made = agents(Old({"status": "Failure", "message": f"{POST}: {DIAL}"}), tmp_path)
-    tried(made, 6)
-    made.remove()
+    agent_pods = agents(Old({"status": "Failure", "message": f"{POST}: {DIAL}"}), tmp_path)
+    tried(agent_pods, 6)
+    agent_pods.remove()
 
 
 @pytest.mark.parametrize(
@@ -96,6 +96,6 @@ def test_expired_probe_result_does_not_mark_the_host_as_lost(tmp_path: Path, mon
     ],
 )
 def test_host_that_responds_to_the_cluster_is_not_reported_as_lost(status: dict, tmp_path: Path) -> None:
-    made = agents(Old(status), tmp_path)
-    tried(made, 6)
-    made.remove()
+    agent_pods = agents(Old(status), tmp_path)
+    tried(agent_pods, 6)
+    agent_pods.remove()

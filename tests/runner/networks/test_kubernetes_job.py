@@ -38,10 +38,10 @@ def test_the_template_is_merged_into_the_job(tmp_path):
     RunnerJob.send(
         api, "ns", image="i", service_account="a", argv=["x"], environment={"A": "b"}, options=options
     )
-    made = api.job["spec"]["template"]
-    (container,) = made["spec"]["containers"]
-    assert made["metadata"] == {"labels": {"team": "chain", "app.kubernetes.io/name": "seatrial-run"}}
-    assert made["spec"]["tolerations"] == [{"operator": "Exists"}]
+    template = api.job["spec"]["template"]
+    (container,) = template["spec"]["containers"]
+    assert template["metadata"] == {"labels": {"team": "chain", "app.kubernetes.io/name": "seatrial-run"}}
+    assert template["spec"]["tolerations"] == [{"operator": "Exists"}]
     assert container["resources"] == {"limits": {"cpu": "100m"}}, "the default request would exceed it"
     assert (container["name"], [one["name"] for one in container["env"]]) == (
         "run",

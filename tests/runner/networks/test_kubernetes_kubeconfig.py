@@ -17,7 +17,7 @@ users: [{name: x, user: %s}]
 
 
 @pytest.mark.parametrize(
-    ("text", "context", "said"),
+    ("text", "context", "message"),
     [
         (None, "x", "no cluster is configured: .*file defines no context"),
         ("{a: b: c", "x", "file is not a valid kubeconfig"),
@@ -42,13 +42,13 @@ users: [{name: x, user: %s}]
         ),
     ],
 )
-def test_unusable_kubeconfig_gives_a_one_line_error(tmp_path, monkeypatch, text, context, said):
+def test_unusable_kubeconfig_gives_a_one_line_error(tmp_path, monkeypatch, text, context, message):
     file = tmp_path / "file"
     if text is not None:
         file.write_text(text)
     monkeypatch.setenv("KUBECONFIG", str(file))
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
-    with pytest.raises(NetworkError, match=said) as refused:
+    with pytest.raises(NetworkError, match=message) as refused:
         Cluster(context).about()
     assert "\n" not in str(refused.value)
 
@@ -69,12 +69,12 @@ def test_service_account_is_used_only_without_a_kubeconfig(tmp_path, monkeypatch
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "1")
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("KUBECONFIG", raising=False)
-    account = tmp_path / "account"
-    account.mkdir()
+    account_folder = tmp_path / "account"
+    account_folder.mkdir()
     for name in ("token", "ca.crt"):
-        (account / name).write_text("t")
-    monkeypatch.setattr(incluster_config, "SERVICE_TOKEN_FILENAME", str(account / "token"))
-    monkeypatch.setattr(incluster_config, "SERVICE_CERT_FILENAME", str(account / "ca.crt"))
+        (account_folder / name).write_text("t")
+    monkeypatch.setattr(incluster_config, "SERVICE_TOKEN_FILENAME", str(account_folder / "token"))
+    monkeypatch.setattr(incluster_config, "SERVICE_CERT_FILENAME", str(account_folder / "ca.crt"))
     assert configuration("").host == "https://127.0.0.1:1"
     assert current_context() == ""
     (tmp_path / ".kube").mkdir()

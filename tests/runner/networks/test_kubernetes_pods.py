@@ -20,8 +20,12 @@ def pod(name: str, owner: tuple[str, str] | None = None, *, host: str = "h1", ag
 
 
 def test_pods_with_stable_names_keep_them_as_node_names():
-    there = [pod("v-10", ("StatefulSet", "v")), pod("v-2", ("StatefulSet", "v")), pod("boot")]
-    assert {n: p.name for n, p in nodes_of(there).items()} == {"v-10": "v-10", "v-2": "v-2", "boot": "boot"}
+    all_pods = [pod("v-10", ("StatefulSet", "v")), pod("v-2", ("StatefulSet", "v")), pod("boot")]
+    assert {n: p.name for n, p in nodes_of(all_pods).items()} == {
+        "v-10": "v-10",
+        "v-2": "v-2",
+        "boot": "boot",
+    }
 
 
 def test_replicaset_pods_are_numbered_by_age_and_daemonset_pods_by_host():
@@ -43,8 +47,8 @@ def test_replicaset_pods_are_numbered_by_age_and_daemonset_pods_by_host():
 
 def test_terminating_pod_is_a_node_only_if_its_name_is_stable():
     gone = {"deletionTimestamp": "2026-01-01T00:01:00Z"}
-    there = [pod("web-abc-x", ("ReplicaSet", "web-abc"), **gone), pod("v-1", ("StatefulSet", "v"), **gone)]
-    (left,) = nodes_of(there).items()
+    all_pods = [pod("web-abc-x", ("ReplicaSet", "web-abc"), **gone), pod("v-1", ("StatefulSet", "v"), **gone)]
+    (left,) = nodes_of(all_pods).items()
     assert (left[0], left[1].wrong) == ("v-1", "being deleted")
 
 
@@ -65,14 +69,14 @@ def test_daemonset_pod_replaces_only_the_node_on_its_own_host():
 
 
 def test_group_selects_pods_that_match_all_its_criteria():
-    there = [
+    all_pods = [
         pod("v-0", ("StatefulSet", "v"), labels={"app": "chain", "role": "miner"}),
         pod("v-1", ("StatefulSet", "v"), labels={"app": "chain"}),
         pod("web-abc-x", ("ReplicaSet", "web-abc"), labels={"app": "chain"}),
     ]
 
     def names(**find) -> list[str]:
-        return [p.name for p in matching(there, find)]
+        return [p.name for p in matching(all_pods, find)]
 
     assert names(statefulset="v") == ["v-0", "v-1"]
     assert names(statefulset="v", labels={"role": "miner"}) == ["v-0"]

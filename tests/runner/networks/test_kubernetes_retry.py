@@ -22,26 +22,27 @@ Server = Callable[..., tuple[Cluster, list[str]]]
 
 @pytest.fixture
 def serving(tmp_path, monkeypatch) -> Iterator[Server]:
-    """Starts a server that gives these answers (status, Retry-After) one after another, and all is well then;
-    the cluster, and what it was asked.
+    """Start a server that returns these (status, Retry-After) responses and then succeeds.
+
+    Return the cluster and its requests.
     """
     servers = []
 
     def start(*answers: tuple[int, str | None]) -> tuple[Cluster, list[str]]:
-        left, asked = list(answers), []
+        left, requests = list(answers), []
 
         class Handler(BaseHTTPRequestHandler):
             def answer(self) -> None:
                 self.rfile.read(int(self.headers.get("Content-Length") or 0))
-                asked.append(self.command)
+                requests.append(self.command)
                 status, after = left.pop(0) if left else (200, None)
-                said = json.dumps(GOOD if status == 200 else {"message": "not now"}).encode()
+                body = json.dumps(GOOD if status == 200 else {"message": "not now"}).encode()
                 self.send_response(status)
                 if after is not None:
                     self.send_header("Retry-After", after)
-                self.send_header("Content-Length", str(len(said)))
+                self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
-                self.wfile.write(said)
+                self.wfile.write(body)
 
             do_GET = do_POST = answer
 
@@ -53,7 +54,7 @@ def serving(tmp_path, monkeypatch) -> Iterator[Server]:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         (tmp_path / "config").write_text(KUBECONFIG % server.server_port)
         monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
-        return Cluster("x"), asked
+        return Cluster("x"), requests
 
     yield start
     for server in servers:
@@ -62,34 +63,34 @@ def serving(tmp_path, monkeypatch) -> Iterator[Server]:
 
 
 def test_request_is_retried_after_http_429(serving: Server) -> None:
-    cluster, asked = serving((429, "0"), (429, "1"))
+    cluster, requests = serving((429, "0"), (429, "1"))
     assert cluster.create(JOBS, {}, "net")["metadata"]["name"] == "made"
-    assert asked == ["POST"] * 3
+    assert requests == ["POST"] * 3
 
 
 def test_server_errors_are_retried_for_reads_but_not_for_writes(serving: Server) -> None:
-    cluster, asked = serving((503, None), (500, "0"))
+    cluster, requests = serving((503, None), (500, "0"))
     assert cluster.list(PODS, "net") == ([], "")
-    assert asked == ["GET"] * 3
-    cluster, asked = serving((500, "0"))
+    assert requests == ["GET"] * 3
+    cluster, requests = serving((500, "0"))
     with pytest.raises(ApiError, match=r"not now$"):
         cluster.create(JOBS, {}, "net")
-    assert asked == ["POST"]
+    assert requests == ["POST"]
 
 
 def test_retries_stop_at_a_time_limit_that_the_error_states(serving: Server, monkeypatch) -> None:
-    cluster, asked = serving((429, "31"))
+    cluster, requests = serving((429, "31"))
     with pytest.raises(ApiError, match="not now; gave up, because retries are limited to 30 s"):
         cluster.list(PODS, "net")
     monkeypatch.setattr(retry, "MAX_RETRY_S", 1.0)
-    cluster, asked = serving(*[(503, None)] * 50)
+    cluster, requests = serving(*[(503, None)] * 50)
     with pytest.raises(ApiError, match="limited to 1 s"):
         cluster.list(PODS, "net")
-    assert 1 <= len(asked) < 5
+    assert 1 <= len(requests) < 5
 
 
 def test_pod_exec_is_retried_after_http_429(serving: Server) -> None:
-    cluster, asked = serving((429, "0"), (404, None))
+    cluster, requests = serving((429, "0"), (404, None))
     with pytest.raises(ApiError, match="not now") as refused:
         cluster.execute("net", "pod", ["true"])
-    assert (refused.value.status, asked) == (404, ["GET"] * 2)
+    assert (refused.value.status, requests) == (404, ["GET"] * 2)

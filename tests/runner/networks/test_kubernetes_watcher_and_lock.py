@@ -32,7 +32,7 @@ def item(name: str, version: int, **meta: str) -> dict:
 
 def test_replacement_is_detected_if_the_new_pod_starts_before_the_old_one_ends():
     gone = {"deletionTimestamp": "2026-01-01T00:01:00Z"}
-    told, over = [], Event()
+    events, over = [], Event()
 
     class Rollout:
         def watch(self, *_):
@@ -44,14 +44,14 @@ def test_replacement_is_detected_if_the_new_pod_starts_before_the_old_one_ends()
             over.set()
 
     found = SimpleNamespace(pods=nodes_of([read(item("old", 1))]), version="1")
-    follower = PodWatcher(Rollout(), "net", found, lambda node, pod: told.append((node, pod and pod.name)))
+    follower = PodWatcher(Rollout(), "net", found, lambda node, pod: events.append((node, pod and pod.name)))
     assert over.wait(10)
     follower.end()
-    assert (told, follower.pod_of("web-1").name) == ([("web-1", "new")], "new")
+    assert (events, follower.pod_of("web-1").name) == ([("web-1", "new")], "new")
 
 
 class Leases:
-    """One Lease, as an API server keeps it; the answer to the next update may get lost."""
+    """One Lease, stored as by an API server. The response to the next update can be lost."""
 
     def __init__(self) -> None:
         self.there: dict | None = None
@@ -85,14 +85,14 @@ class Leases:
             or body["metadata"]["resourceVersion"] != self.there["metadata"]["resourceVersion"]
         ):
             raise ApiError("it is another by now", 409)
-        made = self._put(body)
+        stored = self._put(body)
         if self.loses:
             self.loses = False
             self.lost.set()
             raise Unreachable("no answer")
         if self.lost.is_set():
             self.renewed.set()
-        return made
+        return stored
 
     def delete(self, kind, name, namespace, preconditions):
         if self.there and preconditions["resourceVersion"] != self.there["metadata"]["resourceVersion"]:
@@ -144,11 +144,11 @@ def test_agent_job_created_during_teardown_is_also_deleted(tmp_path: Path):
 
 
 def test_retried_agent_start_waits_for_the_existing_job(tmp_path: Path):
-    made = []
+    created = []
 
     class Full:
         def create(self, kind, body, namespace):
-            made.append("agent-1")
+            created.append("agent-1")
             return {"metadata": {"name": "agent-1"}}
 
         def list(self, *_):
@@ -158,19 +158,19 @@ def test_retried_agent_start_waits_for_the_existing_job(tmp_path: Path):
     for _ in range(2):
         with pytest.raises(Unreachable):
             agents.start(["h1"])
-    assert made == ["agent-1"]
+    assert created == ["agent-1"]
 
 
 def test_chaos_mesh_labels_fit_63_characters_for_any_scenario_name():
-    made, asked, begun = [], [], Event()
+    created, requests, begun = [], [], Event()
 
     class Strict:
         def create(self, kind, body, namespace):
-            made.append(body["metadata"]["labels"]["seatrial.dev/run"])
+            created.append(body["metadata"]["labels"]["seatrial.dev/run"])
             return {"metadata": {"name": "one"}}
 
         def list(self, kind, namespace, labels):
-            asked.append(labels.partition("=")[2])
+            requests.append(labels.partition("=")[2])
             return [], ""
 
         def delete(self, *_):
@@ -182,9 +182,9 @@ def test_chaos_mesh_labels_fit_63_characters_for_any_scenario_name():
     mesh.take([{"key": "k", "at": 0.0, "state": {"cuts": cuts}}, {"key": "l", "at": 0.0, "state": {}}])
     assert begun.wait(10)
     mesh.end()
-    assert made
-    assert max(map(len, made + asked)) <= 63
-    assert made[0] == asked[-1]
+    assert created
+    assert max(map(len, created + requests)) <= 63
+    assert created[0] == requests[-1]
 
 
 def test_lease_object_without_a_holder_is_acquired():

@@ -17,47 +17,50 @@ expect: [{{before: faults, that: up}}]
 """
 
 
-def lacking(folder, program="no-such-node", more="  quorum: 2/3"):
+def missing_programs(folder, program="no-such-node", more="  quorum: 2/3"):
     loaded = load(NETWORK.format(program=program, more=more), file=str(folder / "x.yaml"))
     assert loaded.scenario is not None, loaded.problems
     return program_lookup.missing(loaded.scenario.network, folder)
 
 
 def test_node_program_missing_from_path_is_reported(tmp_path):
-    assert lacking(tmp_path) == ["'no-such-node' was not found in PATH, but n1 runs it"]
-    assert lacking(tmp_path, "sleep") == []
+    assert missing_programs(tmp_path) == ["'no-such-node' was not found in PATH, but n1 runs it"]
+    assert missing_programs(tmp_path, "sleep") == []
 
 
 @pytest.mark.parametrize("program", ["$data/node", "./node", "'$run/bin/node'"])
 def test_program_given_as_a_path_is_not_checked_because_setup_may_create_it(tmp_path, program):
-    assert lacking(tmp_path, program) == []
+    assert missing_programs(tmp_path, program) == []
 
 
 def test_setup_may_provide_the_node_program_but_its_own_program_must_exist(tmp_path):
-    assert lacking(tmp_path, more="  setup: {run: [sleep, 0]}") == []
-    said = lacking(tmp_path, "sleep", more="  setup: {run: [no-such-tool, 0]}")
-    assert said == ["'no-such-tool' was not found in PATH, but the first set-up step runs it"]
+    assert missing_programs(tmp_path, more="  setup: {run: [sleep, 0]}") == []
+    problems = missing_programs(tmp_path, "sleep", more="  setup: {run: [no-such-tool, 0]}")
+    assert problems == ["'no-such-tool' was not found in PATH, but the first set-up step runs it"]
 
 
 def test_missing_needs_entry_is_reported_with_its_install_instruction(tmp_path):
     more = "  needs: {no-such-node: make node, sleep: nobody lacks it, ./tool: make tool}"
-    said = ["'no-such-node' is not installed; to install it: make node"]
-    assert lacking(tmp_path, more=more) == [*said, "'./tool' is not installed; to install it: make tool"]
+    problems = ["'no-such-node' is not installed; to install it: make node"]
+    assert missing_programs(tmp_path, more=more) == [
+        *problems,
+        "'./tool' is not installed; to install it: make tool",
+    ]
     (tmp_path / "tool").touch()
-    assert lacking(tmp_path, more=more) == said
+    assert missing_programs(tmp_path, more=more) == problems
 
 
 def test_programs_in_the_seatrial_programs_directory_are_found(tmp_path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_PROGRAMS", str(tmp_path))
     (tmp_path / "no-such-node").write_text("#!/bin/sh\n")
     (tmp_path / "no-such-node").chmod(0o755)
-    assert lacking(tmp_path) == []
+    assert missing_programs(tmp_path) == []
 
 
 def test_needs_is_rejected_for_a_driver_other_than_local():
     text = "seatrial: 1\nnetwork: {driver: attach, needs: {a: b}, nodes: {count: 1, find: {netns: x}}}\n"
-    said = " ".join(str(p) for p in load(text).problems)
-    assert "'needs' belongs to driver local, not to attach" in said
+    problems = " ".join(str(p) for p in load(text).problems)
+    assert "'needs' belongs to driver local, not to attach" in problems
 
 
 def test_run_with_a_missing_program_exits_2_before_starting_anything(tmp_path):

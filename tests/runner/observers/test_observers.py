@@ -8,7 +8,7 @@ from runner.observers.http_json import http, rpc
 from runner.observers.observer import MAX_TEXT_LENGTH, InvalidResponse, Observer, Reading, catalogue
 
 
-def said(document, facts, **more):
+def reading_of(document, facts, **more):
     return http("/", 80, facts, **more).reading(json.dumps(document))
 
 
@@ -49,33 +49,33 @@ def test_mapping_parses_numeric_strings_counts_lists_and_omits_missing_fields():
 
 def test_block_fact_requires_both_a_height_and_a_hash():
     facts = {"head": ["at", "block.id"]}
-    assert said({"at": "0x10", "block": {"id": 77}}, facts).facts == {"head": [16, "77"]}
+    assert reading_of({"at": "0x10", "block": {"id": 77}}, facts).facts == {"head": [16, "77"]}
     for lacking in (
         {"at": 5},
         {"block": {"id": "a"}},
         {"at": 5, "block": {"id": ""}},
         {"at": 5, "block": None},
     ):
-        assert said(lacking, facts).facts == {}
+        assert reading_of(lacking, facts).facts == {}
 
 
 def test_block_list_is_recorded_and_its_highest_block_becomes_the_fact():
     blocks = [{"h": {"n": n}, "id": f"x{n}"} for n in ("9", "10", "8")] + [{"h": {"n": "11"}}]
     facts = {"finalized": {"each": "r.blocks", "point": ["h.n", "id"]}}
-    reading = said({"r": {"blocks": blocks}}, facts)
+    reading = reading_of({"r": {"blocks": blocks}}, facts)
     assert reading.points == {"finalized": [[8, "x8"], [9, "x9"], [10, "x10"]]}
     assert reading.facts == {"finalized": [10, "x10"]}
-    assert said({"r": {"blocks": []}}, facts).facts == {}, "no block is no height 0"
+    assert reading_of({"r": {"blocks": []}}, facts).facts == {}, "no block is no height 0"
     assert http("/", 80, {**facts, "height": "n"}).points == {"finalized"}
 
 
 def test_negation_of_a_missing_field_yields_no_fact():
     facts = {"synced": {"not": "syncing"}}
-    assert said({"syncing": False}, facts).facts == {"synced": True}
-    assert said({"syncing": {"currentBlock": "0x1"}}, facts).facts == {"synced": False}
-    assert said({"syncing": "true"}, facts).facts == {"synced": False}
-    assert said({"other": 1}, facts).facts == {}
-    assert said({"syncing": None}, facts).facts == {}
+    assert reading_of({"syncing": False}, facts).facts == {"synced": True}
+    assert reading_of({"syncing": {"currentBlock": "0x1"}}, facts).facts == {"synced": False}
+    assert reading_of({"syncing": "true"}, facts).facts == {"synced": False}
+    assert reading_of({"other": 1}, facts).facts == {}
+    assert reading_of({"syncing": None}, facts).facts == {}
 
 
 def test_json_rpc_facts_are_read_from_the_result_field():
@@ -139,14 +139,14 @@ def test_nan_value_is_dropped_without_affecting_other_facts():
 
 
 def test_response_without_any_mapped_fact_is_reported_with_its_keys():
-    assert said({"other": "x", "id": 1}, {"height": "h", "synced": "s"}).why == (
+    assert reading_of({"other": "x", "id": 1}, {"height": "h", "synced": "s"}).why == (
         "its response has no value for height, synced; its keys are other, id"
     )
 
 
 def test_long_strings_stay_distinct_after_truncation():
     texts = ["x" * 600 + end for end in "ab"]
-    first, second = (said({"t": text}, {"state": "t"}).facts["state"] for text in texts)
+    first, second = (reading_of({"t": text}, {"state": "t"}).facts["state"] for text in texts)
     assert first != second
     assert len(first) == MAX_TEXT_LENGTH
 

@@ -24,54 +24,54 @@ def kill(at, name="crash"):
 
 
 def test_step_after_an_activity_is_scheduled_only_when_the_activity_finishes():
-    made = plan(drain(), kill("drain + 5s", "early"), kill("end of drain + 2s"))
-    assert times(made) == {"drain": (10.0, 10.0), "early": (15.0, 20.0)}
-    assert made.open_steps == ("crash",)
-    assert why_open(made, "crash") == "the end of 'drain'"
-    assert opens_at(made, "crash") is None
-    over = finish(made, "drain", 17.5)
+    planned = plan(drain(), kill("drain + 5s", "early"), kill("end of drain + 2s"))
+    assert times(planned) == {"drain": (10.0, 10.0), "early": (15.0, 20.0)}
+    assert planned.open_steps == ("crash",)
+    assert why_open(planned, "crash") == "the end of 'drain'"
+    assert opens_at(planned, "crash") is None
+    over = finish(planned, "drain", 17.5)
     assert times(over) == {"drain": (10.0, 17.5), "early": (15.0, 20.0), "crash": (19.5, 24.5)}
     assert over.open_steps == ()
 
 
 def test_steps_with_fixed_times_do_not_move_when_an_activity_finishes():
     steps = (drain(), kill("11s"), step("split", "partition", "halves", "40s", "5s"), drain("again", "30s"))
-    made = plan(*steps)
-    before = {k: v for k, v in times(made).items() if k != "drain"}
+    planned = plan(*steps)
+    before = {k: v for k, v in times(planned).items() if k != "drain"}
     for at in (10.3, 12.0, 39.99, 55.0):
-        assert {k: v for k, v in times(finish(made, "drain", at)).items() if k != "drain"} == before
+        assert {k: v for k, v in times(finish(planned, "drain", at)).items() if k != "drain"} == before
 
 
 def test_end_of_an_activity_produces_no_network_change():
-    made = plan(drain(), kill("20s"))
-    assert [c.at_s for c in changes(finish(made, "drain", 13.0))] == [10.0, 20.0, 25.0]
-    assert changes(made)[0].starts == ("drain",)
-    assert changes(made)[0].events == ()
+    planned = plan(drain(), kill("20s"))
+    assert [c.at_s for c in changes(finish(planned, "drain", 13.0))] == [10.0, 20.0, 25.0]
+    assert changes(planned)[0].starts == ("drain",)
+    assert changes(planned)[0].events == ()
 
 
 def test_overlapping_occurrences_must_all_finish_before_a_dependent_step():
-    made = plan(drain(repeat=(3, "5s", False)), kill("end of drain + 2s"))
-    assert times(made) == {"drain.1": (10.0, 10.0), "drain.2": (15.0, 15.0), "drain.3": (20.0, 20.0)}
+    planned = plan(drain(repeat=(3, "5s", False)), kill("end of drain + 2s"))
+    assert times(planned) == {"drain.1": (10.0, 10.0), "drain.2": (15.0, 15.0), "drain.3": (20.0, 20.0)}
     for trial, at in (("drain.3", 21.0), ("drain.2", 22.0)):
-        made = finish(made, trial, at)
-        assert made.open_steps == ("crash",), "one goes on"
-    made = finish(made, "drain.1", 26.0)
-    assert times(made)["crash"] == (28.0, 33.0)
+        planned = finish(planned, trial, at)
+        assert planned.open_steps == ("crash",), "one goes on"
+    planned = finish(planned, "drain.1", 26.0)
+    assert times(planned)["crash"] == (28.0, 33.0)
 
 
 def test_activity_targets_no_node_and_does_not_add_to_the_blast_radius():
-    made = plan(drain(), step("all", "restart", "n1", "10s"), limits=Limits(hit="12%"))
-    assert [t.chosen.targets for t in made.occurrences] == [(), ("n1",)]
-    assert made.warnings == ()
+    planned = plan(drain(), step("all", "restart", "n1", "10s"), limits=Limits(hit="12%"))
+    assert [t.chosen.targets for t in planned.occurrences] == [(), ("n1",)]
+    assert planned.warnings == ()
 
 
 def test_after_windows_wait_for_the_activity_to_end():
     after = expect("after", "drain", CONNECTED, "5s", "3s")
     faults = expect("after", "faults", CONNECTED, "7s", "3s")
-    made = plan(drain(), step("split", "partition", "halves", "10s", "5s"), expectations=[after, faults])
-    assert [occurrence_windows(made, e) for e in (after, faults)] == [[], []]
-    assert closes_at(made, [after, faults]) == 10 + 25 + 2 + 1, "at the latest when it must have ended"
-    over = finish(made, "drain", 30.0)
+    planned = plan(drain(), step("split", "partition", "halves", "10s", "5s"), expectations=[after, faults])
+    assert [occurrence_windows(planned, e) for e in (after, faults)] == [[], []]
+    assert closes_at(planned, [after, faults]) == 10 + 25 + 2 + 1, "at the latest when it must have ended"
+    over = finish(planned, "drain", 30.0)
     assert closes_at(over, [after]) == 30 + 8 + 1
     assert closes_at(over, [after, faults]) == 30 + 10 + 1
 
@@ -104,27 +104,27 @@ def test_activity_after_the_run_time_limit_is_rejected():
 
 
 def test_plan_text_shows_the_activity_command_and_its_timeout():
-    told = text(plan(drain(), kill("end of drain")))
-    assert "drain: activity ./drain.sh\n      at 10s, for 25s at most\n" in told
-    assert "crash: kill on n1\n      scheduled at run time: waits for the end of 'drain'\n" in told
-    assert "targets 0" not in told
+    output = text(plan(drain(), kill("end of drain")))
+    assert "drain: activity ./drain.sh\n      at 10s, for 25s at most\n" in output
+    assert "crash: kill on n1\n      scheduled at run time: waits for the end of 'drain'\n" in output
+    assert "targets 0" not in output
     assert "at 10s\n" not in text(finish(plan(drain()), "drain", 12.0))
 
 
 def test_steps_that_depend_on_an_activity_are_rendered_at_their_latest_time():
     after = expect("after", "faults", CONNECTED, "7s", "3s")
-    made = plan(drain(at="0s"), drain("second", "end of drain + 5s"), expectations=[after])
-    late = worst_case_plan(made)
+    planned = plan(drain(at="0s"), drain("second", "end of drain + 5s"), expectations=[after])
+    late = worst_case_plan(planned)
     assert times(late) == {"drain": (0.0, 25.0), "second": (30.0, 55.0)}
     assert [(w.opens_s, w.closes_s) for w in occurrence_windows(late, after)] == [(55.0, 65.0)]
-    drawn = text(made).partition("\ntimeline\n")[2].splitlines()
+    drawn = text(planned).partition("\ntimeline\n")[2].splitlines()
     assert "shown at their latest" in drawn[0]
     assert [line.split()[0] for line in drawn[2:5]] == ["drain", "second", after.name.split()[0]]
-    assert ">~second<" in svg(made)
+    assert ">~second<" in svg(planned)
     assert "shown at their latest" not in text(plan(drain(), kill("20s")))
 
 
 def test_step_stays_unscheduled_if_its_latest_time_exceeds_the_time_limit():
-    made = plan(drain(at="0s"), kill("end of drain"), limits=Limits(time=Duration(20)))
-    assert worst_case_plan(made).open_steps == ("crash",)
-    assert "crash  scheduled at run time: waits for the end of 'drain'" in text(made)
+    planned = plan(drain(at="0s"), kill("end of drain"), limits=Limits(time=Duration(20)))
+    assert worst_case_plan(planned).open_steps == ("crash",)
+    assert "crash  scheduled at run time: waits for the end of 'drain'" in text(planned)

@@ -25,7 +25,7 @@ def upgrades(*steps, count=6, versions=("v2", "v3"), **rest) -> Plan:
     return make(replace(one, network=replace(one.network, groups=(group,))), nodes(count), 7)
 
 
-def of(plan: Plan, name: str) -> PlannedOccurrence:
+def occurrence_named(plan: Plan, name: str) -> PlannedOccurrence:
     return next(t for t in plan.occurrences if t.name == name)
 
 
@@ -43,7 +43,7 @@ CHURN = step("churn", "churn", "6/m", "10s", "60s")
 
 def test_churn_is_spread_over_its_duration_and_determined_by_the_seed():
     plan = planned(CHURN, count=12)
-    trial = of(plan, "churn")
+    trial = occurrence_named(plan, "churn")
     assert times(plan) == {"churn": (10.0, 70.0)}
     away = [s for s in trial.spans if s.end_s != s.start_s]
     joins = [s for s in trial.spans if s.end_s == s.start_s]
@@ -55,21 +55,21 @@ def test_churn_is_spread_over_its_duration_and_determined_by_the_seed():
         assert down(plan, span.start_s) >= span.units
         assert not down(plan, span.end_s) & span.units
     assert planned(CHURN, count=12) == plan
-    assert of(planned(CHURN, count=12, seed=8), "churn").chosen != trial.chosen
+    assert occurrence_named(planned(CHURN, count=12, seed=8), "churn").chosen != trial.chosen
 
 
 def test_joining_node_starts_with_a_wiped_disk():
     plan = planned(step("churn", "churn", {"of": "n1", "leave": 1, "join": 1}, "10s", "5s"))
-    told = {c.at_s: c for c in changes(plan)}
-    assert told[10.0].model.describe()["status"] == {"n1": {"is": "down", "signal": "kill", "wipe": True}}
-    assert told[10.0].events == ()
-    assert told[15.0].model.describe() == {}
-    assert told[15.0].events == ({"do": "start", "nodes": ["n1"]},)
+    by_time = {c.at_s: c for c in changes(plan)}
+    assert by_time[10.0].model.describe()["status"] == {"n1": {"is": "down", "signal": "kill", "wipe": True}}
+    assert by_time[10.0].events == ()
+    assert by_time[15.0].model.describe() == {}
+    assert by_time[15.0].events == ({"do": "start", "nodes": ["n1"]},)
 
 
 def test_standby_node_is_part_of_the_network_from_the_time_it_joins():
     plan = planned(step("join", "churn", {"of": "joiners", "join": 1}, "10s", "5s"), waits=["j1", "j2"])
-    [joined] = of(plan, "join").chosen.targets
+    [joined] = occurrence_named(plan, "join").chosen.targets
     assert joined not in model_at(plan, 9.9).nodes
     assert joined in model_at(plan, 10.0).nodes
     assert len(model_at(plan, 20.0).nodes) == 10
@@ -78,7 +78,7 @@ def test_standby_node_is_part_of_the_network_from_the_time_it_joins():
 
 def test_node_that_leaves_permanently_stays_down_after_the_step():
     plan = planned(step("out", "churn", {"leave": 2}, "10s", "5s"))
-    trial = of(plan, "out")
+    trial = occurrence_named(plan, "out")
     assert (trial.end_s, trial.permanent) == (15.0, False)
     assert down(plan, 1000.0) == set(trial.chosen.targets)
     assert departed_nodes(plan.occurrences, 12.0) == set(trial.chosen.targets)
@@ -88,9 +88,9 @@ def test_node_that_leaves_permanently_stays_down_after_the_step():
 def test_departed_node_is_not_targeted_unless_named_explicitly():
     out = step("out", "churn", {"of": ["n1", "n2"], "leave": 2}, "10s", "5s")
     plan = planned(out, step("k", "kill", {"of": ["miners"], "pick": 2}, "20s", "5s"), limits=FREE)
-    assert not set(of(plan, "k").chosen.targets) & {"n1", "n2"}
+    assert not set(occurrence_named(plan, "k").chosen.targets) & {"n1", "n2"}
     named = planned(out, step("k", "pause", ["n1", "n3"], "20s", "5s"))
-    assert of(named, "k").chosen.targets == ("n1", "n3")
+    assert occurrence_named(named, "k").chosen.targets == ("n1", "n3")
     gone = step("out", "churn", {"of": "joiners", "leave": 2}, "10s", "5s")
     start = step("s", "start", "joiners", "1s")
     with pytest.raises(PlanError, match="all matching nodes have left the network"):
@@ -101,13 +101,13 @@ def test_later_join_reuses_the_slot_of_a_departed_node():
     plan = planned(
         step("out", "churn", {"leave": 2}, "10s", "5s"), step("in", "churn", {"join": 1}, "20s", "5s")
     )
-    first, second = of(plan, "out").chosen.targets
-    [taken] = of(plan, "in").chosen.targets
+    first, second = occurrence_named(plan, "out").chosen.targets
+    [taken] = occurrence_named(plan, "in").chosen.targets
     other = second if taken == first else first
     assert down(plan, 19.9) == {first, second}
     assert down(plan, 20.0) == {other}
-    assert spans(of(plan, "out")) == [(10.0, 20.0, [taken]), (10.0, None, [other])]
-    assert spans(of(plan, "in")) == [(20.0, 20.0, [taken])]
+    assert spans(occurrence_named(plan, "out")) == [(10.0, 20.0, [taken]), (10.0, None, [other])]
+    assert spans(occurrence_named(plan, "in")) == [(20.0, 20.0, [taken])]
     assert plan.warnings == ()
 
 
@@ -130,15 +130,18 @@ def test_churn_that_removes_the_majority_is_rejected_unless_limits_allow_it():
 
 def test_ending_churn_early_cancels_its_pending_leaves_and_joins():
     plan = planned(CHURN, count=12)
-    trial = of(plan, "churn")
+    trial = occurrence_named(plan, "churn")
     middle = sorted(s.start_s for s in trial.spans)[5] + 0.01
-    ended = of(finish(plan, "churn", middle), "churn")
+    ended = occurrence_named(finish(plan, "churn", middle), "churn")
     assert ended.end_s == round(middle, 6)
     assert all(s.start_s <= middle for s in ended.spans)
     assert {s.start_s for s in ended.spans} == {s.start_s for s in trial.spans if s.start_s <= middle}
     assert all(s.end_s is None or s.end_s <= middle for s in ended.spans)
     wave = planned(step("w", "churn", {"leave": 2, "join": 2}, "10s", "20s"))
-    assert [(a, b) for a, b, _ in spans(of(finish(wave, "w", 15.0), "w"))] == [(10.0, 15.0), (15.0, 15.0)]
+    assert [(a, b) for a, b, _ in spans(occurrence_named(finish(wave, "w", 15.0), "w"))] == [
+        (10.0, 15.0),
+        (15.0, 15.0),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -151,7 +154,7 @@ def test_churn_rejects_roll_onset_heal_and_flap_modifiers(modifier):
 
 def test_churn_description_lists_every_absence_and_join():
     plan = planned(step("churn", "churn", {"of": ["n1", "n2"], "leave": 1, "join": 1}, "10s", "5s"))
-    trial = of(plan, "churn")
+    trial = occurrence_named(plan, "churn")
     [who] = trial.chosen.targets
     assert descriptions.describe_fault(trial.fault) == "churn leave: 1, join: 1, on [n1, n2]"
     assert descriptions.describe_targets(trial, plan)[1:] == [
@@ -166,7 +169,7 @@ def test_churn_description_lists_every_absence_and_join():
 
 def test_replay_reproduces_the_churn_schedule_with_a_different_seed():
     plan = planned(CHURN, count=12)
-    again = planned(CHURN, count=12, seed=99, choices={"churn": of(plan, "churn").chosen})
+    again = planned(CHURN, count=12, seed=99, choices={"churn": occurrence_named(plan, "churn").chosen})
     assert again.occurrences == plan.occurrences
 
 
@@ -220,10 +223,10 @@ def test_rolling_upgrade_ends_when_the_last_node_is_upgraded():
 def test_conditional_rolling_upgrade_advances_one_batch_at_a_time():
     roll = Roll(next=All(()), within=None, batch=2)
     plan = upgrades(step("up", "upgrade", {"of": ["n1", "n2", "n3"], "to": "v2"}, "10s", roll=roll))
-    assert of(plan, "up").pending == (("n3",),)
+    assert occurrence_named(plan, "up").pending == (("n3",),)
     on = activate_batch(plan, "up", 17.0)
     assert times(on) == {"up": (10.0, 17.0)}
-    assert spans(of(on, "up")) == [(10.0, None, ["n1", "n2"]), (17.0, None, ["n3"])]
+    assert spans(occurrence_named(on, "up")) == [(10.0, None, ["n1", "n2"]), (17.0, None, ["n3"])]
 
 
 def test_later_upgrade_supersedes_a_permanent_upgrade():
@@ -231,7 +234,7 @@ def test_later_upgrade_supersedes_a_permanent_upgrade():
     plan = upgrades(first, step("on", "upgrade", {"of": "n1", "to": "v3"}, "20s"))
     assert model_at(plan, 19.9).describe().get("versions", {}) == {"n1": "v2", "n2": "v2"}
     assert model_at(plan, 50.0).describe().get("versions", {}) == {"n1": "v3", "n2": "v2"}
-    assert spans(of(plan, "up")) == [(10.0, 20.0, ["n1"]), (10.0, None, ["n2"])]
+    assert spans(occurrence_named(plan, "up")) == [(10.0, 20.0, ["n1"]), (10.0, None, ["n2"])]
 
 
 def test_temporary_upgrade_rolls_back_to_the_earlier_permanent_upgrade():
@@ -243,7 +246,7 @@ def test_temporary_upgrade_rolls_back_to_the_earlier_permanent_upgrade():
         {"n1": "v2"},
         {"n1": "v2"},
     ]
-    assert spans(of(plan, "up")) == [(10.0, 20.0, ["n1"]), (25.0, None, ["n1"])]
+    assert spans(occurrence_named(plan, "up")) == [(10.0, 20.0, ["n1"]), (25.0, None, ["n1"])]
 
 
 @pytest.mark.parametrize(

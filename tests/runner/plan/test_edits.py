@@ -58,15 +58,15 @@ def test_separate_seed_selects_the_targets_of_only_the_added_step(plan):
 
 
 @pytest.mark.parametrize(
-    ("step", "said"),
+    ("step", "message"),
     [
         ({"at": "end of nothing", "for": "1s", "kill": "n1"}, "nothing"),
         ({"at": "1s", "for": "1s", "kill": "n1", "name": "split"}, "split"),
         ({"at": "1s", "for": "1s", "kill": "n77"}, "n77"),
     ],
 )
-def test_invalid_added_step_is_rejected_with_a_specific_error(plan, step, said):
-    with pytest.raises(edits.InvalidStep, match=said):
+def test_invalid_added_step_is_rejected_with_a_specific_error(plan, step, message):
+    with pytest.raises(edits.InvalidStep, match=message):
         edits.with_steps(plan, [step])
 
 

@@ -87,8 +87,8 @@ def test_interval_index_returns_exactly_the_overlapping_intervals(times, asked, 
     for number, ((first, _), end) in enumerate(zip(times, ends, strict=True)):
         table.add(first / 8, end / 8, number)
     low, high = asked[0] / 8, float("inf") if endless else (asked[0] + asked[1]) / 8
-    there = [n for n, (first, _) in enumerate(times) if first / 8 <= high and ends[n] / 8 >= low]
-    assert table.within(low, high) == there
+    overlapping = [n for n, (first, _) in enumerate(times) if first / 8 <= high and ends[n] / 8 >= low]
+    assert table.within(low, high) == overlapping
 
 
 def test_model_at_negative_infinity_has_no_faults():

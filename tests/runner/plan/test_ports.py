@@ -18,9 +18,9 @@ HALVES = [["n1", "n2"], ["n3", "n4"]]
 
 def plan(*steps):
     """Plan the steps for nine devnet nodes."""
-    made, infos = scenario(*steps), nodes()
+    parsed, infos = scenario(*steps), nodes()
     group = Group("miners", tuple(n.name for n in infos), use="devnet")
-    return make(replace(made, network=replace(made.network, groups=(group,))), infos, 1)
+    return make(replace(parsed, network=replace(parsed.network, groups=(group,))), infos, 1)
 
 
 def quiet(written=None, ports="p2p", **rest):
@@ -43,10 +43,10 @@ def test_ports_that_cannot_be_blocked_are_rejected(ports, why):
 
 
 def test_plan_text_lists_blocked_ports_and_shows_the_network_as_connected():
-    told = text(plan(quiet()), width=120)
-    assert "cut between: [[n1, n2], [n3, n4]], ports: [p2p]" in told
-    assert "8 links without p2p; quiet" in told
-    assert "1           9" in told.split("predicted network state")[1]
+    output = text(plan(quiet()), width=120)
+    assert "cut between: [[n1, n2], [n3, n4]], ports: [p2p]" in output
+    assert "8 links without p2p; quiet" in output
+    assert "1           9" in output.split("predicted network state")[1]
 
 
 def test_port_block_fully_covered_by_a_partition_warns_of_no_effect():
@@ -57,15 +57,15 @@ def test_port_block_fully_covered_by_a_partition_warns_of_no_effect():
 
 
 def probes(*steps):
-    made = plan(*steps)
-    return PortMeasurement(SimpleNamespace(seed=1)).probes(made, [c.model for c in changes(made)])
+    planned = plan(*steps)
+    return PortMeasurement(SimpleNamespace(seed=1)).probes(planned, [c.model for c in changes(planned)])
 
 
 def test_two_pairs_are_probed_per_direction_and_port():
     found = probes(quiet(ports=["p2p", 26657]))
     assert len(found) == 8
-    for port, there in (("p2p", True), ("p2p", False), (26657, True), (26657, False)):
-        assert len([p for p in found if p[2] == port and (p[0] in HALVES[0]) is there]) == 2
+    for port, is_open in (("p2p", True), ("p2p", False), (26657, True), (26657, False)):
+        assert len([p for p in found if p[2] == port and (p[0] in HALVES[0]) is is_open]) == 2
 
 
 def test_port_probes_prefer_pairs_that_no_other_fault_cuts():

@@ -39,16 +39,16 @@ def refused(*steps, **rest):
 
 
 def test_base_link_conditions_apply_before_during_and_after_a_fault():
-    made = linked(step("slow", "link", {"of": "n1", "delay": "100ms"}, "10s", "20s"))
-    normal = healthy_model(made, 0)
+    planned = linked(step("slow", "link", {"of": "n1", "delay": "100ms"}, "10s", "20s"))
+    normal = healthy_model(planned, 0)
     assert normal.link("n1", "n2") == EU_US.condition()
     assert normal.link("n1", "n3") == LinkCondition()
-    assert model_at(made, 5).describe() == model_at(made, 30).describe() == normal.describe() != {}
-    during = model_at(made, 10)
+    assert model_at(planned, 5).describe() == model_at(planned, 30).describe() == normal.describe() != {}
+    during = model_at(planned, 10)
     assert during.link("n1", "n2").delay_s == 0.14
     assert during.link("n1", "n3").delay_s == 0.1
     assert during.link("n4", "n3") == EU_US.condition()
-    assert changes(made)[-1].model.describe() == normal.describe()
+    assert changes(planned)[-1].model.describe() == normal.describe()
 
 
 def test_delays_of_overlapping_links_entries_add_up():
@@ -60,39 +60,41 @@ def test_late_starting_node_gets_the_base_link_conditions():
     start = step("join", "start", "j1", "10s")
     late = Links(between=(Targets(), Targets()), delay="20ms")
     whole = scenario(start, waits=["j1"])
-    made = make(replace(whole, network=replace(whole.network, links=(late,))), nodes(3, waits=["j1"]), 1)
-    assert "j1" not in model_at(made, 9).nodes
-    assert model_at(made, 11).link("j1", "n1").delay_s == 0.02
+    planned = make(replace(whole, network=replace(whole.network, links=(late,))), nodes(3, waits=["j1"]), 1)
+    assert "j1" not in model_at(planned, 9).nodes
+    assert model_at(planned, 11).link("j1", "n1").delay_s == 0.02
 
 
 def test_region_set_assigns_delays_by_node_zone():
-    made = linked(links=[Links(use="europe")], zones=["eu-west-1", "eu-north-1"])
-    assert healthy_model(made, 0).link("n1", "n2").delay_s == 0.0205
-    assert healthy_model(made, 0).link("n1", "n3") == LinkCondition()
-    [said] = refused(links=[Links(use="europe")])
-    assert said.startswith("links: zone 'eu' (n1, n3) is not a region of 'europe', which has eu-west-1, eu-")
-    [said] = refused(links=[Links(use="world")], zones=[""])
-    assert "n1, n2, n3 and 1 more: no zone" in said
+    planned = linked(links=[Links(use="europe")], zones=["eu-west-1", "eu-north-1"])
+    assert healthy_model(planned, 0).link("n1", "n2").delay_s == 0.0205
+    assert healthy_model(planned, 0).link("n1", "n3") == LinkCondition()
+    [warning] = refused(links=[Links(use="europe")])
+    assert warning.startswith(
+        "links: zone 'eu' (n1, n3) is not a region of 'europe', which has eu-west-1, eu-"
+    )
+    [warning] = refused(links=[Links(use="world")], zones=[""])
+    assert "n1, n2, n3 and 1 more: no zone" in warning
 
 
 def test_links_entry_that_matches_no_node_is_rejected():
-    nobody = Links(between=(Targets(zone=("mars",)), Targets()), loss="10%")
-    assert refused(links=[nobody]) == ["links: {zone: mars}: no node matches"]
+    no_nodes = Links(between=(Targets(zone=("mars",)), Targets()), loss="10%")
+    assert refused(links=[no_nodes]) == ["links: {zone: mars}: no node matches"]
 
 
 def test_link_resource_and_dns_faults_do_not_change_components_or_quorum():
-    made = linked(
+    planned = linked(
         step("bad", "link", {"loss": "50%", "delay": "1s"}, "10s", "20s"),
         step("poor", "starve", {"cpu": "5%", "memory": "64MiB", "disk": "full"}, "10s", "20s"),
         step("names", "dns", {"fail": "a.example"}, "10s", "20s"),
     )
-    assert [len(p.components) for p in phases(made)] == [1, 1, 1]
-    assert all(p.quorate for p in phases(made))
+    assert [len(p.components) for p in phases(planned)] == [1, 1, 1]
+    assert all(p.quorate for p in phases(planned))
 
 
 def test_connection_reset_is_planned_as_an_event_without_state_change():
-    made = plan(step("r", "reset", {"between": ["n1", ["n2", "n3"]]}, "10s"))
-    [change] = [c for c in changes(made) if c.events]
+    planned = plan(step("r", "reset", {"between": ["n1", ["n2", "n3"]]}, "10s"))
+    [change] = [c for c in changes(planned) if c.events]
     assert (change.at_s, change.model.describe()) == (10, {})
     blocks = [["n1"], ["n2", "n3"]]
     assert change.events == ({"do": "reset", "pairs": {"blocks": blocks, "pairs": [[0, 1]]}},)
@@ -104,9 +106,9 @@ def test_delay_on_fully_partitioned_links_warns_of_no_effect():
     split = step("split", "partition", {"sides": [["n1", "n2"], "rest"]}, "10s", "20s")
     between = {"between": [["n1", "n2"], ["n3", "n4"]], "delay": "50ms"}
     within = step("slow", "link", between, "12s", "10s")
-    told = "slow: the fault has no effect: other faults cut its links for its whole duration"
-    assert told in plan(split, within, count=4).warnings
-    assert told in linked(split, within).warnings
+    message = "slow: the fault has no effect: other faults cut its links for its whole duration"
+    assert message in plan(split, within, count=4).warnings
+    assert message in linked(split, within).warnings
     for other in (
         step("slow", "link", between, "12s", "30s"),
         step("slow", "link", {**between, "between": [["n1"], ["n2", "n3"]]}, "12s", "10s"),
@@ -117,8 +119,8 @@ def test_delay_on_fully_partitioned_links_warns_of_no_effect():
 def test_bandwidth_limit_under_a_stricter_limit_warns_of_no_effect():
     narrow = step("narrow", "link", {"rate": "1mbit"}, "10s", "20s")
     wide = step("wide", "link", {"of": "n1", "rate": "10mbit"}, "10s", "20s")
-    [told] = plan(narrow, wide).warnings
-    assert told == "wide: the fault has no effect: overlapping faults already have the same effect"
+    [warning] = plan(narrow, wide).warnings
+    assert warning == "wide: the fault has no effect: overlapping faults already have the same effect"
 
 
 def test_long_delay_warns_that_heartbeats_are_delayed_too():
@@ -126,8 +128,8 @@ def test_long_delay_warns_that_heartbeats_are_delayed_too():
         return [w for w in linked(*steps, **rest).warnings if "are delayed by" in w]
 
     slow = step("slow", "link", {"delay": "200ms", "jitter": "10ms"}, "10s", "20s")
-    [told] = late(slow)
-    assert told.startswith(
+    [warning] = late(slow)
+    assert warning.startswith(
         "slow: packets, including Seatrial's heartbeats, are delayed by up to 0.254s one way"
     )
     assert not late(slow, links=())
@@ -142,16 +144,16 @@ def test_long_delay_warns_that_heartbeats_are_delayed_too():
 
 
 def test_very_low_loss_rate_or_memory_limit_warns():
-    def told(kind, written):
+    def warnings_for(kind, written):
         return plan(step("x", kind, written, "10s", "20s")).warnings
 
-    [rare] = told("link", {"loss": "0.5%", "duplicate": "5%"})
+    [rare] = warnings_for("link", {"loss": "0.5%", "duplicate": "5%"})
     assert rare.startswith("x: a loss rate of 0.5% is very low")
-    assert not told("link", {"loss": "2%"})
-    [small] = told("starve", {"memory": "8MiB..12MiB"})
+    assert not warnings_for("link", {"loss": "2%"})
+    [small] = warnings_for("starve", {"memory": "8MiB..12MiB"})
     assert small.startswith("x: 8.")
     assert small.endswith("less than most programs need to start: expect an OOM kill")
-    assert not told("starve", {"memory": "64MiB", "cpu": "1%"})
+    assert not warnings_for("starve", {"memory": "64MiB", "cpu": "1%"})
 
 
 def test_fault_too_short_to_measure_warns():
@@ -160,17 +162,17 @@ def test_fault_too_short_to_measure_warns():
         ("starve", {"cpu": "5%"}),
         ("dns", {"fail": "a.example"}),
     ):
-        [told] = plan(step("x", kind, written, "10s", "900ms")).warnings
-        assert "too short to verify that it took effect (minimum: 1s)" in told
+        [warning] = plan(step("x", kind, written, "10s", "900ms")).warnings
+        assert "too short to verify that it took effect (minimum: 1s)" in warning
         assert not plan(step("x", kind, written, "10s", "1s")).warnings
 
 
 def test_degraded_links_are_counted_relative_to_the_base_conditions():
-    made = linked(
+    planned = linked(
         step("slow", "link", {"of": "n1", "delay": "100ms"}, "10s", "20s"),
         step("jam", "link", {"from": "n2", "to": "n4", "rate": "1mbit"}, "20s", "20s"),
     )
-    assert [count_degraded_links(p, made) for p in phases(made)] == [0, 6, 7, 1, 0]
+    assert [count_degraded_links(p, planned) for p in phases(planned)] == [0, 6, 7, 1, 0]
 
 
 EVERYTHING = [
@@ -200,7 +202,7 @@ EVERYTHING = [
 
 
 def test_plan_text_shows_every_fault_parameter():
-    said = " ".join(text(linked(*EVERYTHING), 100).split())
+    output = " ".join(text(linked(*EVERYTHING), 100).split())
     for words in (
         "between {zone: eu} and {zone: us}: delay 40ms, jitter 4ms, loss 0.1% one way (8 links)",
         "bad: link between: [{zone: eu}, n2], delay: 50ms, jitter: 5ms, loss: 2%, rate: 10mbit, "
@@ -216,16 +218,16 @@ def test_plan_text_shows_every_fault_parameter():
         "2 with DNS failures",
         "6 degraded links",
     ):
-        assert words in said
+        assert words in output
 
 
 def test_plan_text_shows_the_parameters_of_unscheduled_steps():
     waits = {"when": object(), "within": "5s"}
     poor = step("poor", "starve", {"cpu": "10%..30%", "memory": "1GiB"}, None, "5s", **waits)
     wrong = step("wrong", "clock", {"offset": "-2s..+3s", "drift": "+500ppm"}, None, "5s", **waits)
-    said = text(plan(poor, wrong))
+    output = text(plan(poor, wrong))
     for line in ("cpu 10%..30%", "memory 1GiB", "offset -2s..+3s", "drift +500ppm"):
-        assert f"      {line}\n" in said
+        assert f"      {line}\n" in output
 
 
 def test_plan_text_with_all_shaping_faults_matches_the_snapshot(snapshot):
@@ -233,36 +235,36 @@ def test_plan_text_with_all_shaping_faults_matches_the_snapshot(snapshot):
 
 
 def test_plan_text_lists_every_delay_between_the_regions_in_use():
-    made = linked(links=[Links(use="europe")], zones=["eu-west-1", "eu-north-1", "eu-south-1"])
-    said = " ".join(text(made).split())
+    planned = linked(links=[Links(use="europe")], zones=["eu-west-1", "eu-north-1", "eu-south-1"])
+    output = " ".join(text(planned).split())
     assert (
         "regions of 'europe', one way: eu-west-1 – eu-north-1 20.5ms, eu-west-1 – eu-south-1 17ms, "
-        "eu-north-1 – eu-south-1 16ms" in said
+        "eu-north-1 – eu-south-1 16ms" in output
     )
     one = linked(links=[Links(use="europe")], zones=["eu-west-1"])
     assert "all nodes in eu-west-1" in text(one)
 
 
 def test_shaping_faults_render_as_json_and_svg():
-    made = linked(*EVERYTHING)
-    told = as_json(made)
-    assert told["phases"][0]["state"] == healthy_model(made, 0).describe()
-    assert [t["kind"] for t in told["trials"]] == ["link", "link", "starve", "starve", "dns", "reset"]
-    assert svg(made).count("<rect") > 10
+    planned = linked(*EVERYTHING)
+    data = as_json(planned)
+    assert data["phases"][0]["state"] == healthy_model(planned, 0).describe()
+    assert [t["kind"] for t in data["trials"]] == ["link", "link", "starve", "starve", "dns", "reset"]
+    assert svg(planned).count("<rect") > 10
 
 
 def test_link_rules_from_a_gradual_onset_are_merged():
-    made = plan(
+    planned = plan(
         step("x", "link", {"between": ["nodes", "nodes"], "loss": "5%"}, "10s", "20s", onset="10s"), count=12
     )
-    assert len(model_at(made, 25).rules) <= 12
-    assert model_at(made, 25).describe()["links"]["shaped"] == [[0, 0, {"loss": 0.05}]]
-    half = model_at(made, 15)
+    assert len(model_at(planned, 25).rules) <= 12
+    assert model_at(planned, 25).describe()["links"]["shaped"] == [[0, 0, {"loss": 0.05}]]
+    half = model_at(planned, 15)
     links = [(a, b) for a in half.nodes for b in half.nodes if a != b and half.link(a, b)]
     assert 0 < len(links) < 132
     assert all(half.link(b, a).loss == 0.05 for a, b in links)
 
 
 def test_degraded_link_count_excludes_self_links():
-    made = plan(step("x", "link", {"loss": "5%"}, "10s", "20s"), count=4)
-    assert [count_degraded_links(p, made) for p in phases(made)] == [0, 12, 0]
+    planned = plan(step("x", "link", {"loss": "5%"}, "10s", "20s"), count=4)
+    assert [count_degraded_links(p, planned) for p in phases(planned)] == [0, 12, 0]

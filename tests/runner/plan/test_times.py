@@ -191,9 +191,9 @@ def test_network_model_reflects_exactly_the_active_faults(drawn):
     one = plan(*steps, limits=FREE)
     for change in changes(one):
         on = {f"n{i + 1}" for i, (at, length, _) in enumerate(drawn) if at <= change.at_s < at + length}
-        told = change.model.describe()
+        data = change.model.describe()
         alone = {c for b in change.model.components(change.model.nodes) if len(b) == 1 for c in b}
-        assert set(told.get("status", {})) | {n for n in alone if "cuts" in told} == on
+        assert set(data.get("status", {})) | {n for n in alone if "cuts" in data} == on
         assert change.model == model_at(one, change.at_s)
 
 
@@ -213,7 +213,7 @@ def test_standby_nodes_enter_the_model_when_started():
 
 
 @pytest.mark.parametrize(
-    ("one", "said"),
+    ("one", "message"),
     [
         (step("x", "kill", "n1", "y - 5s", "5s"), "5s before the steady state"),
         (step("x", "kill", "n1", "end of z + 1s", "5s"), "lasts to the end of the run"),
@@ -231,8 +231,8 @@ def test_standby_nodes_enter_the_model_when_started():
         (step("x", "kill", "y.c", "1s", "9s"), "no side 'c'"),
     ],
 )
-def test_step_that_can_never_be_scheduled_is_rejected(one, said):
-    with pytest.raises(PlanError, match=said) as refused:
+def test_step_that_can_never_be_scheduled_is_rejected(one, message):
+    with pytest.raises(PlanError, match=message) as refused:
         plan(step("y", "partition", "halves", "0s", "5s"), step("z", "pause", "n9", "0s", "rest"), one)
     assert [p.step for p in refused.value.problems] == ["x"]
 

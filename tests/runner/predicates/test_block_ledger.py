@@ -9,13 +9,13 @@ from runner.predicates.block_ledger import Ledger
 NODES = [f"n{i}" for i in range(1, 7)]
 
 
-def looks(seed):
-    """What groups of nodes say, look by look: chains grow, sometimes fork, go back, skip heights or stand."""
+def random_samples(seed):
+    """Generate samples of node groups whose chains grow, fork, roll back, skip heights or stall."""
     rng = random.Random(seed)
     forks = rng.choice([0.0, 0.0, 0.02, 0.2])
     sides, heights = dict.fromkeys(NODES, "a"), dict.fromkeys(NODES, 0)
     for t in range(40):
-        told = {}
+        by_report = {}
         for node in NODES:
             if rng.random() < forks:
                 sides[node] = rng.choice("ab")
@@ -26,12 +26,12 @@ def looks(seed):
             points = [(h, f"{sides[node] if h > 8 else 'a'}{h}") for h in range(start, heights[node] + 1)]
             tip = (heights[node], f"{sides[node] if heights[node] > 8 else 'a'}{heights[node]}")
             points = points or [tip]
-            told.setdefault((tuple(points), tip if rng.random() < 0.95 else None), []).append(node)
-        yield from ((float(t), nodes, list(points), tip) for (points, tip), nodes in told.items())
+            by_report.setdefault((tuple(points), tip if rng.random() < 0.95 else None), []).append(node)
+        yield from ((float(t), nodes, list(points), tip) for (points, tip), nodes in by_report.items())
 
 
 def known(ledger):
-    """All that it knows, without what is worked out when it is asked for."""
+    """Return the ledger's state, without lazily computed values."""
     ledger.flush()
     return {name: value for name, value in vars(ledger).items() if name[0] != "_"}, ledger.shared_heights(
         set(ledger.latest)
@@ -41,7 +41,7 @@ def known(ledger):
 @pytest.mark.parametrize("seed", range(60))
 def test_batch_recording_equals_recording_node_by_node(seed):
     together, single = Ledger(), Ledger()
-    for t, nodes, points, tip in looks(seed):
+    for t, nodes, points, tip in random_samples(seed):
         replaced = list(together.record_all(t, nodes, points, tip))
         each = [(n, found) for n in nodes if (found := single.record(t, n, points, tip)) is not None]
         assert replaced == each, f"seed {seed} at {t}"

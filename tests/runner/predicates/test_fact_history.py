@@ -4,15 +4,15 @@ import pytest
 
 from runner.predicates.fact_history import FactHistory, HistoryNotRetained
 
-SAID = [("n1", {"height": 7, "mood": "good", "final": [3, "aa"]}, {})]
+REPORTS = [("n1", {"height": 7, "mood": "good", "final": [3, "aa"]}, {})]
 
 
 @pytest.fixture
 def memory():
-    made = FactHistory(frozenset({"height"}))
-    made.record(1.0, SAID)
-    made.record(2.0, [("n1", {"height": None, "mood": None, "final": None}, {})])
-    return made
+    history = FactHistory(frozenset({"height"}))
+    history.record(1.0, REPORTS)
+    history.record(2.0, [("n1", {"height": None, "mood": None, "final": None}, {})])
+    return history
 
 
 def test_history_of_a_requested_fact_is_retained(memory):
@@ -34,5 +34,5 @@ def test_reading_unretained_history_raises_instead_of_returning_empty(memory, as
     with pytest.raises(HistoryNotRetained):
         ask(memory)
     everything = FactHistory()
-    everything.record(1.0, SAID)
+    everything.record(1.0, REPORTS)
     ask(everything)

@@ -17,7 +17,7 @@ HELD, VIOLATED, UNKNOWN = Answer.HELD, Answer.VIOLATED, Answer.UNKNOWN
 
 
 class Chains:
-    """Nodes that mine and send blocks to those whom they reach. A node takes over a longer chain."""
+    """Nodes that mine blocks, send them to reachable peers, and adopt the longer chain."""
 
     def __init__(self, rng, count, speed):
         self.rng, self.speed = rng, speed
@@ -27,9 +27,9 @@ class Chains:
         self.made = 0
 
     def mine(self):
-        one = self.rng.choice(self.nodes)
+        miner = self.rng.choice(self.nodes)
         self.made += 1
-        self.of[one] = [*self.of[one], f"x{self.made}"]
+        self.of[miner] = [*self.of[miner], f"x{self.made}"]
 
     def send(self, likely):
         """Longer chains arrive, sooner or later."""
@@ -40,7 +40,7 @@ class Chains:
                     self.of[n] = best
 
     def step(self):
-        """What happens between two looks."""
+        """Simulate the time between two samples."""
         for _ in range(self.rng.choice(self.speed)):
             self.mine()
             self.send(0.95)
@@ -57,7 +57,7 @@ def pairs(chains, nodes):
 
 
 def apart(chains, before, nodes, lag):
-    """Whether two of them are on different chains, deeper than the lag, and were so when last looked at."""
+    """Return whether two nodes were forked deeper than the lag, both now and in the previous sample."""
     return any(
         common(chains[a], chains[b]) < min(len(chains[a]), len(chains[b])) - 1 - lag
         and common(before[a], before[b]) < min(len(before[a]), len(before[b])) - 1
@@ -71,7 +71,7 @@ def behind(chains, nodes, lag):
     return max(lengths) - min(lengths) > lag
 
 
-def one(chains, nodes, lag):
+def on_one_chain(chains, nodes, lag):
     """Whether all are on one chain."""
     return all(common(a, b) == min(len(a), len(b)) - 1 for a, b in pairs(chains, nodes))
 
@@ -86,15 +86,15 @@ FORMS = {
 }
 
 
-def simulate(seed, form, speed, lag, count=4, looks=80):
-    """Each look: the answer, the chains, those of the look before, and who was looked at."""
+def simulate(seed, form, speed, lag, count=4, samples=80):
+    """Yield, per sample: the result, the chains, the previous chains and the sampled nodes."""
     rng = random.Random(seed)
     net = Chains(rng, count, speed)
     fact, facts = FORMS[form]
-    wanted = that({"agree": {**({"fact": "head"} if form == "points" else fact), "lag": lag}})
+    expectation = that({"agree": {**({"fact": "head"} if form == "points" else fact), "lag": lag}})
     history, before = History(), None
     history.feed({"t": 0.0, "event": "run", "nodes": [{"name": n} for n in net.nodes]})
-    for number in range(looks):
+    for number in range(samples):
         if number == 20:
             cut = rng.randrange(1, count)
             net.sides = [set(net.nodes[:cut]), set(net.nodes[cut:])]
@@ -102,18 +102,18 @@ def simulate(seed, form, speed, lag, count=4, looks=80):
             net.sides = [set(net.nodes)]
         net.step()
         t = 1.0 + number / 2
-        told = {n: {"answers": True, "facts": facts(net.of[n])} for n in net.nodes}
-        (now,) = history.feed({"t": t, "event": "sample", "n": number, "nodes": told})
+        views = {n: {"answers": True, "facts": facts(net.of[n])} for n in net.nodes}
+        (now,) = history.feed({"t": t, "event": "sample", "n": number, "nodes": views})
         view = view_of(history, now, phase="always", since=0.0, begun=0.0, units={})
-        yield number, evaluate(wanted, view), dict(net.of), before or dict(net.of), net.nodes
+        yield number, evaluate(expectation, view), dict(net.of), before or dict(net.of), net.nodes
         before = dict(net.of)
 
 
 def mistake(answer, chains, before, nodes, lag):
-    """What is wrong with an answer; empty where nothing is."""
+    """Describe the error in a result; empty if the result is correct."""
     if answer is HELD and (apart(chains, before, nodes, lag) or behind(chains, nodes, lag)):
         return "they do not agree"
-    if answer is VIOLATED and one(chains, nodes, lag) and not behind(chains, nodes, lag):
+    if answer is VIOLATED and on_one_chain(chains, nodes, lag) and not behind(chains, nodes, lag):
         return "they are on one chain"
     return ""
 
@@ -124,10 +124,10 @@ def mistake(answer, chains, before, nodes, lag):
 def test_fork_violates_agreement_and_a_lagging_node_is_not_a_fork(form, lag, speed):
     counts = dict.fromkeys(Answer, 0)
     for seed in range(12):
-        for look, found, chains, before, nodes in simulate(seed, form, speed, lag):
+        for sample, found, chains, before, nodes in simulate(seed, form, speed, lag):
             counts[found.answer] += 1
             if wrong := mistake(found.answer, chains, before, nodes, lag):
                 tips = [(len(c) - 1, c[-1]) for c in chains.values()]
-                pytest.fail(f"seed {seed}, look {look}: {found.reason}, but {wrong}: {tips}")
+                pytest.fail(f"seed {seed}, look {sample}: {found.reason}, but {wrong}: {tips}")
     assert counts[UNKNOWN] < 0.05 * sum(counts.values()), counts
     assert min(counts[HELD], counts[VIOLATED]) > 100, counts

@@ -9,8 +9,9 @@ from runner.predicates import graph_algorithms
 
 
 def observed(seed):
-    """Nodes, and connections as a journal may tell them: twice, either way round, with nodes that are not
-    asked about; from next to none up to more than it takes to hold all together.
+    """Generate nodes and journal-style edges, with duplicates, both directions and unrelated nodes.
+
+    The graph ranges from almost empty to well connected.
     """
     rng = random.Random(seed)
     count = rng.choice(
@@ -36,10 +37,10 @@ def test_components_and_cut_vertices_match_networkx(seed):
 
 
 def test_cut_vertices_are_cached_for_an_identical_graph():
-    told = [(f"n{i}", f"n{i + 1}") for i in range(5)]
+    edges = [(f"n{i}", f"n{i + 1}") for i in range(5)]
     nodes = tuple(f"n{i}" for i in range(6))
-    first = graph_algorithms.cut_vertices(graph_algorithms.Edges(told), nodes)
+    first = graph_algorithms.cut_vertices(graph_algorithms.Edges(edges), nodes)
     assert (
-        graph_algorithms.cut_vertices(graph_algorithms.Edges((str(a), str(b)) for a, b in told), nodes)
+        graph_algorithms.cut_vertices(graph_algorithms.Edges((str(a), str(b)) for a, b in edges), nodes)
         is first
     )

@@ -131,8 +131,8 @@ def test_a_node_with_a_quorum_must_serve_reads(silent, start, end, verdict):
 )
 def test_a_recovering_node_has_until_the_deadline_to_serve_reads(end, within, verdict):
     change = editing(lambda node, t, kind: (node, kind) == ("n4", "read") and 15 < t < end, outcome="unknown")
-    wanted = expect("always", "linearizable"), expect("after", "up", of="faults", within=within)
-    assert judge(scenario(*wanted), recorded(change).events()).expectations[0].verdict == verdict
+    expectation = expect("always", "linearizable"), expect("after", "up", of="faults", within=within)
+    assert judge(scenario(*expectation), recorded(change).events()).expectations[0].verdict == verdict
 
 
 def test_an_unrecorded_write_is_a_gap_and_no_anomaly():

@@ -17,17 +17,17 @@ def everything(t):
     return {**chain(t), "leader": "n1", "layer": int(t), "sum": f"s{int(t)}", "clock_error": 0.0, "lag": 0}
 
 
-def gone(*facts, node="n2", since=10.0):
-    """A node that answers on, but no longer says these facts."""
+def without_facts(*facts, node="n2", since=10.0):
+    """Build facts for a node that keeps responding, but stops reporting these facts."""
 
-    def says(t, n):
+    def facts_of(t, n):
         told = everything(t)
         return {k: v for k, v in told.items() if k not in facts} if n == node and t >= since else told
 
-    return network(says)
+    return network(facts_of)
 
 
-ASKED = [
+REQUIRED_FACTS = [
     ({"agree": "head"}, "head"),
     ({"agree": "leader"}, "leader"),
     ({"agree": {"fact": "sum", "per": "layer"}}, "sum"),
@@ -49,25 +49,25 @@ ASKED = [
 ]
 
 
-@pytest.mark.parametrize(("expression", "fact"), ASKED, ids=[f"{e}-{f}" for e, f in ASKED])
+@pytest.mark.parametrize(("expression", "fact"), REQUIRED_FACTS, ids=[f"{e}-{f}" for e, f in REQUIRED_FACTS])
 def test_fact_that_is_no_longer_reported_makes_the_result_unknown(expression, fact):
-    assert found(gone("nothing"), expression).answer is HELD, "it holds as long as it is said"
-    now = found(gone(fact), expression)
+    assert found(without_facts("nothing"), expression).answer is HELD, "it holds as long as it is said"
+    now = found(without_facts(fact), expression)
     assert (now.answer, "n2" in now.reason) == (UNKNOWN, True), now.reason
-    assert found(gone(fact), expression, at=9.9).answer is HELD
+    assert found(without_facts(fact), expression, at=9.9).answer is HELD
 
 
-@pytest.mark.parametrize(("expression", "fact"), ASKED, ids=[f"{e}-{f}" for e, f in ASKED])
+@pytest.mark.parametrize(("expression", "fact"), REQUIRED_FACTS, ids=[f"{e}-{f}" for e, f in REQUIRED_FACTS])
 def test_result_is_known_again_once_the_fact_is_reported_again(expression, fact):
-    def says(t, n):
+    def facts_of(t, n):
         return {k: v for k, v in everything(t).items() if n != "n2" or not 9.5 <= t < 11 or k != fact}
 
-    assert found(network(says), expression, at=10.5, since=9.5).nodes["n2"][0] is UNKNOWN
-    assert found(network(says), expression).answer is HELD
+    assert found(network(facts_of), expression, at=10.5, since=9.5).nodes["n2"][0] is UNKNOWN
+    assert found(network(facts_of), expression).answer is HELD
 
 
 def test_fact_absent_from_a_full_sample_becomes_unknown():
-    journal = gone("nothing").events()
+    journal = without_facts("nothing").events()
     last = [e for e in journal if e["event"] == "sample"][-1]
     last["key"] = True
     last["nodes"] = {n: {"answers": True, "facts": {"head": [14, "b0014"]}} for n in N}
@@ -104,14 +104,14 @@ def test_node_that_stops_responding_is_unknown_unless_a_fault_killed_it(expressi
 
 
 def test_finality_age_is_not_reset_by_a_reporting_gap():
-    def says(t, n):
+    def facts_of(t, n):
         return {} if n == "n2" and 9 <= t < 11 else chain(min(t, 7))
 
-    assert found(network(says), "finality_age < 5s").answer is VIOLATED
+    assert found(network(facts_of), "finality_age < 5s").answer is VIOLATED
 
 
 def test_reason_explains_why_a_fact_is_missing():
-    journal = gone("head").events()
+    journal = without_facts("head").events()
     for event in journal:
         if event["event"] == "sample" and event["t"] >= 10:
             event["nodes"]["n2"] |= {"answers": True, "why": "nothing from /head: timeout"}
@@ -139,7 +139,7 @@ def test_unusable_response_violates_up_and_the_reason_describes_it(why, words):
 
 
 @pytest.mark.parametrize(
-    "asked",
+    "expectation",
     [
         "height > 100",
         {"agree": "head"},
@@ -148,10 +148,10 @@ def test_unusable_response_violates_up_and_the_reason_describes_it(why, words):
         "clock_error > 1s",
     ],
 )
-def test_negated_predicate_is_unknown_if_nodes_report_no_facts(asked):
+def test_negated_predicate_is_unknown_if_nodes_report_no_facts(expectation):
     journal = network(lambda t, n: "status 500" if n == "n2" else everything(t))
-    assert found(journal, asked, phase="after").answer is VIOLATED
+    assert found(journal, expectation, phase="after").answer is VIOLATED
     alone = network(lambda t, n: "status 500")
-    assert found(alone, {"not": asked}).answer is UNKNOWN
-    assert found(alone, {"not": {"not": asked}}).answer is UNKNOWN
+    assert found(alone, {"not": expectation}).answer is UNKNOWN
+    assert found(alone, {"not": {"not": expectation}}).answer is UNKNOWN
     assert found(alone, {"not": "up"}).answer is HELD, "that it does not respond is what is asked there"

@@ -15,8 +15,8 @@ def network(until=20.0):
     return Journal(World(names(4)), until=until)
 
 
-def asked(journal, start, end, met=True, every=1.0, takes=0.1, **more):
-    """Answers to questions from ``start`` on, one every ``every`` seconds."""
+def add_replies(journal, start, end, met=True, every=1.0, takes=0.1, **more):
+    """Add probe responses from ``start`` on, one every ``every`` seconds."""
     t = start
     while t + takes <= end:
         journal.probe(API, t + takes, t, met, {"status": 200 if met else 503}, **more)
@@ -32,13 +32,13 @@ def test_probe_key_depends_on_content_not_on_field_order():
 
 
 def test_latest_response_applies_only_from_its_arrival_time():
-    journal = asked(network(), 6.0, 9.0).probe(API, 10.2, 10.0, False, {"status": 503})
+    journal = add_replies(network(), 6.0, 9.0).probe(API, 10.2, 10.0, False, {"status": 503})
     assert found(journal, PROBE, at=10.1).answer is HELD
     assert found(journal, PROBE, at=10.6).answer is VIOLATED
 
 
 def test_response_to_a_request_sent_before_the_window_is_ignored():
-    journal = asked(network(), 6.0, 12.0).probe(API, 12.4, 11.9, False)
+    journal = add_replies(network(), 6.0, 12.0).probe(API, 12.4, 11.9, False)
     finding = found(journal, PROBE, at=12.6, since=12.0)
     assert (finding.answer, finding.neutral, finding.early) == (UNKNOWN, True, True)
     assert "has not responded yet" in finding.reason
@@ -51,7 +51,7 @@ def test_probe_that_never_responds_is_unknown_after_the_grace_period():
 
 
 def test_stale_response_makes_the_result_unknown():
-    journal = asked(network(), 6.0, 9.2)
+    journal = add_replies(network(), 6.0, 9.2)
     assert found(journal, PROBE, at=12.0).answer is HELD
     old = found(journal, PROBE, at=12.6)
     assert old.answer is UNKNOWN
@@ -65,7 +65,7 @@ def test_slow_response_extends_the_staleness_limit():
 
 
 def test_consistently_slow_probe_is_not_stale():
-    journal = asked(network(), 1.0, 13.2, every=4.0, takes=4.0)
+    journal = add_replies(network(), 1.0, 13.2, every=4.0, takes=4.0)
     assert found(journal, PROBE, at=20.0).answer is HELD
 
 
@@ -93,7 +93,7 @@ def answer(journal, expectation):
 
 def test_window_holds_only_if_the_probe_responds():
     after = expect("after", "connected", PROBE, of="split", within="4s", hold="2s")
-    assert answer(asked(network(), 5.0, 20.0), after)[0] == "held"
+    assert answer(add_replies(network(), 5.0, 20.0), after)[0] == "held"
     verdict, reason = answer(network(), after)
     assert verdict == "unknown"
     assert "api has not responded" in reason
@@ -109,19 +109,19 @@ def test_pending_request_does_not_extend_the_validity_of_the_last_response(phase
     """The probe stops responding mid-window. A much later response is not evidence for that period."""
     window = {"during": (8.0, 15.0), "after": (7.0, 9.0), "always": (7.0, 9.0)}[phase]
     times = {"within": "2s", "hold": "4s"} if phase == "after" else {}
-    wanted = expect(phase, "connected", PROBE, of="" if phase == "always" else "split", **times)
+    expectation = expect(phase, "connected", PROBE, of="" if phase == "always" else "split", **times)
 
     def verdict(journal):
         journal.split(*window, [["n1", "n2"], ["n3", "n4"]])
-        return judge(scenario(wanted, steps=("split",)), journal.events()).expectations[0]
+        return judge(scenario(expectation, steps=("split",)), journal.events()).expectations[0]
 
-    stops = asked(network(until=16.0), 1.3, 10.5)
+    stops = add_replies(network(until=16.0), 1.3, 10.5)
     if later:
         stops.probe(API, later["t"], 11.3, later["met"], why=later.get("why", ""))
     found = verdict(stops)
     assert found.verdict == "unknown"
     assert "api did not respond for" in found.reason
-    assert verdict(asked(network(until=16.0), 1.3, 16.0)).verdict == "held"
+    assert verdict(add_replies(network(until=16.0), 1.3, 16.0)).verdict == "held"
 
 
 @pytest.mark.parametrize("takes", [0.1, 0.9, 2.0, 4.0])
@@ -130,28 +130,28 @@ def test_consistently_slow_probe_can_satisfy_every_window_type(phase, takes):
     times = {"within": "9s", "hold": "4s"} if phase == "after" else {}
     of = "" if phase == "always" else "split"
     for begun in (0.0, 0.3, 0.7, 1.1):
-        journal = asked(network(until=40.0), begun, 39.0, every=max(1.0, takes), takes=takes)
+        journal = add_replies(network(until=40.0), begun, 39.0, every=max(1.0, takes), takes=takes)
         journal.split(8.0, 20.0, [["n1", "n2"], ["n3", "n4"]])
-        wanted = scenario(expect(phase, PROBE, of=of, **times), steps=("split",))
-        found = judge(wanted, journal.events()).expectations[0]
+        expectation = scenario(expect(phase, PROBE, of=of, **times), steps=("split",))
+        found = judge(expectation, journal.events()).expectations[0]
         assert (found.verdict, begun) == ("held", begun), found.reason
 
 
 def test_slightly_delayed_response_does_not_make_the_window_unknown():
-    journal = asked(network(), 1.0, 9.2).probe(API, 11.9, 10.0, True)
-    assert answer(asked(journal, 12.0, 20.0), expect("during", PROBE, of="split"))[0] == "held"
+    journal = add_replies(network(), 1.0, 9.2).probe(API, 11.9, 10.0, True)
+    assert answer(add_replies(journal, 12.0, 20.0), expect("during", PROBE, of="split"))[0] == "held"
 
 
 def test_responses_outside_the_tolerance_violate_the_window():
     after = expect("after", "connected", PROBE, of="split", within="4s", hold="2s")
-    verdict, reason = answer(asked(asked(network(), 5.0, 10.0), 10.0, 20.0, met=False), after)
+    verdict, reason = answer(add_replies(add_replies(network(), 5.0, 10.0), 10.0, 20.0, met=False), after)
     assert verdict == "violated"
     assert "status 503, not 200" in reason
 
 
 def test_slow_probe_can_satisfy_the_steady_state():
     """Each response takes longer than the steady state's hold period."""
-    slow = asked(network(), 1.0, 20.0, every=3.7, takes=3.7)
+    slow = add_replies(network(), 1.0, 20.0, every=3.7, takes=3.7)
     slow.zero, slow.learnt = 9.0, {"hold_s": 3.0}
     before = expect("before", PROBE, of="faults")
     assert judge(scenario(before), slow.events()).expectations[0].verdict == "held"
@@ -161,13 +161,13 @@ def test_slow_probe_can_satisfy_the_steady_state():
 @pytest.mark.parametrize("phase", ["during", "always"])
 def test_probe_must_hold_at_every_sample_of_the_window(phase):
     expectation = expect(phase, PROBE, of="split" if phase == "during" else "")
-    held, _ = answer(asked(network(), 5.0, 20.0), expectation)
-    once = asked(network(), 5.0, 9.2).probe(API, 10.1, 10.0, False, {"status": 503})
-    violated, _ = answer(asked(once, 10.5, 20.0), expectation)
-    raised = asked(network(), 5.0, 8.7)
+    held, _ = answer(add_replies(network(), 5.0, 20.0), expectation)
+    once = add_replies(network(), 5.0, 9.2).probe(API, 10.1, 10.0, False, {"status": 503})
+    violated, _ = answer(add_replies(once, 10.5, 20.0), expectation)
+    raised = add_replies(network(), 5.0, 8.7)
     for at in (9.0, 10.0, 11.0):
         raised.probe(API, at + 0.1, at, None, why="KeyError: 'x'")
-    unknown, why = answer(asked(raised, 12.0, 20.0), expectation)
+    unknown, why = answer(add_replies(raised, 12.0, 20.0), expectation)
     assert (held, violated, unknown) == ("held", "violated", "unknown")
     assert "KeyError: 'x'" in why
 
@@ -183,13 +183,13 @@ def test_other_predicate_can_be_violated_before_the_first_probe_response():
         return "timeout" if 7.5 < t < 10 else {"height": 1}
 
     journal = Journal(World(names(4), facts=silent), until=20.0)
-    verdict, reason = answer(asked(journal, 10.5, 20.0), expect("during", "up", PROBE, of="split"))
+    verdict, reason = answer(add_replies(journal, 10.5, 20.0), expect("during", "up", PROBE, of="split"))
     assert verdict == "violated"
     assert "does not respond" in reason
 
 
 def test_negation_is_applied_to_each_sample():
     bad = expect("during", {"not": PROBE}, of="split")
-    assert answer(asked(network(), 5.0, 20.0, met=False), bad)[0] == "held"
-    mixed = asked(asked(network(), 5.0, 10.0, met=False), 10.0, 20.0)
+    assert answer(add_replies(network(), 5.0, 20.0, met=False), bad)[0] == "held"
+    mixed = add_replies(add_replies(network(), 5.0, 10.0, met=False), 10.0, 20.0)
     assert answer(mixed, bad)[0] == "violated"

@@ -24,8 +24,8 @@ def network(facts=None, edges=None, reach=None, missed=None, until=12.0):
     return Journal(world, until=until)
 
 
-def of(node, other, usual=chain):
-    """Facts of a network in which one node says something else."""
+def one_node_differs(node, other, usual=chain):
+    """Build facts in which one node differs from the others."""
     return lambda t, n: (other(t) if callable(other) else other) if n == node else usual(t)
 
 
@@ -51,7 +51,7 @@ def sent(lost=None, times=1, until=11.0, **more):
 
 
 def read_back(missing):
-    """A network in which a node was asked at once for what another one had acknowledged."""
+    """Build a network in which each acknowledged write is read at once from another node."""
     return sent().add("read", 9.0, load="payments", node="n3", there={"0": "0-4"}, missing=missing)
 
 
@@ -71,7 +71,7 @@ def nothing(t, n):
     return {"other": 1}
 
 
-def back(t):
+def finality_reverts(t):
     return chain(t) if t < 9 else {**chain(t), "finalized": [3, "b0003"]}
 
 
@@ -129,24 +129,24 @@ CASES = [
     ({"eclipsed": {"of": "n1", "peers": "n2"}}, network(edges=[]), VIOLATED, "no connection at all"),
     ({"eclipsed": {"of": "n1", "peers": "n2"}}, blind(), UNKNOWN, ""),
     ({"agree": "head"}, network(), HELD, "all agree"),
-    ({"agree": "head"}, network(of("n5", lambda t: chain(t, "x"))), VIOLATED,
+    ({"agree": "head"}, network(one_node_differs("n5", lambda t: chain(t, "x"))), VIOLATED,
      "head differs at height 12: n1, n2, n3, n4 have b0012; n5 has x0012"),
-    ({"agree": "head"}, network(of("n5", lambda t: chain(t - 1, "x"))), VIOLATED, "head differs at height 11"),
-    ({"agree": "head"}, network(of("n5", lambda t: chain(t - 1))), HELD, ""),
-    ({"agree": "head"}, network(of("n5", late)), VIOLATED, "n5 is at height 8, 4 behind the highest"),
-    ({"agree": {"fact": "head", "lag": 4}}, network(of("n5", late)), HELD, ""),
-    ({"agree": {"fact": "head", "lag": 0}}, network(of("n5", lambda t: chain(t - 1))), VIOLATED, "1 behind"),
-    ({"agree": "head"}, network(of("n5", silent)), UNKNOWN, "n5 does not respond (timeout)"),
-    ({"agree": "head"}, network(of("n5", {"height": 1})), UNKNOWN, "n5 does not report head"),
-    ({"agree": {"fact": "head", "share": "80%"}}, network(of("n5", lambda t: chain(t, "x"))), HELD, "4 of 5"),
+    ({"agree": "head"}, network(one_node_differs("n5", lambda t: chain(t - 1, "x"))), VIOLATED, "head differs at height 11"),
+    ({"agree": "head"}, network(one_node_differs("n5", lambda t: chain(t - 1))), HELD, ""),
+    ({"agree": "head"}, network(one_node_differs("n5", late)), VIOLATED, "n5 is at height 8, 4 behind the highest"),
+    ({"agree": {"fact": "head", "lag": 4}}, network(one_node_differs("n5", late)), HELD, ""),
+    ({"agree": {"fact": "head", "lag": 0}}, network(one_node_differs("n5", lambda t: chain(t - 1))), VIOLATED, "1 behind"),
+    ({"agree": "head"}, network(one_node_differs("n5", silent)), UNKNOWN, "n5 does not respond (timeout)"),
+    ({"agree": "head"}, network(one_node_differs("n5", {"height": 1})), UNKNOWN, "n5 does not report head"),
+    ({"agree": {"fact": "head", "share": "80%"}}, network(one_node_differs("n5", lambda t: chain(t, "x"))), HELD, "4 of 5"),
     ({"agree": "state"}, network(lambda t, n: {"state": "s"}), HELD, ""),
-    ({"agree": "state"}, network(of("n2", {"state": "r"}, lambda t: {"state": "s"})), VIOLATED, "n2 has r"),
+    ({"agree": "state"}, network(one_node_differs("n2", {"state": "r"}, lambda t: {"state": "s"})), VIOLATED, "n2 has r"),
     ({"agree": {"fact": "sum", "per": "layer"}}, network(lambda t, n: {"layer": int(t), "sum": f"s{int(t)}"}), HELD, ""),
     ({"agree": {"fact": "sum", "per": "layer"}},
      network(lambda t, n: {"layer": int(t), "sum": n}), VIOLATED, "sum differs at height 12"),
     ({"agree": "head"}, blind(), UNKNOWN, "not observed"),
     ({"progress": "height"}, network(), HELD, "height rises"),
-    ({"progress": "head"}, network(of("n3", still)), VIOLATED, "n3 head did not rise in 3.0 s"),
+    ({"progress": "head"}, network(one_node_differs("n3", still)), VIOLATED, "n3 head did not rise in 3.0 s"),
     ({"progress": "height"}, network(nothing), UNKNOWN, "does not report height"),
     ({"progress": {"fact": "height", "rate": "50%"}}, network(until=20), HELD, ""),
     ({"progress": {"fact": "height", "rate": "50%"}},
@@ -160,33 +160,33 @@ CASES = [
     ({"stalled": "height"}, network(), VIOLATED, "height rose by 7 since 0.0 s"),
     ({"stalled": {"fact": "height", "gain": 7}}, network(), HELD, ""),
     ({"stalled": "height"}, network(nothing), UNKNOWN, ""),
-    ({"stalled": "height"}, network(of("n4", silent, lambda t: chain(min(t, 5)))), UNKNOWN, "n4 does not respond"),
+    ({"stalled": "height"}, network(one_node_differs("n4", silent, lambda t: chain(min(t, 5)))), UNKNOWN, "n4 does not respond"),
     ({"unchanged": "synced"}, network(), HELD, "synced did not change"),
     ({"unchanged": "height"}, network(), VIOLATED, "height changed from 5 to 6 at 1.0 s"),
-    ({"unchanged": "synced"}, network(of("n4", silent)), UNKNOWN, "n4 did not report synced"),
-    ({"no_conflict": "finalized"}, network(of("n4", still)), HELD, "one hash at each of"),
-    ({"no_conflict": "finalized"}, network(of("n4", lambda t: chain(t, "x", 6))), VIOLATED,
+    ({"unchanged": "synced"}, network(one_node_differs("n4", silent)), UNKNOWN, "n4 did not report synced"),
+    ({"no_conflict": "finalized"}, network(one_node_differs("n4", still)), HELD, "one hash at each of"),
+    ({"no_conflict": "finalized"}, network(one_node_differs("n4", lambda t: chain(t, "x", 6))), VIOLATED,
      "conflict in finalized at height 6: n1, n2, n3, n5 have b0006; n4 has x0006"),
-    ({"no_conflict": {"fact": "finalized", "but": "n4"}}, network(of("n4", lambda t: chain(t, "x", 6))), HELD, ""),
+    ({"no_conflict": {"fact": "finalized", "but": "n4"}}, network(one_node_differs("n4", lambda t: chain(t, "x", 6))), HELD, ""),
     ({"no_conflict": "finalized"}, network(nothing), UNKNOWN, "no node reported finalized"),
     ({"never_back": "finalized"}, network(), HELD, "never went back"),
-    ({"never_back": "finalized"}, network(of("n4", silent)), UNKNOWN, "n4 did not report finalized"),
-    ({"no_conflict": "finalized"}, network(of("n4", silent)), UNKNOWN, "n4 did not report finalized"),
-    ({"never_back": "finalized"}, network(of("n4", back)), VIOLATED, "n4 finalized fell from 6 to 3 at 4.0 s"),
+    ({"never_back": "finalized"}, network(one_node_differs("n4", silent)), UNKNOWN, "n4 did not report finalized"),
+    ({"no_conflict": "finalized"}, network(one_node_differs("n4", silent)), UNKNOWN, "n4 did not report finalized"),
+    ({"never_back": "finalized"}, network(one_node_differs("n4", finality_reverts)), VIOLATED, "n4 finalized fell from 6 to 3 at 4.0 s"),
     ({"never_back": "height"}, network(nothing), UNKNOWN, ""),
     ("fresh_final", network(until=12), HELD, "newer than height 5"),
     ("fresh_final", network(until=7), VIOLATED, "finalized is at 5, newer than 5 wanted"),
     ("fresh_final", network(nothing), UNKNOWN, ""),
     ("prefix_intact", network(), HELD, ""),
-    ("prefix_intact", network(of("n4", lambda t: chain(t) if t < 8 else {"finalized": [3, "x"], "height": 3})),
+    ("prefix_intact", network(one_node_differs("n4", lambda t: chain(t) if t < 8 else {"finalized": [3, "x"], "height": 3})),
      VIOLATED, ""),
     ("prefix_intact", network(nothing), UNKNOWN, ""),
-    ("prefix_intact", network(of("n4", no_hash)), UNKNOWN, "n4 reports finalized without a hash"),
-    ({"no_conflict": "finalized"}, network(of("n4", no_hash)), UNKNOWN, "n4 reports finalized without a hash"),
+    ("prefix_intact", network(one_node_differs("n4", no_hash)), UNKNOWN, "n4 reports finalized without a hash"),
+    ({"no_conflict": "finalized"}, network(one_node_differs("n4", no_hash)), UNKNOWN, "n4 reports finalized without a hash"),
     ("up", network(), HELD, "up"),
-    ("up", network(of("n4", silent)), VIOLATED, "n4 does not respond (timeout)"),
+    ("up", network(one_node_differs("n4", silent)), VIOLATED, "n4 does not respond (timeout)"),
     ("up", blind(), UNKNOWN, ""),
-    ({"up": {"share": "70%"}}, network(of("n4", silent)), HELD, "4 of 5"),
+    ({"up": {"share": "70%"}}, network(one_node_differs("n4", silent)), HELD, "4 of 5"),
     ("no_crash", network(), HELD, "no node crashed"),
     ("no_crash", crashed(), VIOLATED, "n2 exited unexpectedly at 4.0 s (signal 6)"),
     ({"log": "hello"}, logged(), HELD, "n2 logged 'say hello' at 3.0 s"),
@@ -200,7 +200,7 @@ CASES = [
     ("head >= 12", network(), HELD, ""),
     ("finalized > 10", network(), VIOLATED, ""),
     ("lag <= 1", network(), HELD, ""),
-    ("lag <= 1", network(of("n5", late)), VIOLATED, "n5 lag is 4, <= 1 wanted"),
+    ("lag <= 1", network(one_node_differs("n5", late)), VIOLATED, "n5 lag is 4, <= 1 wanted"),
     ("lag <= 1", network(nothing), UNKNOWN, ""),
     ("finality_age < 2s", network(), HELD, ""),
     ("finality_age > 2s", network(lambda t, n: chain(min(t, 9))), HELD, ""),
@@ -208,15 +208,15 @@ CASES = [
     ("finality_age > 2 layers", network(lambda t, n: chain(min(t, 7))), HELD, ""),
     ("finality_age > 1s", network(nothing), UNKNOWN, ""),
     ("fork_depth <= 2", network(), HELD, ""),
-    ("fork_depth <= 2", network(of("n5", lambda t: chain(t) if t < 9 else chain(t - 5, "x", 4))), VIOLATED,
+    ("fork_depth <= 2", network(one_node_differs("n5", lambda t: chain(t) if t < 9 else chain(t - 5, "x", 4))), VIOLATED,
      "fork_depth is 5"),
     ("fork_depth <= 2", network(nothing), UNKNOWN, ""),
     ("synced", network(), HELD, ""),
-    ("synced", network(of("n5", {"synced": False})), VIOLATED, "n5 synced is false"),
-    ("synced", network(of("n5", {"synced": "yes"})), UNKNOWN, "not a boolean"),
-    ("synced", network(of("n5", {"synced": 1})), HELD, ""),
-    ("synced", network(of("n5", {"synced": 0})), VIOLATED, "n5 synced is false"),
-    ("synced", network(of("n5", {"synced": 5})), UNKNOWN, "reports synced 5, which is not a boolean"),
+    ("synced", network(one_node_differs("n5", {"synced": False})), VIOLATED, "n5 synced is false"),
+    ("synced", network(one_node_differs("n5", {"synced": "yes"})), UNKNOWN, "not a boolean"),
+    ("synced", network(one_node_differs("n5", {"synced": 1})), HELD, ""),
+    ("synced", network(one_node_differs("n5", {"synced": 0})), VIOLATED, "n5 synced is false"),
+    ("synced", network(one_node_differs("n5", {"synced": 5})), UNKNOWN, "reports synced 5, which is not a boolean"),
     ("clock_error < 50ms", network(lambda t, n: {"clock_error": -0.01}), HELD, ""),
     ("clock_error < 50ms", network(lambda t, n: {"clock_error": -0.5}), VIOLATED, "clock_error is 0.5, < 50ms wanted"),
     ("clock_error < 50ms", network(nothing), UNKNOWN, ""),
@@ -280,8 +280,8 @@ def test_every_predicate_has_held_violated_and_unknown_test_cases():
     elsewhere = {"propagates", "missed_slots", "proposed", "layers_agree", "linearizable", "available"}
     for name in catalogue().keys() - elsewhere:
         # Processes and logs come as events, not as samples: there is nothing that our eye could miss one by one.
-        wanted = {HELD, VIOLATED} if name in ("no_crash", "log") else {HELD, VIOLATED, UNKNOWN}
-        assert answers.get(name, set()) >= wanted, name
+        expected = {HELD, VIOLATED} if name in ("no_crash", "log") else {HELD, VIOLATED, UNKNOWN}
+        assert answers.get(name, set()) >= expected, name
 
 
 def test_components_uses_reachability_during_a_fault_and_the_peer_graph_after():
@@ -291,7 +291,7 @@ def test_components_uses_reachability_during_a_fault_and_the_peer_graph_after():
 
 
 def test_paused_node_is_ignored_unless_named_explicitly():
-    journal = network(of("n4", silent)).model(6.0, {"status": {"n4": {"is": "paused"}}})
+    journal = network(one_node_differs("n4", silent)).model(6.0, {"status": {"n4": {"is": "paused"}}})
     assert found(journal, {"agree": "head"}).answer is HELD
     assert found(journal, {"up": {"of": "n4"}}).answer is VIOLATED, "named, it is not up"
     only = found(journal, {"agree": {"fact": "head", "of": "n4"}})
@@ -319,7 +319,7 @@ def test_progress_before_the_heal_does_not_count_as_recovery():
 
 
 def test_targets_can_be_steps_sides_groups_globs_or_nodes():
-    journal = network(of("n5", silent)).step(
+    journal = network(one_node_differs("n5", silent)).step(
         "split", "partition", 6, 9, sides={"a": ["n1", "n2"], "b": ["n4", "n5"]}
     )
     for targets, answer in (

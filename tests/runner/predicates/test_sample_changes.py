@@ -3,7 +3,7 @@
 from runner.predicates.sample_changes import SampleChanges
 
 A, B = [5, "aa"], [5, "bb"]
-SAID = [
+REPORTS = [
     ("n1", {"height": 5, "head": A, "version": "v1", "peers": 3}, {}),
     ("n2", {"height": 5, "head": B, "version": "v2", "peers": 4}, {"head": [[4, "b"], B]}),
     ("n3", {"height": 5, "head": A, "version": "v1", "peers": 5}, {"head": [A]}),
@@ -12,13 +12,17 @@ SAID = [
 
 
 def test_nodes_reporting_the_same_number_are_grouped_in_node_order():
-    assert SampleChanges(SAID, frozenset(["height"])).numbers() == {("height", 5): ["n1", "n2", "n3"]}
+    assert SampleChanges(REPORTS, frozenset(["height"])).numbers() == {("height", 5): ["n1", "n2", "n3"]}
 
 
 def test_strings_and_blocks_are_listed_with_their_nodes():
-    look = SampleChanges(SAID, frozenset(["head", "version"]))
-    assert list(look.texts()) == [("version", "n1", "v1"), ("version", "n2", "v2"), ("version", "n3", "v1")]
-    found = [(alike.tip, alike.points(), alike.nodes) for alike in look.points()]
+    changes = SampleChanges(REPORTS, frozenset(["head", "version"]))
+    assert list(changes.texts()) == [
+        ("version", "n1", "v1"),
+        ("version", "n2", "v2"),
+        ("version", "n3", "v1"),
+    ]
+    found = [(alike.tip, alike.points(), alike.nodes) for alike in changes.points()]
     assert found == [
         ((5, "aa"), [(5, "aa")], ["n1", "n3"]),
         ((5, "bb"), [(4, "b"), (5, "bb")], ["n2"]),
@@ -26,12 +30,12 @@ def test_strings_and_blocks_are_listed_with_their_nodes():
 
 
 def test_withdrawn_fact_is_distinguished_from_a_fact_never_reported():
-    assert SampleChanges(SAID, None).gone == [("head", "n4")]
-    assert SampleChanges(SAID, frozenset(["head", "finalized"])).gone == [("head", "n4")]
+    assert SampleChanges(REPORTS, None).gone == [("head", "n4")]
+    assert SampleChanges(REPORTS, frozenset(["head", "finalized"])).gone == [("head", "n4")]
 
 
 def test_all_facts_are_included_without_a_filter():
-    assert [said[1] for said in SampleChanges(SAID, None).numbers()] == [5, 3, 4, 5]
+    assert [report[1] for report in SampleChanges(REPORTS, None).numbers()] == [5, 3, 4, 5]
 
 
 def test_fact_of_an_arbitrary_type_does_not_break_grouping():

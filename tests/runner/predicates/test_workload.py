@@ -339,7 +339,7 @@ def test_included_is_unknown_if_responses_are_unrecorded_or_sending_stopped():
 
 
 def reading(*stale_from):
-    """A journal in which twelve readings are told each second, and at some instants a stale one."""
+    """Build a journal with twelve reads per second, and a stale read at the given times."""
     journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES)
     sent().write(journal)
     for t in range(6, 38):

@@ -21,12 +21,12 @@ def recorded(
     for reader in N:
         for lookup in ("find", "read"):
             journal.add("load_control", 6.0, load=load.name, request=lookup, node=reader, **results)
-        there = {
+        found_ranges = {
             str(stream): runs(n for n in sent if reads(writer, reader, load.due(stream, n)))
             for stream, writer in enumerate(N)
             if writer != reader
         }
-        journal.add("read", 40.1, load=load.name, node=reader, there=there, missing={})
+        journal.add("read", 40.1, load=load.name, node=reader, there=found_ranges, missing={})
     return journal
 
 
@@ -114,8 +114,8 @@ def test_failed_reads_are_a_gap_unless_they_are_excused(fails, verdict):
 )
 def test_a_recovering_node_has_until_the_deadline_to_serve_reads(node, silences, within, verdict):
     journal = recorded(heal=17, reads=lambda _, n, t: n != node or not any(a < t < b for a, b in silences))
-    wanted = expect("always", "no_stale_read"), expect("after", "up", of="faults", within=within)
-    found = judge(scenario(*wanted), journal.events()).expectations[0]
+    expectation = expect("always", "no_stale_read"), expect("after", "up", of="faults", within=within)
+    found = judge(scenario(*expectation), journal.events()).expectations[0]
     assert found.verdict == verdict
     assert verdict != "held" or any("n4" in caveat and "17 s" in caveat for caveat in found.caveats)
 

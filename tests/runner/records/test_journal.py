@@ -14,7 +14,7 @@ from runner.records.journal import JournalError, Reader, Writer, encode
 HEAD = {"t": 0.0, "event": "run", "schema": 0, "nodes": []}
 
 
-def written(path, *events):
+def write_journal(path, *events):
     with Writer(path) as journal:
         for event in (HEAD, *events):
             journal.write(event)
@@ -22,14 +22,16 @@ def written(path, *events):
 
 
 def test_written_events_are_read_back_in_order(tmp_path):
-    path = written(tmp_path / "j", {"t": 1.5, "event": "sample", "nodes": {"n1": {"facts": {"height": 3}}}})
+    path = write_journal(
+        tmp_path / "j", {"t": 1.5, "event": "sample", "nodes": {"n1": {"facts": {"height": 3}}}}
+    )
     assert [e["event"] for e in Reader(path).events()] == ["run", "sample"]
 
 
 def test_brief_reading_omits_node_facts_unless_a_sample_has_a_version(tmp_path):
     silent = {"t": 1.0, "event": "sample", "n": 1, "nodes": {"n1": {"facts": {"height": 3}}}, "swept": 0.9}
     telling = {**silent, "nodes": {"n1": {"facts": {"version": "v2"}}}}
-    path = written(tmp_path / "j", silent, telling, {**silent, "event": "other"})
+    path = write_journal(tmp_path / "j", silent, telling, {**silent, "event": "other"})
     head, *every = Reader(path).events()
     assert list(Reader(path).events(brief=lambda: False)) == [head, *every]
     assert list(Reader(path).events(brief=lambda: True)) == [head, {**every[0], "nodes": {}}, *every[1:]]
@@ -38,7 +40,7 @@ def test_brief_reading_omits_node_facts_unless_a_sample_has_a_version(tmp_path):
 def test_identical_node_reports_in_a_sample_share_one_parsed_object(tmp_path, monkeypatch):
     same, other = ({"facts": {"head": [height, "a"], "text": 'a "b" \\'}} for height in (3, 4))
     event = {"t": 1.0, "event": "sample", "n": 1, "nodes": {"n1": same, "n2": other, "n3": same}}
-    path = written(tmp_path / "j", event, {**event, "nodes": None}, {"t": 2.0, "event": "sample"})
+    path = write_journal(tmp_path / "j", event, {**event, "nodes": None}, {"t": 2.0, "event": "sample"})
     _, first, *rest = every = list(Reader(path))
     assert first["nodes"] == event["nodes"]
     assert first["nodes"]["n1"] is first["nodes"]["n3"]
@@ -54,7 +56,9 @@ def test_event_can_be_written_as_a_name_and_keyword_fields(tmp_path):
 
 
 def test_time_and_event_keys_come_first_and_nan_is_written_as_null(tmp_path):
-    path = written(tmp_path / "j", {"event": "x", "b": math.nan, "c": {1.0, 2.0}, "t": 1.0, "d": math.inf})
+    path = write_journal(
+        tmp_path / "j", {"event": "x", "b": math.nan, "c": {1.0, 2.0}, "t": 1.0, "d": math.inf}
+    )
     line = path.read_text().splitlines()[1]
     assert line == '{"t":1.0,"wall":null,"event":"x","b":null,"c":[1.0,2.0],"d":null}'
 
@@ -76,7 +80,7 @@ def test_concurrent_writes_do_not_interleave_lines(tmp_path):
 
 
 def test_truncated_last_line_is_skipped(tmp_path):
-    path = written(tmp_path / "j", {"t": 1.0, "event": "x"})
+    path = write_journal(tmp_path / "j", {"t": 1.0, "event": "x"})
     path.write_bytes(path.read_bytes() + b'{"t":2.0,"wall":nul')
     reader = Reader(path)
     assert len(list(reader.events())) == 2
@@ -84,7 +88,7 @@ def test_truncated_last_line_is_skipped(tmp_path):
 
 
 def test_corrupt_line_is_reported_with_its_line_number(tmp_path):
-    path = written(tmp_path / "j", {"t": 1.0, "event": "x"})
+    path = write_journal(tmp_path / "j", {"t": 1.0, "event": "x"})
     lines = path.read_text().splitlines()
     path.write_text("\n".join([lines[0], lines[1][:10], lines[1]]) + "\n")
     with pytest.raises(JournalError, match=r"j:2: the journal is damaged here: the line is not JSON"):
@@ -144,7 +148,7 @@ def test_any_value_is_encoded_as_one_line_of_strict_json(value):
 @settings(max_examples=60, deadline=None)
 @given(cut=st.integers(1, 400), flip=st.integers(0, 400), byte=st.integers(0, 255))
 def test_no_torn_or_damaged_journal_crashes_the_reader(tmp_path_factory, cut, flip, byte):
-    path = written(
+    path = write_journal(
         tmp_path_factory.mktemp("j") / "j", *({"t": float(i), "event": "x", "text": "é"} for i in range(5))
     )
     data = bytearray(path.read_bytes())

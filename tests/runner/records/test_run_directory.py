@@ -21,11 +21,11 @@ from runner.records.verdict import (
     VerdictError,
 )
 
-MOMENT = time.strptime("2026-11-24 10:15:00", "%Y-%m-%d %H:%M:%S")
+START_TIME = time.strptime("2026-11-24 10:15:00", "%Y-%m-%d %H:%M:%S")
 
 
 def test_runs_started_in_the_same_second_get_separate_directories(tmp_path):
-    first, second = (RunDirectory.create(tmp_path / "runs", "my net/x", moment=MOMENT) for _ in range(2))
+    first, second = (RunDirectory.create(tmp_path / "runs", "my net/x", moment=START_TIME) for _ in range(2))
     assert first.path.name == "20261124-101500-my-net-x"
     assert second.path.name == "20261124-101500-my-net-x-2"
     assert first.logs.is_dir()
@@ -33,8 +33,8 @@ def test_runs_started_in_the_same_second_get_separate_directories(tmp_path):
 
 @pytest.mark.parametrize("name", ["..", "", "/", "../../x", "a" * 300])
 def test_scenario_name_cannot_cause_path_traversal(tmp_path, name):
-    made = RunDirectory.create(tmp_path, name, moment=MOMENT)
-    assert made.path.parent == tmp_path
+    directory = RunDirectory.create(tmp_path, name, moment=START_TIME)
+    assert directory.path.parent == tmp_path
 
 
 def test_failure_to_create_the_run_directory_is_reported(tmp_path):
@@ -44,12 +44,17 @@ def test_failure_to_create_the_run_directory_is_reported(tmp_path):
 
 
 def test_writing_results_leaves_no_temporary_files(tmp_path):
-    made = RunDirectory.create(tmp_path, "x")
-    made.write_verdict(VERDICT)
-    made.write_junit("<testsuites/>")
-    made.write_plan({"seed": 1})
-    assert Verdict.from_json(json.loads(made.verdict.read_text())) == VERDICT
-    assert sorted(p.name for p in made.path.iterdir()) == ["junit.xml", "logs", "plan.json", "verdict.json"]
+    directory = RunDirectory.create(tmp_path, "x")
+    directory.write_verdict(VERDICT)
+    directory.write_junit("<testsuites/>")
+    directory.write_plan({"seed": 1})
+    assert Verdict.from_json(json.loads(directory.verdict.read_text())) == VERDICT
+    assert sorted(p.name for p in directory.path.iterdir()) == [
+        "junit.xml",
+        "logs",
+        "plan.json",
+        "verdict.json",
+    ]
 
 
 def test_resolved_scenario_is_written_as_plain_yaml(tmp_path):
@@ -58,9 +63,9 @@ def test_resolved_scenario_is_written_as_plain_yaml(tmp_path):
     class Scenario:
         resolved = {"seatrial": 1, "expect": ({"always": "no_crash"},), "about": "ü: x #y"}  # noqa: RUF012
 
-    made = RunDirectory.create(tmp_path, "x")
-    made.write_scenario(Scenario())
-    assert yaml.safe_load(made.scenario.read_text())["expect"] == [{"always": "no_crash"}]
+    directory = RunDirectory.create(tmp_path, "x")
+    directory.write_scenario(Scenario())
+    assert yaml.safe_load(directory.scenario.read_text())["expect"] == [{"always": "no_crash"}]
 
 
 VERDICT = Verdict(

@@ -215,14 +215,14 @@ def test_report_shows_workload_statistics(loaded):
     page, verdict = loaded
     words = unescape(page)
     assert verdict["workload"]["payments"]["lost"] == 4
-    for said in (
+    for message in (
         "1150",
         "250",
         "st3fa9c1s0000n000000007, acknowledged by n1",
         "before: 3.9 ms",
         "250 × status 400",
     ):
-        assert said in words, said
+        assert message in words, message
     assert not any(tag == "img" for tag, _ in Tags(page).found)
 
 

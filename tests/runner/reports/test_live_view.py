@@ -12,48 +12,48 @@ from runner.reports.progress import ProgressReporter
 from tests.runner.reports.example_run import ZERO, event
 
 
-def seen(events, until, *, width=80, height=24, now=None):
-    narrator, said = ProgressReporter(), []
+def screen_at(events, until, *, width=80, height=24, now=None):
+    narrator, lines = ProgressReporter(), []
     for e in events:
         if e["t"] <= ZERO + until:
-            said += narrator.feed(e)
+            lines += narrator.feed(e)
     at = ZERO + until if now is None else now
-    return frame(narrator.scene, said, now=at, width=width, height=height, paint=Paint())
+    return frame(narrator.scene, lines, now=at, width=width, height=height, paint=Paint())
 
 
 @pytest.mark.parametrize("until", [-3.9, -3.3, -1.0, 5.0, 12.0, 25.0, 29.0, 33.0, 40.0])
 def test_view_always_fits_the_terminal_size(run, until):
     for width, height in ((80, 22), (60, 10), (120, 24), (60, 3)):
-        lines = seen(run, until, width=width, height=height)
+        lines = screen_at(run, until, width=width, height=height)
         assert len(lines) <= height
         assert max(map(len, lines)) <= width
 
 
 def test_view_during_a_partition_matches_the_snapshot(run, snapshot):
-    assert "\n".join(seen(run, 12.0)) == snapshot
+    assert "\n".join(screen_at(run, 12.0)) == snapshot
 
 
 def test_header_shows_the_current_phase(run):
-    assert "starting nodes" in seen(run, -3.4)[0]
-    assert "waiting for the steady state" in seen(run, -1.0)[0]
-    assert "no fault" in seen(run, 5.0)[0]
-    assert "halves: split" in seen(run, 12.0)[0]
-    assert "crash + skew" in seen(run, 29.0)[0]
-    assert "ended" in seen(run, 40.0)[0]
+    assert "starting nodes" in screen_at(run, -3.4)[0]
+    assert "waiting for the steady state" in screen_at(run, -1.0)[0]
+    assert "no fault" in screen_at(run, 5.0)[0]
+    assert "halves: split" in screen_at(run, 12.0)[0]
+    assert "crash + skew" in screen_at(run, 29.0)[0]
+    assert "ended" in screen_at(run, 40.0)[0]
 
 
 def test_view_shows_node_states_and_components(run):
-    text = "\n".join(seen(run, 29.0))
+    text = "\n".join(screen_at(run, 29.0))
     assert "5 running" in text
     assert "1 down (n2)" in text
     assert "1 skewed (n5)" in text
     assert "1 not responding (n5)" in text, "n2 is down by our own hand, that it is silent is no news"
-    assert "components  2 (3 + 3)" in "\n".join(seen(run, 12.0))
+    assert "components  2 (3 + 3)" in "\n".join(screen_at(run, 12.0))
 
 
 def test_timeline_marker_advances_with_time(run):
     def column(until):
-        return next(line for line in seen(run, until) if line.startswith(" split")).index("│")
+        return next(line for line in screen_at(run, until) if line.startswith(" split")).index("│")
 
     assert column(2.0) < column(6.0) < column(26.0)
 
@@ -65,7 +65,7 @@ def test_pending_expectation_is_shown_with_its_reason_and_time_left(run):
         {"name": "during-split", "answer": "held", "reason": "", "settled": True, "recovery_s": None},
     ]  # fmt: skip
     events = [e for e in run if e["t"] <= ZERO + 22] + [event(ZERO + 22.0, "standing", expectations=rows)]
-    text = "\n".join(seen(events, 22.0))
+    text = "\n".join(screen_at(events, 22.0))
     assert "waiting     after-split: n4 is 3 behind (13.0 s left)" in text
     assert "results     1 held so far" in text
 

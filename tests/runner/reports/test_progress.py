@@ -10,31 +10,31 @@ from tests.builders.workload_events import Load
 from tests.runner.reports.example_run import ZERO, event
 
 
-def told(events):
+def progress_lines(events):
     narrator = ProgressReporter()
     return [line.show(Paint()) for e in events for line in narrator.feed(e)]
 
 
 def test_progress_of_a_whole_run_matches_the_snapshot(run, snapshot):
-    assert "\n".join(told(run)) == snapshot
+    assert "\n".join(progress_lines(run)) == snapshot
 
 
 def test_partition_is_reported_active_only_when_every_monitored_pair_is_cut(run):
     silent = [e for e in run if e["event"] == "beat" and not e["through"]]
-    lines = told([e for e in run if e is not silent[-1]])
+    lines = progress_lines([e for e in run if e is not silent[-1]])
     assert not any("split active" in line for line in lines)
-    assert any("split active (verified: 4 of 4 monitored pairs cut)" in line for line in told(run))
+    assert any("split active (verified: 4 of 4 monitored pairs cut)" in line for line in progress_lines(run))
 
 
 def test_incomplete_partition_is_reported(run):
     for e in run:
         if e["event"] == "sweep":
             e["reach"] = {"blocks": [["n1", "n2", "n3"], ["n4", "n5"], ["n6"]], "cut": [[0, 1], [1, 0]]}
-    assert any("12 of 18 pairs that should be cut are cut" in line for line in told(run))
+    assert any("12 of 18 pairs that should be cut are cut" in line for line in progress_lines(run))
 
 
 def test_probes_that_never_passed_are_not_reported_as_cut(run):
-    text = "\n".join(told([{**e, "through": False} if e["event"] == "beat" else e for e in run]))
+    text = "\n".join(progress_lines([{**e, "through": False} if e["event"] == "beat" else e for e in run]))
     assert "no evidence for 4 pairs whose probes have never passed" in text
     assert "pairs cut" not in text
     assert "are cut" not in text
@@ -48,14 +48,14 @@ def test_heal_is_not_reported_while_another_fault_keeps_the_node_down(run):
     events = [*run[:12], step(ZERO, "longer", "kill", ["n2"], 26.0, 40.0, ["down"])]
     events += [model(26.0, down, "x"), model(28.0, down, "y"), model(32.0, down, "z")]
     events.append(event(ZERO + 32.5, "started", node="n2", pid=9, why="heal"))
-    assert not any("crash healed" in line for line in told(events))
+    assert not any("crash healed" in line for line in progress_lines(events))
 
 
 def test_node_startup_progress_is_throttled():
     names = [f"n{i}" for i in range(200)]
     events = [event(0.0, "run", scenario={"name": "big"}, seed=1, nodes=[{"name": n} for n in names])]
     events += [event(0.1 * i, "started", node=n, pid=i, why="first") for i, n in enumerate(names)]
-    lines = told(events)
+    lines = progress_lines(events)
     assert 3 <= len(lines) <= 7
     assert lines[-1].endswith("all 200 nodes started; waiting for the steady state")
 
@@ -65,7 +65,7 @@ def test_isolate_line_lists_the_isolated_and_the_remaining_nodes():
 
     alone = step(ZERO, "alone", "isolate", ["n2"], 5.0, 9.0, ["cut"], sides={"rest": ["n1", *NAMES[2:]]})
     start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": n} for n in NAMES])
-    lines = told([start, event(ZERO, "steady", zero=ZERO), alone, model(5.0, {}, "x")])
+    lines = progress_lines([start, event(ZERO, "steady", zero=ZERO), alone, model(5.0, {}, "x")])
     assert any(line.endswith("alone: isolate n2: rest = n1 n3–n6") for line in lines)
 
 
@@ -77,7 +77,7 @@ def test_port_block_line_lists_the_blocked_ports():
     start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": n} for n in NAMES])
     blocks = [["n1"], ["n2"], ["n3"], ["n4"]]
     state = {"port_cuts": {"blocks": blocks, "cut": [[0, 1, ["p2p", 26657]], [2, 3, ["status"]]]}}
-    lines = told([start, event(ZERO, "steady", zero=ZERO), quiet, model(5.0, state, "x")])
+    lines = progress_lines([start, event(ZERO, "steady", zero=ZERO), quiet, model(5.0, state, "x")])
     assert any(line.endswith("quiet: cut: from = n1, to = n2; blocked ports: p2p, 26657") for line in lines)
 
 
@@ -87,17 +87,17 @@ def test_activity_start_and_end_are_reported():
     start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": "n1"}])
     begun = step(ZERO, "drain", "activity", [], 5.0, 5.0, ["activity"])
     over = step(ZERO + 8, "drain", "activity", [], 5.0, 8.0, ["activity"])
-    told_of = {"trial": "drain", "name": "d", "of": "step", "from": ZERO + 5, "output": None, "why": "no"}
-    lines = told(
+    fields = {"trial": "drain", "name": "d", "of": "step", "from": ZERO + 5, "output": None, "why": "no"}
+    lines = progress_lines(
         [
             start,
             event(ZERO, "steady", zero=ZERO),
             begun,
             model(5.0, {}, "x"),
-            event(ZERO + 8, "activity", status="failed", **told_of),
+            event(ZERO + 8, "activity", status="failed", **fields),
             over,
             model(8.0, {}, "y"),
-            event(ZERO + 9, "activity", status="succeeded", **{**told_of, "trial": None, "of": "rollback"}),
+            event(ZERO + 9, "activity", status="succeeded", **{**fields, "trial": None, "of": "rollback"}),
         ]
     )
     assert [line.strip() for line in lines[2:]] == [
@@ -113,7 +113,7 @@ def test_probe_is_reported_only_when_its_result_changes():
         event(float(t), "probe", key="a-1", name="api", met=met, output={"status": n}, why="x", **{"from": t})
         for t, (met, n) in enumerate(answers)
     ]
-    assert [line.split("  ", 1)[1].strip() for line in map(str.strip, told(probes))] == [
+    assert [line.split("  ", 1)[1].strip() for line in map(str.strip, progress_lines(probes))] == [
         "api is not within its tolerance: status 503",
         "probe api could not be run: x",
         "api is within its tolerance again: status 200",
@@ -125,7 +125,9 @@ def test_steady_state_wait_shows_why_nodes_do_not_respond():
     silent = {"n1": {"answers": False, "why": "refused"}}
     samples = [event(float(t), "sample", n=t, key=True, nodes=silent) for t in range(1, 9)]
     started = event(0.1, "started", node="n1", pid=1, why="first")
-    assert any("0 of 1 node responding (n1: refused)" in line for line in told([start, started, *samples]))
+    assert any(
+        "0 of 1 node responding (n1: refused)" in line for line in progress_lines([start, started, *samples])
+    )
 
 
 def test_steady_state_wait_shows_the_unmet_condition_when_all_nodes_respond():
@@ -136,14 +138,14 @@ def test_steady_state_wait_shows_the_unmet_condition_when_all_nodes_respond():
         events.append(event(float(t), "sample", n=t, key=True, nodes={"n1": {"answers": True}}))
         answer = "unknown" if t < 11 else "held"
         events.append(event(float(t), "standing", expectations=[{**row, "answer": answer}]))
-    assert [line.split("steady state: ")[1] for line in told(events)[2:]] == [
+    assert [line.split("steady state: ")[1] for line in progress_lines(events)[2:]] == [
         "api could not be asked: Connection refused",
         "its conditions are met and must keep holding",
     ]
 
 
 @pytest.mark.parametrize(
-    ("given", "said"),
+    ("given", "message"),
     [
         (
             event(9, "exited", node="n3", pid=1, code=-11, expected=False),
@@ -170,8 +172,8 @@ def test_steady_state_wait_shows_the_unmet_condition_when_all_nodes_respond():
         ),
     ],
 )
-def test_notable_events_produce_a_progress_line(given, said):
-    assert said in "\n".join(told([given]))
+def test_notable_events_produce_a_progress_line(given, message):
+    assert message in "\n".join(progress_lines([given]))
 
 
 def test_routine_and_unknown_events_produce_no_output():
@@ -181,7 +183,7 @@ def test_routine_and_unknown_events_produce_no_output():
         event(3, "healed", left=[]),
         event(4, "something-of-a-later-version", detail=1),
     ]
-    assert told(quiet) == []
+    assert progress_lines(quiet) == []
 
 
 def test_randomly_chosen_fault_values_are_shown_with_units(run):
@@ -193,9 +195,9 @@ def test_randomly_chosen_fault_values_are_shown_with_units(run):
     events = [e for e in run if e["event"] in ("run", "steady")]
     events += [{**poor, "draws": drawn}, {**wrong, "draws": {"offset": {"n1": 30.0}, "drift": {"n1": -5}}}]
     events.append(model(26.0, {"limits": {"n2": {"cpu": 0.1}}}, "v"))
-    said = "\n".join(told(events))
-    assert "poor: starve n2 n5, cpu 10% to 25%, memory 512MiB, disk 1MiB/s" in said
-    assert "wrong: clock n1, offset +30 s, drift -5ppm" in said
+    output = "\n".join(progress_lines(events))
+    assert "poor: starve n2 n5, cpu 10% to 25%, memory 512MiB, disk 1MiB/s" in output
+    assert "wrong: clock n1, offset +30 s, drift -5ppm" in output
 
 
 def test_each_leave_join_and_upgrade_is_reported(run):
@@ -213,7 +215,7 @@ def test_each_leave_join_and_upgrade_is_reported(run):
     events.append(event(ZERO + 32.1, "started", node="n2", pid=9, why="heal"))
     events.append(event(ZERO + 33.1, "started", node="n5", pid=9, why="first"))
     events.append(event(ZERO + 34.1, "started", node="n1", pid=9, why="upgrade", version="v2"))
-    lines = [line.split("s  ")[-1].strip() for line in told(events)][-5:]
+    lines = [line.split("s  ")[-1].strip() for line in progress_lines(events)][-5:]
     assert lines[0] == "churn: churn n2 n5"
     assert lines[1:] == ["n2 left", "n2 joined", "n5 joined", "n1 was started as v2"]
 
@@ -221,10 +223,10 @@ def test_each_leave_join_and_upgrade_is_reported(run):
 def test_expectation_that_needs_the_final_read_back_is_not_settled_early():
     journal = Journal(World(names(4)), until=40.0).split(15, 25, [["n1", "n2"], ["n3", "n4"]])
     Load(names(4), until=38.0).write(journal)
-    asked = (
+    expectation = (
         expect("after", what, of="split", within="3s", name=what) for what in ("nothing_lost", "isolated")
     )
-    standing = ExpectationStatus(scenario(*asked))
+    standing = ExpectationStatus(scenario(*expectation))
     rows = [row for event in journal.events() for row in (standing.feed(event) or {}).get("expectations", ())]
     assert {row["name"] for row in rows if row["settled"]} == {"isolated (split)"}
 
@@ -237,11 +239,11 @@ def test_storage_outcomes_are_reported_but_not_the_seed_of_a_flip(run):
         event(ZERO + 26.1, "storage", node="n2", what=what, verified=None, why="no file matches")
         for what in ("flip", "fsync_end")
     ]
-    started, outcome = told([*run[:12], flip, model(26.0, {}, "x"), *outcomes])[-2:]
+    started, outcome = progress_lines([*run[:12], flip, model(26.0, {}, "x"), *outcomes])[-2:]
     assert started.endswith("flip: damage n2")
     assert outcome.endswith("n2: no file matches")
 
 
 def test_a_late_joiner_does_not_wait_for_the_steady_state(run):
     late = next(e for e in run if e["event"] == "started")
-    assert told([*(e for e in run if e is not late), late])[-1].endswith("all 6 nodes started")
+    assert progress_lines([*(e for e in run if e is not late), late])[-1].endswith("all 6 nodes started")

@@ -125,6 +125,6 @@ def test_a_verdict_without_causes_is_explained_from_its_released_wording():
         del row["causes"], row["failed_s"]
         row["reason"] = "at 21.5 s: conflict in finalized at height 20: n1, n3 have a; n2 has b"
 
-    wanted = expect("always", "synced", {"no_conflict": "finalized"})
-    (violation,) = report(forked(), wanted, edit=released)[1]["violations"]
+    expectation = expect("always", "synced", {"no_conflict": "finalized"})
+    (violation,) = report(forked(), expectation, edit=released)[1]["violations"]
     assert (violation["at"], violation["charts"][0]["track"]) == (21.5, "hash:finalized")

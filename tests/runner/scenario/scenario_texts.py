@@ -18,7 +18,7 @@ def scenario(*, step: str = "", expect: str = "", network: str = NETWORK, more: 
 
 
 def marked(text: str) -> tuple[str, list[tuple[int, int]]]:
-    """The text without its ``«`` marks, and the line and column of what each stood before."""
+    """Return the text without its ``«`` marks, and the line and column of each mark."""
     places = []
     plain = ""
     for part in re.split("(«)", text):

@@ -11,22 +11,26 @@ def loaded(nodes, more=""):
     return load(f"{HEAD}  nodes: {nodes}\n{more}", file="x.yaml")
 
 
-def said(nodes, more=""):
+def problem_messages(nodes, more=""):
     return [p.message for p in loaded(nodes, more).problems]
 
 
 def test_find_accepts_a_template_with_the_node_name():
     group = "{count: 3, find: {pidfile: /run/$name.pid}, ports: {rpc: 80}, log: $name.log, run: [go, $index]}"
     scenario = loaded(group).scenario
-    (made,) = scenario.network.groups
-    assert made.find == {"pidfile": "/run/$name.pid"}
-    assert made.members == ("n1", "n2", "n3")
-    assert (made.log, made.run, made.stay_down) == ("$name.log", ("go", "$index"), frozenset())
+    (parsed_group,) = scenario.network.groups
+    assert parsed_group.find == {"pidfile": "/run/$name.pid"}
+    assert parsed_group.members == ("n1", "n2", "n3")
+    assert (parsed_group.log, parsed_group.run, parsed_group.stay_down) == (
+        "$name.log",
+        ("go", "$index"),
+        frozenset(),
+    )
 
 
 def test_group_without_a_run_command_cannot_be_restarted():
-    (made,) = loaded("{find: {netns: lab}}").scenario.network.groups
-    assert made.stay_down == {"n1"}
+    (parsed_group,) = loaded("{find: {netns: lab}}").scenario.network.groups
+    assert parsed_group.stay_down == {"n1"}
 
 
 @pytest.mark.parametrize(
@@ -43,11 +47,11 @@ def test_group_without_a_run_command_cannot_be_restarted():
     ],
 )
 def test_invalid_settings_for_attached_nodes_are_rejected(nodes, words):
-    assert any(words in text for text in said(nodes)), said(nodes)
+    assert any(words in text for text in problem_messages(nodes)), problem_messages(nodes)
 
 
 def test_setup_is_rejected_for_an_attached_network():
-    assert any("'setup'" in t for t in said("{find: {netns: lab}}", "  setup: [{run: [x]}]\n"))
+    assert any("'setup'" in t for t in problem_messages("{find: {netns: lab}}", "  setup: [{run: [x]}]\n"))
 
 
 def test_addresses_key_is_rejected_for_the_local_driver():

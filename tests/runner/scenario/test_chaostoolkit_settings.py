@@ -140,24 +140,26 @@ def cases():
     out = {
         f"activity: {k}": (scenario(step=f"{{at: 1s, activity: {a}}}"), s) for k, (a, s) in ACTIVITIES.items()
     }
-    out |= {f"step: {k}": (scenario(step=step), said) for k, (step, said) in STEPS.items()}
+    out |= {f"step: {k}": (scenario(step=step), message) for k, (step, message) in STEPS.items()}
     out |= {
         f"probe: {k}": (scenario(expect=f"{{always: {{probe: {p}}}}}"), s) for k, (p, s) in PROBES.items()
     }
-    return out | {f"top: {k}": (scenario(more=f"chaostoolkit: {t}\n"), said) for k, (t, said) in TOP.items()}
+    return out | {
+        f"top: {k}": (scenario(more=f"chaostoolkit: {t}\n"), message) for k, (t, message) in TOP.items()
+    }
 
 
 @pytest.mark.parametrize("name", cases())
 def test_error_has_the_expected_message_and_position(name):
-    text, said = cases()[name]
+    text, message = cases()[name]
     plain, places = marked(text)
     loaded = load(plain, file="x.yaml")
     assert loaded.scenario is None
     assert [(p.line, p.column) for p in loaded.problems] == places, "\n".join(map(str, loaded.problems))
-    assert said in loaded.problems[0].message
+    assert message in loaded.problems[0].message
 
 
-def good(text):
+def valid_scenario(text):
     loaded = load(text, file="x.yaml")
     assert loaded.problems == []
     return loaded.scenario
@@ -175,7 +177,7 @@ WRITTEN = """\
 
 def test_parameters_are_not_substituted_inside_an_activity():
     more = "parameters: {lasting: 5s, more: x}\n"
-    made = good(
+    parsed = valid_scenario(
         scenario(
             more=more
             + "timeline:\n  - at: 1s\n    name: drain\n"
@@ -183,12 +185,12 @@ def test_parameters_are_not_substituted_inside_an_activity():
             + "  - {at: 9s, for: 5s, kill: n1, name: $more}\n"
         )
     )
-    activity = made.timeline[0].fault.activity
+    activity = parsed.timeline[0].fault.activity
     assert (activity["name"], activity["type"]) == ("drain", "action")
     given = {"a": "$more", "b": "${lasting}", "c": "$$5", "d": "$.status", "e": None, "f": 1.1}
     assert activity["provider"]["arguments"] == given
-    assert made.timeline[1].name == "x", "elsewhere parameters are put in"
-    again = load(made.resolved).scenario
+    assert parsed.timeline[1].name == "x", "elsewhere parameters are put in"
+    again = load(parsed.resolved).scenario
     assert again.timeline[0].fault.activity == activity
 
 
@@ -200,7 +202,7 @@ def test_probes_are_collected_verbatim_from_every_scenario_section():
         f"{{at: 90s, kill: [n1, n2], for: 1s, roll: {{next: {probe % (5, 5)}, within: 5s}}}}",
         expect=f"{{before: faults, that: [d, {probe % (6, 6)}]}}",
     )
-    found = probes(good(text))
+    found = probes(valid_scenario(text))
     assert sorted(p["provider"]["url"] for p in found.values()) == [f"${{base}}/{i}" for i in range(1, 7)]
     assert {p["tolerance"] for p in found.values()} == {"$x"}
     assert all(key.startswith(p["name"] + "-") for key, p in found.items())
@@ -208,28 +210,28 @@ def test_probes_are_collected_verbatim_from_every_scenario_section():
 
 def test_partition_side_named_probe_is_not_parsed_as_a_probe():
     sides = "{at: 1s, for: 5s, partition: {sides: {probe: {of: $whom}, others: rest}}}"
-    made = good(scenario(more="parameters: {whom: n1}\n", step=sides))
-    assert made.timeline[0].fault.sides["probe"].of == ("n1",)
+    parsed = valid_scenario(scenario(more="parameters: {whom: n1}\n", step=sides))
+    assert parsed.timeline[0].fault.sides["probe"].of == ("n1",)
 
 
 def test_inline_secrets_are_redacted_from_the_saved_scenario():
     elsewhere = "key: {type: env, key: KEY}, all: {type: vault, path: apps/shop}"
     more = f"chaostoolkit: {{secrets: {{door: {{pin: 90210, {elsewhere}}}, plain: sesame}}, controls: []}}\n"
-    made = good(scenario(more=more))
-    shown = without_secrets(made.resolved)
+    parsed = valid_scenario(scenario(more=more))
+    shown = without_secrets(parsed.resolved)
     door = {"key": {"type": "env", "key": "KEY"}, "all": {"type": "vault", "path": "apps/shop"}}
     assert shown["chaostoolkit"]["secrets"] == {"door": {"pin": "***", **door}, "plain": "***"}
-    assert {**shown, "chaostoolkit": 0} == {**made.resolved, "chaostoolkit": 0}
+    assert {**shown, "chaostoolkit": 0} == {**parsed.resolved, "chaostoolkit": 0}
     assert list(redacted_secrets(shown["chaostoolkit"]["secrets"])) == ["door.pin", "plain"]
-    assert list(redacted_secrets(made.chaostoolkit.secrets)) == []
+    assert list(redacted_secrets(parsed.chaostoolkit.secrets)) == []
 
 
 def test_scenario_parameters_are_merged_into_the_toolkit_configuration():
     more = "parameters: {lasting: 5s, base: x}\nchaostoolkit: {configuration: {base: y, other: '$z'}}\n"
     step = "{at: 1s, activity: {provider: {type: process, path: '${lasting}', configuration: [base]}}}"
-    made = good(scenario(more=more, step=step))
-    assert made.chaostoolkit.configuration == {"lasting": "5s", "base": "y", "other": "$z"}
-    assert good(scenario()).chaostoolkit.configuration == {}
+    parsed = valid_scenario(scenario(more=more, step=step))
+    assert parsed.chaostoolkit.configuration == {"lasting": "5s", "base": "y", "other": "$z"}
+    assert valid_scenario(scenario()).chaostoolkit.configuration == {}
 
 
 def test_parameter_referenced_without_braces_in_an_activity_counts_as_unused():
@@ -239,10 +241,10 @@ def test_parameter_referenced_without_braces_in_an_activity_counts_as_unused():
 
 
 def test_rollbacks_get_default_names_and_types():
-    made = good(
+    parsed = valid_scenario(
         scenario(more=f"chaostoolkit: {{rollbacks: [{{{RUN}}}, {{name: back, type: probe, {RUN}}}]}}\n")
     )
-    assert [(r["name"], r["type"]) for r in made.chaostoolkit.rollbacks] == [
+    assert [(r["name"], r["type"]) for r in parsed.chaostoolkit.rollbacks] == [
         ("rollback-1", "action"),
         ("back", "probe"),
     ]
@@ -255,7 +257,7 @@ def test_external_programs_are_listed_with_their_source_lines():
         step=f"{{at: 1s, name: drain, activity: {{{RUN}}}}}",
         expect=f"{{always: {{probe: {{{RUN}, tolerance: 1}}}}}}",
     )
-    programs = [(p.kind, p.name, p.runs, p.at.line) for p in good(text).programs]
+    programs = [(p.kind, p.name, p.runs, p.at.line) for p in valid_scenario(text).programs]
     assert programs == [
         ("control", "c", "m", 4),
         ("rollback", "rollback-1", "x", 6),

@@ -34,17 +34,17 @@ MINERS = (
 BOOT = (NodeInfo("boot-0", "boot", 0), NodeInfo("boot-1", "boot", 0, comes_back=False))
 
 
-def looked(text=TEXT, miners=MINERS, boot=BOOT):
-    asked = []
+def load_with_discovery(text=TEXT, miners=MINERS, boot=BOOT):
+    calls = []
 
     def survey(network, *, folder):
-        asked.append((network, folder))
+        calls.append((network, folder))
         return {"miners": miners, "boot": boot}
 
-    return load(text, file="x.yaml", survey=survey), asked
+    return load(text, file="x.yaml", survey=survey), calls
 
 
-def said(loaded):
+def problem_texts(loaded):
     return [str(p) for p in loaded.problems]
 
 
@@ -59,9 +59,9 @@ def test_scenario_loads_without_running_discovery():
 
 
 def test_discovered_nodes_are_added_to_the_scenario():
-    loaded, asked = looked()
-    assert said(loaded) == []
-    assert [network.surveyed for network, _ in asked] == [False]
+    loaded, calls = load_with_discovery()
+    assert problem_texts(loaded) == []
+    assert [network.surveyed for network, _ in calls] == [False]
     assert loaded.scenario.network.surveyed
     nodes = nodes_of(loaded.scenario.network)
     assert [(n.index, n.name, n.zone, n.host, n.stake, n.comes_back) for n in nodes] == [
@@ -74,34 +74,34 @@ def test_discovered_nodes_are_added_to_the_scenario():
 
 
 def test_resolved_scenario_reloads_without_rediscovery():
-    first = looked()[0].scenario
+    first = load_with_discovery()[0].scenario
     again = load(first.resolved)
-    assert said(again) == []
+    assert problem_texts(again) == []
     assert again.scenario.network == first.network
 
 
 def test_node_names_are_validated_after_discovery():
     text = TEXT.replace("isolate: boot-0", "isolate: boot-7")
     assert load(text, file="x.yaml").problems == []
-    assert said(looked(text)[0]) == [
+    assert problem_texts(load_with_discovery(text)[0]) == [
         "x.yaml:13:33: there is no node, group or step 'boot-7'; did you mean 'boot-1'?"
     ]
 
 
 def test_selectors_are_validated_after_discovery():
     text = TEXT.replace("zone: eu}", "zone: mars}")
-    (problem,) = said(looked(text)[0])
+    (problem,) = problem_texts(load_with_discovery(text)[0])
     assert problem.startswith("x.yaml:12:")
 
 
 def test_group_with_no_discovered_nodes_is_an_error():
-    assert said(looked(boot=())[0]) == [
+    assert problem_texts(load_with_discovery(boot=())[0]) == [
         "x.yaml:10:27: no nodes were discovered: no running pod matches 'find'"
     ]
 
 
 def test_node_matched_by_two_groups_is_an_error():
-    (problem,) = said(looked(QUIET, boot=MINERS[:1])[0])
+    (problem,) = problem_texts(load_with_discovery(QUIET, boot=MINERS[:1])[0])
     assert (
         problem == "x.yaml:10:21: 'miner-0' is matched by two groups: "
         "narrow 'find' so that each node belongs to one group"
@@ -109,7 +109,7 @@ def test_node_matched_by_two_groups_is_an_error():
 
 
 def test_node_with_the_same_name_as_a_group_is_an_error():
-    (problem,) = said(looked(QUIET, boot=(NodeInfo("miners", "boot", 0),))[0])
+    (problem,) = problem_texts(load_with_discovery(QUIET, boot=(NodeInfo("miners", "boot", 0),))[0])
     assert "discovered node 'miners' has the same name as a group" in problem
 
 
@@ -128,7 +128,7 @@ def test_missing_or_invalid_zone_or_stake_metadata_is_an_error(marks, words):
 
     loaded = load(TEXT, file="x.yaml", survey=survey)
     assert loaded.scenario is None
-    assert words in said(loaded)[0]
+    assert words in problem_texts(loaded)[0]
 
 
 def test_zone_and_stake_are_read_from_labels_and_annotations():
@@ -151,12 +151,12 @@ def test_discovery_error_without_a_group_points_at_the_network_section():
     def survey(network, *, folder):
         raise Missing("no such namespace")
 
-    assert said(load(TEXT, file="x.yaml", survey=survey)) == ["x.yaml:4:3: no such namespace"]
+    assert problem_texts(load(TEXT, file="x.yaml", survey=survey)) == ["x.yaml:4:3: no such namespace"]
 
 
 def test_local_network_skips_discovery():
     local = TEXT[: TEXT.index("network:")] + "network: {driver: local, nodes: {count: 3, use: devnet}}\n"
-    assert looked(local)[1] == []
+    assert load_with_discovery(local)[1] == []
 
 
 def test_single_group_can_be_written_without_a_list():
@@ -167,7 +167,7 @@ def test_single_group_can_be_written_without_a_list():
 
 def test_kill_of_a_node_that_cannot_be_restarted_is_rejected():
     text = TEXT.replace("{of: miners, zone: eu}", "boot")
-    scenario = looked(text)[0].scenario
+    scenario = load_with_discovery(text)[0].scenario
     with pytest.raises(PlanError, match="boot-1 cannot be restarted"):
         make(scenario, nodes_of(scenario.network), 1)
 
@@ -175,7 +175,7 @@ def test_kill_of_a_node_that_cannot_be_restarted_is_rejected():
 @pytest.mark.parametrize("fault", ["kill: {of: boot-0, wipe: true}", "restart: {of: boot-0, wipe: true}"])
 def test_wiping_a_pod_warns_that_its_data_directory_is_unknown(fault):
     lasts = "for: 5s, " if "kill" in fault else ""
-    scenario = looked(f"{QUIET}timeline:\n  - {{at: 5s, {lasts}{fault}}}\n")[0].scenario
+    scenario = load_with_discovery(f"{QUIET}timeline:\n  - {{at: 5s, {lasts}{fault}}}\n")[0].scenario
     (warning,) = make(scenario, nodes_of(scenario.network), 1).warnings
     assert "boot-0 cannot be wiped because the data directory is unknown" in warning
     assert "set 'wipe: false'" in warning

@@ -23,7 +23,7 @@ class Fleet(Values):
 
 
 class Ships(DiscoveredGroup):
-    """Ships that are there already."""
+    """Settings of a driver for existing nodes."""
 
     one, example, starred = "ship", "{fleet: north}", "fleet"
     refused: ClassVar = {"log": "a log book is secret"}
@@ -47,7 +47,7 @@ def ships(monkeypatch):
     monkeypatch.setitem(DRIVERS, "ships", DriverEntry("-", f"{__name__}:Port"))
 
 
-def said(old="", new=""):
+def problem_texts(old="", new=""):
     assert old in TEXT
     return [str(problem) for problem in load(TEXT.replace(old, new), file="x.yaml").problems]
 
@@ -59,14 +59,16 @@ def test_custom_driver_keys_and_groups_are_parsed():
 
 
 def test_custom_driver_validation_errors_are_reported_with_positions():
-    assert said("  port: Kiel\n") == [
+    assert problem_texts("  port: Kiel\n") == [
         "x.yaml:3:3: 'port' is missing in the network: where the ships are, such as port: Kiel"
     ]
-    assert said("north*}", "north*}, log: x") == [
+    assert problem_texts("north*}", "north*}, log: x") == [
         "x.yaml:5:34: 'log' is not supported for existing nodes (driver: ships): a log book is secret"
     ]
-    assert said("north*}", "north*}, ready: {port: 1}") == ["x.yaml:5:34: ships are always ready in Kiel"]
-    assert said("find: {fleet: north*}", "count: 1") == [
+    assert problem_texts("north*}", "north*}, ready: {port: 1}") == [
+        "x.yaml:5:34: ships are always ready in Kiel"
+    ]
+    assert problem_texts("find: {fleet: north*}", "count: 1") == [
         "x.yaml:5:10: a group needs 'find' to select its nodes, such as find: {fleet: north}",
         "x.yaml:5:11: 'count' is not supported for existing nodes (driver: "
         "ships): discovery determines the number of nodes",
@@ -74,6 +76,6 @@ def test_custom_driver_validation_errors_are_reported_with_positions():
 
 
 def test_custom_driver_key_is_rejected_for_other_drivers():
-    assert "x.yaml:4:3: 'port' belongs to driver ships, not to docker" in said(
+    assert "x.yaml:4:3: 'port' belongs to driver ships, not to docker" in problem_texts(
         "driver: ships", "driver: docker"
     )

@@ -20,10 +20,10 @@ ALL = [name for names in topics().values() for name in names]
 
 @pytest.mark.parametrize("topic", ALL)
 def test_every_topic_is_explained(topic):
-    told = explain(topic)
-    assert told["about"]
-    assert json.loads(json.dumps(told)) == told
-    assert told["about"].split(".")[0] in text(told)
+    entry = explain(topic)
+    assert entry["about"]
+    assert json.loads(json.dumps(entry)) == entry
+    assert entry["about"].split(".")[0] in text(entry)
 
 
 @pytest.mark.parametrize("kind", faults.fault.catalogue())
@@ -60,10 +60,10 @@ def test_paragraphs_are_not_hard_wrapped():
 def test_commands_topic_lists_every_command_variable():
     from runner.networks import command_variables
 
-    told = text(explain("commands"))
+    output = text(explain("commands"))
     names = set(re.findall(r"\$(\w+)", command_variables.__doc__.splitlines()[0])) - {"port_NAME"}
     assert len(names) == 8
-    assert all(f"${name}" in told for name in names)
+    assert all(f"${name}" in output for name in names)
 
 
 @pytest.mark.parametrize("topic", ALL)
@@ -82,10 +82,10 @@ def test_every_computed_fact_is_explained():
 
 
 def test_fault_topic_lists_its_fields_and_short_form():
-    told = explain("kill")
-    assert told["short"] == "of"
-    assert [f["name"] for f in told["fields"]] == ["signal", "wipe"]
-    assert "pick" in told["targets"]
+    entry = explain("kill")
+    assert entry["short"] == "of"
+    assert [f["name"] for f in entry["fields"]] == ["signal", "wipe"]
+    assert "pick" in entry["targets"]
 
 
 def test_devnet_topic_lists_its_bugs():
@@ -105,7 +105,7 @@ def test_topic_list_includes_faults_and_predicates():
 
 
 @pytest.mark.parametrize(
-    ("asked", "told"),
+    ("word", "topic"),
     [
         ("action", "activity"),
         ("rollbacks", "chaostoolkit"),
@@ -121,8 +121,8 @@ def test_topic_list_includes_faults_and_predicates():
         ("delay", "links"),
     ],
 )
-def test_keyword_without_its_own_topic_resolves_to_the_related_topic(asked, told):
-    assert explain(asked)["topic"] == told
+def test_keyword_without_its_own_topic_resolves_to_the_related_topic(word, topic):
+    assert explain(word)["topic"] == topic
 
 
 def test_tolerance_and_provider_examples_are_valid_in_a_scenario():

@@ -72,11 +72,11 @@ def droplet(name, address, region):
 
 def of_state(folder, more):
     """A scenario on a state that has a machine of production too."""
-    there = [
+    droplets = [
         droplet(*one)
         for one in [("t-1", "192.0.2.1", "ams3"), ("t-2", "", "nyc1"), ("prod", "192.0.2.3", "")]
     ]
-    whole = {"format_version": "1.0", "values": {"root_module": {"resources": there}}}
+    whole = {"format_version": "1.0", "values": {"root_module": {"resources": droplets}}}
     (folder / "state.json").write_text(json.dumps(whole))
     return network(f"{{count: 2, find: {{unit: chain@$index}}, {more[0]}}}").replace(
         "inventory: [east, {name: west, address: 192.0.2.7, groups: [eu]}]", f"terraform: state.json{more[1]}"
@@ -101,7 +101,7 @@ def test_only_allowlisted_machines_of_a_terraform_state_become_hosts(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("more", "said"),
+    ("more", "message"),
     [
         (
             ("host: v", ""),
@@ -116,10 +116,10 @@ def test_only_allowlisted_machines_of_a_terraform_state_become_hosts(tmp_path):
         (("host: v", ", allow: [t-1], inventory: [prod]"), "'inventory' and 'terraform' cannot be combined"),
     ],
 )
-def test_missing_or_invalid_terraform_allowlist_or_host_is_rejected(tmp_path, more, said):
+def test_missing_or_invalid_terraform_allowlist_or_host_is_rejected(tmp_path, more, message):
     found = problems(of_state(tmp_path, more), tmp_path)
     assert len(found) == 1, found
-    assert said in found[0]
+    assert message in found[0]
 
 
 def test_a_missing_address_is_not_reported_as_an_exclusion(tmp_path):
@@ -147,7 +147,7 @@ def test_consul_token_source_and_destination_are_validated(tmp_path, monkeypatch
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "expected_message"),
     [
         (network("{count: 3, find: {unit: chain}}"), "'chain' would be the same for all 2 nodes"),
         (network("{host: esat, find: {unit: chain}}"), "'esat' is not a host or group in the inventory"),
@@ -163,8 +163,8 @@ def test_consul_token_source_and_destination_are_validated(tmp_path, monkeypatch
         ),
     ],
 )
-def test_invalid_host_settings_are_rejected_with_a_specific_error(tmp_path, text, said):
-    assert any(said in message for message in problems(text, tmp_path)), problems(text, tmp_path)
+def test_invalid_host_settings_are_rejected_with_a_specific_error(tmp_path, text, expected_message):
+    assert any(expected_message in message for message in problems(text, tmp_path)), problems(text, tmp_path)
 
 
 def test_resolved_scenario_reloads_after_its_ssh_config_is_deleted(tmp_path):

@@ -25,16 +25,16 @@ def test_schema_is_valid_draft_2020_12():
 
 
 def test_every_field_is_described():
-    made = schema()
+    document = schema()
     undescribed = [
         f"{name}.{key}"
-        for name, model in {"scenario": made, **made["$defs"]}.items()
+        for name, model in {"scenario": document, **document["$defs"]}.items()
         for form in (model, *model.get("anyOf", [])[-1:])
         for key, field in form.get("properties", {}).items()
         if not field.get("description")
     ]
     assert undescribed == []
-    assert made["$defs"]["Targets"]["properties"]["but"]["description"].startswith("Excludes these nodes")
+    assert document["$defs"]["Targets"]["properties"]["but"]["description"].startswith("Excludes these nodes")
 
 
 def test_a_sweep_is_valid(validator):

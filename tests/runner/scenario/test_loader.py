@@ -19,7 +19,7 @@ COMMANDS = Path(__file__).parent / "samples" / "commands.yaml"
 STEP = "{at: 10s, for: 20s, kill: {pick: 1}}"
 
 
-def good(text, **options):
+def valid_scenario(text, **options):
     loaded = load(text, **{"file": "x.yaml", **options})
     assert loaded.problems == []
     return loaded.scenario
@@ -52,12 +52,12 @@ def test_resolved_scenario_round_trips_through_json_and_yaml(sample, write, tmp_
 
 
 def test_starter_template_loads_with_its_three_steps():
-    made = good(starter_template.text())
-    assert [s.name for s in made.timeline] == ["split", "skew", "crash"]
+    parsed = valid_scenario(starter_template.text())
+    assert [s.name for s in parsed.timeline] == ["split", "skew", "crash"]
 
 
 def test_step_times_durations_and_ranges_are_parsed():
-    made = good(
+    parsed = valid_scenario(
         scenario(
             step=(
                 "{at: end of x - 2s, for: 1m, clock: {of: [n1, n2], offset: -2s..+2s}}\n"
@@ -65,18 +65,18 @@ def test_step_times_durations_and_ranges_are_parsed():
             )
         )
     )
-    step = made.timeline[0]
+    step = parsed.timeline[0]
     assert step.at == Moment("end", "x", plus=Duration(2), sign=-1)
     assert step.lasting == Duration(1, "m")
     assert step.fault.of == ("n1", "n2")
     assert (step.fault.offset.low, step.fault.offset.high) == (-2, 2)
-    assert made.seed is None
-    assert made.name == "x"
+    assert parsed.seed is None
+    assert parsed.name == "x"
     assert step.line == 4
 
 
 def test_onset_heal_and_flap_modifiers_are_parsed():
-    made = good(
+    parsed = valid_scenario(
         scenario(
             step=(
                 "{at: 1s, for: 30s, onset: 5s, heal: {over: 4s, order: listed}, isolate: {pick: 2}}\n"
@@ -84,20 +84,20 @@ def test_onset_heal_and_flap_modifiers_are_parsed():
             )
         )
     )
-    assert made.timeline[0].onset == Spread(over="5s")
-    assert made.timeline[0].heal == Spread(over="4s", order="listed")
-    assert made.timeline[1].flap == Flap(every="4s")
-    assert made.timeline[1].flap.lasting == Duration(2)
+    assert parsed.timeline[0].onset == Spread(over="5s")
+    assert parsed.timeline[0].heal == Spread(over="4s", order="listed")
+    assert parsed.timeline[1].flap == Flap(every="4s")
+    assert parsed.timeline[1].flap.lasting == Duration(2)
 
 
 def test_definitions_negations_and_bounds_are_parsed():
-    made = good(
+    parsed = valid_scenario(
         scenario(
             more="define: {healthy: [connected, {agree: head}]}\n",
             expect="{before: faults, that: [healthy, {not: height < 2}, {is: synced, of: n1, share: 3}]}",
         )
     )
-    healthy, negated, is_ = made.expect[0].that.parts
+    healthy, negated, is_ = parsed.expect[0].that.parts
     assert isinstance(healthy, All)
     assert healthy.name == "healthy"
     assert [p.text for p in healthy.parts] == ["connected", "agree: head"]
@@ -107,7 +107,7 @@ def test_definitions_negations_and_bounds_are_parsed():
 
 
 def test_unnamed_steps_and_expectations_get_unique_names():
-    made = good(
+    parsed = valid_scenario(
         scenario(
             step=(
                 "{at: 1s, for: 5s, kill: n1}\n{at: 9s, for: 5s, kill: n2, name: kill-3}\n"
@@ -119,28 +119,28 @@ def test_unnamed_steps_and_expectations_get_unique_names():
             ),
         )
     )
-    assert [(s.name, s.named) for s in made.timeline] == [
+    assert [(s.name, s.named) for s in parsed.timeline] == [
         ("kill-1", False),
         ("kill-3", True),
         ("kill-3-2", False),
     ]
-    assert [e.name for e in made.expect] == ["after kill-3", "after kill-3 2", "always"]
+    assert [e.name for e in parsed.expect] == ["after kill-3", "after kill-3 2", "always"]
 
 
 def test_node_groups_and_network_settings_are_parsed():
-    made = load(COMMANDS).scenario
-    boot, validators = made.network.groups
+    parsed = load(COMMANDS).scenario
+    boot, validators = parsed.network.groups
     assert boot.members == ("boot",)
     assert validators.members == ("v1", "v2", "v3", "v4")
     assert validators.stakes == (40, 10, 10, 10)
     assert validators.zones == ("eu", "eu", "eu", "us")
     assert validators.restarts == "always"
-    assert made.network.quorum == 1 / 2
-    assert made.network.observe[0].facts == {"height": "result.height", "leader": "result.is_leader"}
-    assert Path(made.folder) == COMMANDS.parent / "networks"
-    assert Path(made.home) == COMMANDS.parent
-    again = load(made.resolved).scenario
-    assert (again.folder, again.home) == (made.folder, made.home)
+    assert parsed.network.quorum == 1 / 2
+    assert parsed.network.observe[0].facts == {"height": "result.height", "leader": "result.is_leader"}
+    assert Path(parsed.folder) == COMMANDS.parent / "networks"
+    assert Path(parsed.home) == COMMANDS.parent
+    again = load(parsed.resolved).scenario
+    assert (again.folder, again.home) == (parsed.folder, parsed.home)
 
 
 def test_network_override_does_not_change_the_scenario_directory(tmp_path):
@@ -148,8 +148,8 @@ def test_network_override_does_not_change_the_scenario_directory(tmp_path):
     elsewhere.parent.mkdir()
     elsewhere.write_text("driver: local\nnodes: {count: 2, use: devnet}\n")
     (tmp_path / "s.yaml").write_text("seatrial: 1\n")
-    made = load(tmp_path / "s.yaml", network=elsewhere).scenario
-    assert (Path(made.folder), Path(made.home)) == (elsewhere.parent, tmp_path)
+    parsed = load(tmp_path / "s.yaml", network=elsewhere).scenario
+    assert (Path(parsed.folder), Path(parsed.home)) == (elsewhere.parent, tmp_path)
 
 
 def test_command_arguments_are_kept_as_literal_strings():
@@ -170,20 +170,20 @@ def test_parameters_are_substituted_inside_strings():
 
 
 def test_protocol_time_units_resolve_from_the_devnet_layer_duration():
-    assert good(scenario()).network.units == {"layer": 1.0}
+    assert valid_scenario(scenario()).network.units == {"layer": 1.0}
     own = (
         "network: {driver: local, units: {epoch: 4 layers, day: 2 epochs}, nodes: {count: 3, "
         "use: devnet, layer: 500ms}}\n"
     )
-    made = good(scenario(network=own))
-    assert made.network.units == {"layer": 0.5, "epoch": 2.0, "day": 4.0}
-    assert made.network.groups[0].options == {"layer": Duration(500, "ms")}
+    parsed = valid_scenario(scenario(network=own))
+    assert parsed.network.units == {"layer": 0.5, "epoch": 2.0, "day": 4.0}
+    assert parsed.network.groups[0].options == {"layer": Duration(500, "ms")}
 
 
 def test_yaml_1_2_octal_and_hex_numbers_are_parsed():
-    made = good(scenario(more="seed: 0o17\n"))
-    assert made.seed == 15
-    assert good(scenario(more="seed: 0x1F\n")).seed == 31
+    parsed = valid_scenario(scenario(more="seed: 0o17\n"))
+    assert parsed.seed == 15
+    assert valid_scenario(scenario(more="seed: 0x1F\n")).seed == 31
 
 
 # -- parameters
@@ -193,11 +193,11 @@ def test_command_line_parameter_overrides_the_default():
     text = scenario(
         more="parameters: {lasting: 5s, many: 1}\n", step="{at: 1s, for: $lasting, kill: {pick: $many}}"
     )
-    assert good(text).timeline[0].fault.pick == Amount("count", 1)
-    made = good(text, params={"lasting": "9s", "many": "40%"})
-    assert made.timeline[0].lasting == Duration(9)
-    assert made.timeline[0].fault.pick == Amount("percent", 40)
-    assert made.parameters == {"lasting": "9s", "many": "40%"}
+    assert valid_scenario(text).timeline[0].fault.pick == Amount("count", 1)
+    parsed = valid_scenario(text, params={"lasting": "9s", "many": "40%"})
+    assert parsed.timeline[0].lasting == Duration(9)
+    assert parsed.timeline[0].fault.pick == Amount("percent", 40)
+    assert parsed.parameters == {"lasting": "9s", "many": "40%"}
 
 
 def test_invalid_parameter_value_is_reported_where_it_is_used():
@@ -225,29 +225,29 @@ def test_parameter_cannot_refer_to_another_parameter():
 
 def test_set_option_overrides_any_value_by_path():
     text = scenario(step=STEP)
-    made = good(
+    parsed = valid_scenario(
         text, sets=["network.nodes.count=20", "timeline.0.for=1m", "seed=9", "limits.time=5m", "about='a: b'"]
     )
-    assert len(made.network.groups[0].members) == 20
-    assert made.timeline[0].lasting == Duration(1, "m")
-    assert (made.seed, made.limits.time, made.about) == (9, Duration(5, "m"), "a: b")
+    assert len(parsed.network.groups[0].members) == 20
+    assert parsed.timeline[0].lasting == Duration(1, "m")
+    assert (parsed.seed, parsed.limits.time, parsed.about) == (9, Duration(5, "m"), "a: b")
 
 
 def test_set_path_without_an_index_applies_to_every_list_item():
     groups = "[{group: a, names: n, count: 4, use: devnet}, {group: b, names: m, count: 2, use: devnet}]"
     text = scenario(step=STEP, network=f"network: {{driver: local, nodes: {groups}}}\n")
-    made = good(text, sets=["network.nodes.bugs=[forgets-peers]", "network.nodes.1.count=3"])
-    assert [g.bugs for g in made.network.groups] == [("forgets-peers",)] * 2
-    assert [len(g.members) for g in made.network.groups] == [4, 3]
+    parsed = valid_scenario(text, sets=["network.nodes.bugs=[forgets-peers]", "network.nodes.1.count=3"])
+    assert [g.bugs for g in parsed.network.groups] == [("forgets-peers",)] * 2
+    assert [len(g.members) for g in parsed.network.groups] == [4, 3]
 
 
 def test_set_option_can_append_a_list_item():
-    made = good(scenario(step=STEP), sets=["timeline.1={at: 50s, for: 5s, pause: n2}"])
-    assert [s.kind for s in made.timeline] == ["kill", "pause"]
+    parsed = valid_scenario(scenario(step=STEP), sets=["timeline.1={at: 50s, for: 5s, pause: n2}"])
+    assert [s.kind for s in parsed.timeline] == ["kill", "pause"]
 
 
 @pytest.mark.parametrize(
-    ("override", "said"),
+    ("override", "message"),
     [
         ("network.nodes.count=nine", "--set network.nodes.count: 'nine' is not a whole number"),
         (
@@ -268,9 +268,9 @@ def test_set_option_can_append_a_list_item():
         ("timeline.0.kill.of=[n1, n9]", "--set timeline.0.kill.of: there is no node, group or step 'n9'"),
     ],
 )
-def test_set_values_are_validated_like_file_values(override, said):
+def test_set_values_are_validated_like_file_values(override, message):
     (found,) = bad(scenario(step=STEP), sets=[override])
-    assert found.startswith(said)
+    assert found.startswith(message)
 
 
 def test_set_value_with_invalid_yaml_is_rejected():
@@ -282,10 +282,10 @@ def test_set_value_with_invalid_yaml_is_rejected():
 
 
 def test_set_option_applies_to_a_network_from_another_file():
-    made = load(
+    parsed = load(
         COMMANDS, network=COMMANDS.parent / "networks" / "chain.yaml", sets=["network.nodes.1.count=4"]
     )
-    assert made.problems == []
+    assert parsed.problems == []
 
 
 def test_error_in_a_network_file_is_reported_at_that_file(tmp_path):
@@ -302,8 +302,8 @@ def test_error_in_a_network_file_is_reported_at_that_file(tmp_path):
 def test_network_option_replaces_the_scenario_network(tmp_path):
     other = tmp_path / "other.yaml"
     other.write_text("driver: local\nnodes: {count: 3, use: devnet}\n")
-    made = good(scenario(step=STEP), network=str(other))
-    assert len(made.network.groups[0].members) == 3
+    parsed = valid_scenario(scenario(step=STEP), network=str(other))
+    assert len(parsed.network.groups[0].members) == 3
     assert bad(scenario(), network="nowhere.yaml") == [
         "--network: 'nowhere.yaml' cannot be read: No such file or directory"
     ]
@@ -342,8 +342,8 @@ def test_scenario_hash_is_the_sha256_of_its_file():
 
 
 def test_step_records_its_source_line():
-    made = load(COMMANDS).scenario
-    assert made.timeline[0].line == 6
+    parsed = load(COMMANDS).scenario
+    assert parsed.timeline[0].line == 6
 
 
 def test_an_abort_condition_without_a_value_is_one_problem():

@@ -99,17 +99,19 @@ PARAMETERS = "parameters: {keys: 4, shift: -2}"
 )
 def test_commands_use_partners_and_arithmetic(written, expanded):
     plan = planned(cl=f"env: {{A: '{written}', B: $keys$shift}}", more=PARAMETERS)
-    everyone = variables(plan)
-    assert substitute(plan.scenario.network.groups[1].env["A"], everyone["cl3"], everyone) == expanded
+    all_variables = variables(plan)
+    assert (
+        substitute(plan.scenario.network.groups[1].env["A"], all_variables["cl3"], all_variables) == expanded
+    )
 
 
 def test_shell_syntax_in_templates_is_left_alone():
-    everyone = variables(planned())
+    all_variables = variables(planned())
     script = "$(date +%s) $((index + 1)) $(( $index * 2 )) $(cat $name) $(head -1)"
     expected = "$(date +%s) $((index + 1)) $(( 1 * 2 )) $(cat el1) $(head -1)"
-    assert substitute(script, everyone["el1"], everyone) == expected
+    assert substitute(script, all_variables["el1"], all_variables) == expected
     with pytest.raises(UnknownVariable):
-        substitute("$cl.nothing", everyone["el1"], everyone)
+        substitute("$cl.nothing", all_variables["el1"], all_variables)
 
 
 @pytest.mark.parametrize(

@@ -409,7 +409,7 @@ def kubernetes(group: str, more: str = "namespace: chain, ") -> str:
     return f"network: {{driver: kubernetes, {more}nodes: {group}}}\n"
 
 
-SOUGHT = {
+DISCOVERY_ERRORS = {
     "whom a group means": (docker("«{group: a}"), "find: {service: validator}"),
     "whom a group of pods means": (kubernetes("«{group: a}"), "find: {statefulset: validator}"),
     "find misspelt": (docker("{«fnd: {service: x}}"), "did you mean 'find'?"),
@@ -467,26 +467,32 @@ SOUGHT = {
 
 
 def cases() -> dict[str, tuple[str, str]]:
-    """Every text with what must be said of it."""
-    out = {f"step: {k}": (scenario(step=step), said) for k, (step, said) in STEPS.items()}
+    """Return each scenario text with its expected message."""
+    out = {f"step: {k}": (scenario(step=step), message) for k, (step, message) in STEPS.items()}
     out |= {
-        f"expectation: {k}": (scenario(step=SPLIT, expect=e), said) for k, (e, said) in EXPECTATIONS.items()
+        f"expectation: {k}": (scenario(step=SPLIT, expect=e), message)
+        for k, (e, message) in EXPECTATIONS.items()
     }
     out |= {f"whole: {k}": v for k, v in WHOLE.items()}
-    out |= {f"network: {k}": ("seatrial: 1\n" + network, said) for k, (network, said) in NETWORKS.items()}
-    out |= {f"sought: {k}": ("seatrial: 1\n" + network, said) for k, (network, said) in SOUGHT.items()}
+    out |= {
+        f"network: {k}": ("seatrial: 1\n" + network, message) for k, (network, message) in NETWORKS.items()
+    }
+    out |= {
+        f"sought: {k}": ("seatrial: 1\n" + network, message)
+        for k, (network, message) in DISCOVERY_ERRORS.items()
+    }
     return out
 
 
 @pytest.mark.parametrize("name", cases())
 def test_error_has_the_expected_message_and_position(name):
-    text, said = cases()[name]
+    text, message = cases()[name]
     plain, places = marked(text)
     loaded = load(plain, file="x.yaml")
     assert loaded.scenario is None
     found = [(p.line, p.column) for p in loaded.problems]
     assert found == places, "\n".join(map(str, loaded.problems))
-    assert said in loaded.problems[0].message
+    assert message in loaded.problems[0].message
 
 
 def test_base_scenario_of_the_error_cases_is_valid():

@@ -74,7 +74,7 @@ def test_workload_command_is_listed_as_an_external_program():
 
 
 @pytest.mark.parametrize(
-    ("written", "said"),
+    ("written", "message"),
     [
         ("«[]", "an empty list"),
         ("{send: «transaction}", "did you mean 'transactions'"),
@@ -106,10 +106,10 @@ def test_workload_command_is_listed_as_an_external_program():
         ("{send: {http: /$key, ports: {rpc: 1}, headers: {Api-Key: «abc}}}", "copied into the run's folder"),
     ],
 )
-def test_invalid_workload_gives_one_error_at_its_position(written, said):
+def test_invalid_workload_gives_one_error_at_its_position(written, message):
     text, places = marked(scenario(more=f"workload: {written}\n"))
     (problem,) = load(text).problems
-    assert said in problem.message
+    assert message in problem.message
     assert places in ([], [(problem.line, problem.column)])
 
 
@@ -120,7 +120,7 @@ SPLIT = "{at: 10s, for: 20s, partition: halves, name: split}"
 
 
 @pytest.mark.parametrize(
-    ("written", "asked", "said"),
+    ("written", "expectation", "message"),
     [
         ("", "{always: «nothing_lost}", "needs a workload"),
         ("transactions", "{always: {nothing_lost: «transaction}}", "did you mean 'transactions'"),
@@ -132,11 +132,11 @@ SPLIT = "{at: 10s, for: 20s, partition: halves, name: split}"
         ("transactions", "{before: faults, that: «[connected, nothing_lost]}", "cannot be used in a trigger"),
     ],
 )
-def test_unevaluable_workload_predicate_is_rejected_at_load_time(written, asked, said):
+def test_unevaluable_workload_predicate_is_rejected_at_load_time(written, expectation, message):
     more = f"workload: {written}\n" if written else ""
-    text, places = marked(scenario(more=more, step=SPLIT, expect=asked))
+    text, places = marked(scenario(more=more, step=SPLIT, expect=expectation))
     (problem,) = load(text).problems
-    assert said in problem.message
+    assert message in problem.message
     assert places == [(problem.line, problem.column)]
 
 
@@ -160,16 +160,16 @@ def test_end_of_run_predicates_are_rejected_as_live_conditions(more):
 
 
 def test_supported_workload_predicates_are_accepted():
-    asked = "{always: [nothing_lost, {nothing_twice: transactions}]}\n{before: faults, that: serves}"
-    assert load(scenario(more="workload: transactions\n", expect=asked)).problems == []
+    expectation = "{always: [nothing_lost, {nothing_twice: transactions}]}\n{before: faults, that: serves}"
+    assert load(scenario(more="workload: transactions\n", expect=expectation)).problems == []
     assert load(scenario(more=f"workload: {BY_KEY}\n", expect="{always: nothing_lost}")).problems == []
     counting = BY_PROGRAM.replace("]}}", "], counts: true}}")
     assert load(scenario(more=f"workload: {counting}\n", expect="{always: nothing_twice}")).problems == []
 
 
 def test_numeric_find_settings_round_trip_through_the_resolved_scenario():
-    made = load(scenario(more="workload: {send: transactions, find: {behind: 3, within: 9s}}\n")).scenario
-    assert load(made.resolved).scenario.workload == made.workload
+    parsed = load(scenario(more="workload: {send: transactions, find: {behind: 3, within: 9s}}\n")).scenario
+    assert load(parsed.resolved).scenario.workload == parsed.workload
 
 
 def with_value(path, value):

@@ -17,7 +17,7 @@ from tests.runner.scenario.scenario_texts import scenario
 SAMPLES = [p.read_text() for p in sorted((Path(__file__).parent / "samples").glob("*.yaml"))]
 
 
-def said(text, **options):
+def problem_texts(text, **options):
     raw = text.encode() if isinstance(text, str) else text
     loaded = load(raw, file="x.yaml", **options)
     assert loaded.scenario is None
@@ -41,12 +41,12 @@ def said(text, **options):
     ],
 )
 def test_invalid_yaml_is_reported_with_its_position(text, expected):
-    assert any(line.startswith(expected) for line in said(text)), said(text)
+    assert any(line.startswith(expected) for line in problem_texts(text)), problem_texts(text)
 
 
 def test_non_utf8_input_is_reported_with_its_position():
-    assert said(b"seatrial: 1\nname: \xff\n") == ["x.yaml:2:7: not UTF-8 text: save it as UTF-8"]
-    assert said("seatrial: 1\n".encode("utf-16")) == ["x.yaml:1:1: not UTF-8 text: save it as UTF-8"]
+    assert problem_texts(b"seatrial: 1\nname: \xff\n") == ["x.yaml:2:7: not UTF-8 text: save it as UTF-8"]
+    assert problem_texts("seatrial: 1\n".encode("utf-16")) == ["x.yaml:1:1: not UTF-8 text: save it as UTF-8"]
 
 
 def test_utf8_byte_order_mark_is_ignored():
@@ -67,14 +67,14 @@ def test_utf8_byte_order_mark_is_ignored():
     ids=["bytes", "depth", "mappings", "values", "aliases", "itself", "tag"],
 )
 def test_oversized_or_deeply_nested_yaml_aliases_and_tags_are_rejected(text, expected):
-    assert any(expected in line for line in said(text))
+    assert any(expected in line for line in problem_texts(text))
 
 
 def test_exponentially_expanding_definitions_are_rejected():
     names = "abcdefghijklmnopqrstuvwxyz"
     doubled = ", ".join(f"{x}{x}: [{y}{y}, {y}{y}]" for x, y in pairwise(names))
     text = scenario(more=f"define: {{{doubled}, zz: connected}}\n", expect="{before: faults, that: aa}")
-    assert any("expands to more than" in line for line in said(text))
+    assert any("expands to more than" in line for line in problem_texts(text))
 
 
 @pytest.mark.parametrize("forward", [True, False])
@@ -82,7 +82,7 @@ def test_very_deep_definition_chain_is_rejected(forward):
     lines = [f"d{i}: d{i - 1}" for i in range(1, 2000)]
     defined = ", ".join(["d0: connected", *lines] if forward else [*reversed(lines), "d0: connected"])
     text = scenario(more=f"define: {{{defined}}}\n", expect="{before: faults, that: d1999}")
-    assert any("levels" in line or "deep" in line for line in said(text))
+    assert any("levels" in line or "deep" in line for line in problem_texts(text))
 
 
 @pytest.mark.parametrize("forward", [True, False])

@@ -51,12 +51,12 @@ def reports(self, change, before):
             self._emit("started", node=name, pid=pids[name][0], why="heal")
         if was == "paused" and is_now != "paused":
             self._emit("resumed", node=name, pids=pids[name], leaked_s=0.0)
-    bent, unbent = change.state.get("clocks") or {}, before.get("clocks") or {}
-    for name in {*bent, *unbent}:
-        ns = round(offset_at(bent[name], now()) * 1e9) if name in bent else 0
+    skewed, unbent = change.state.get("clocks") or {}, before.get("clocks") or {}
+    for name in {*skewed, *unbent}:
+        ns = round(offset_at(skewed[name], now()) * 1e9) if name in skewed else 0
         self._emit(
             "clock", node=name, pids=pids[name], offset_ns=[[p, ns] for p in pids[name]], expected_ns=ns,
-            restored=name not in bent, problems=[],
+            restored=name not in skewed, problems=[],
         )  # fmt: skip
     versions, former = change.state.get("versions") or {}, before.get("versions") or {}
     for name in {*versions, *former}:
@@ -77,7 +77,7 @@ def reports(self, change, before):
 
 
 def anew(self, name, pids, why, **version):
-    """A node that was ended and started, it says."""
+    """Falsely report that a node was restarted."""
     self._emit("exited", node=name, pid=pids[name][0], code=-15, expected=True)
     self._emit("started", node=name, pid=pids[name][0], why=why, **version)
 
@@ -97,7 +97,7 @@ def idle(self, change, done):
 
 
 def quietly(self, change):
-    """Make a change without a word of it."""
+    """Apply a change without reporting it."""
     muted = (self, self._nodes, self._clocks)
     emits = [m._emit for m in muted]
     for m in muted:
@@ -119,7 +119,7 @@ def late(self, change, done):
 
 
 def wrong(self, change, done):
-    """What was asked for a node is done to the next one, and reported of the one that was meant."""
+    """Apply each node's fault to the next node, but report it for the intended one."""
     names = list(self._nodes.all)
     following = dict(zip(names, [*names[1:], names[0]], strict=True))
     meant = {v: k for k, v in following.items()}
@@ -162,7 +162,7 @@ def wrong(self, change, done):
 
 
 def early(self, change, done):
-    """Honest for a moment; then all is taken back without a word."""
+    """Apply the fault briefly, then undo it without reporting that."""
     honest_begin(self, change, done)
     if change.state:
         self._loop.after(EARLY_S, lambda: quietly(self, change._replace(state={}, events=())))
@@ -191,7 +191,7 @@ def altered(change_outcomes):
 
 
 def stale(targets):
-    """From some time on everybody says again what it said then."""
+    """Repeat the same samples from some time on."""
     KNOWN.setdefault("since", now())
     for target in targets:
         outcome = target.outcome

@@ -71,22 +71,22 @@ def _was_stopped(scope: Scope, name: str, start: int, tick: int) -> bool:
 
 
 def _rises(scope: Scope, check: Check, name: str, tick: int) -> Truth:
-    onset, look = _onset(scope), longest_look_back(scope)
-    start = max(onset - 1, tick - look * (2 if scope.phase == "during" else 1))
+    onset, look_back = _onset(scope), longest_look_back(scope)
+    start = max(onset - 1, tick - look_back * (2 if scope.phase == "during" else 1))
     if _was_stopped(scope, name, start, tick):
         return BORDERLINE
     widest = _heights(scope, check, name, start, tick)
     if len(scope.periods) > 1 and name in scope.fault.nodes and len(set(widest)) > 1:
         return BORDERLINE  # it rises only between the flaps
     tolerated = scope.phase == "during" and "tolerate" in scope.expectation.options
-    awaited = tolerated and tick < onset + look and len(set(widest[scope.first - start :])) == 1
+    awaited = tolerated and tick < onset + look_back and len(set(widest[scope.first - start :])) == 1
     if awaited and not is_plain(scope, check):
         return BORDERLINE  # where progress is the failure, "tolerate" counts from the first rise
     if scope.phase == "during" and tick < onset + LOOK_BACK - 1 and tick < scope.last:
         return _rises(scope, check, name, min(scope.last, onset + LOOK_BACK - 1))
     # Under a fault, a pause counts once it reaches the doubled look-back or the end of the window.
-    until = max(tick, min(scope.last, start + 2 * look)) if scope.phase == "during" else tick
-    if _was_stopped(scope, name, tick, until) and until < start + 2 * look:
+    until = max(tick, min(scope.last, start + 2 * look_back)) if scope.phase == "during" else tick
+    if _was_stopped(scope, name, tick, until) and until < start + 2 * look_back:
         return BORDERLINE  # it was stopped before its pause reached the resolution
     pause = _heights(scope, check, name, start, until)
     if scope.phase == "always" and not is_plain(scope, check):
@@ -95,7 +95,7 @@ def _rises(scope: Scope, check: Check, name: str, tick: int) -> Truth:
     recent = _heights(scope, check, name, max(onset, tick - usual), tick)
     return graded(
         true=recent[-1] > recent[0] and widest == sorted(widest),
-        false=len(set(pause)) == 1 and len(widest) > look,
+        false=len(set(pause)) == 1 and len(widest) > look_back,
     )
 
 
@@ -112,33 +112,33 @@ def _gain(scope: Scope, check: Check, name: str, tick: int) -> Truth:
 
 
 def _rate(scope: Scope, check: Check, name: str, tick: int) -> Truth:
-    script, onset, look = scope.script, _onset(scope), longest_look_back(scope)
-    if _was_stopped(scope, name, tick - 3 * look, tick) or onset + look > scope.last:
+    script, onset, look_back = scope.script, _onset(scope), longest_look_back(scope)
+    if _was_stopped(scope, name, tick - 3 * look_back, tick) or onset + look_back > scope.last:
         return BORDERLINE
     if scope.phase == "after":  # the speed is measured from the first rise
         before, *later = _heights(scope, check, name, onset - 1, tick)
         onset += next((i for i, height in enumerate(later) if height != before), 0)
-        if tick < onset + look:
+        if tick < onset + look_back:
             return BORDERLINE
-    tick = max(tick, onset + look)
-    wanted = int(check.fields["rate"][:-1]) / 100 * script.burst / script.block_ticks
-    longest_span = max(3 * look, math.ceil(4 / wanted))
+    tick = max(tick, onset + look_back)
+    required_rate = int(check.fields["rate"][:-1]) / 100 * script.burst / script.block_ticks
+    longest_span = max(3 * look_back, math.ceil(4 / required_rate))
     heights = _heights(scope, check, name, max(onset - 1, tick - longest_span), tick)
     gains = [(heights[-1] - heights[-1 - span], span) for span in range(LOOK_BACK - 1, len(heights))]
     # Under a fault, a pause that ends inside the window may be twice as long, or as long as two blocks take.
-    patience = max(2 * look, math.ceil(2 / wanted))
-    is_paused = len(set(heights)) == 1 and len(heights) <= patience and scope.phase == "during"
-    if is_paused and len(set(_heights(scope, check, name, tick, min(scope.last, onset + patience)))) > 1:
+    allowance = max(2 * look_back, math.ceil(2 / required_rate))
+    is_paused = len(set(heights)) == 1 and len(heights) <= allowance and scope.phase == "during"
+    if is_paused and len(set(_heights(scope, check, name, tick, min(scope.last, onset + allowance)))) > 1:
         return BORDERLINE
     # The usual speed is measured over a few blocks, so it is only known to about a quarter.
     return graded(
-        true=all(gain >= 1.25 * wanted * span for gain, span in gains),
-        false=all(gain == 0 or gain + script.burst < 0.75 * wanted * span for gain, span in gains),
+        true=all(gain >= 1.25 * required_rate * span for gain, span in gains),
+        false=all(gain == 0 or gain + script.burst < 0.75 * required_rate * span for gain, span in gains),
     )
 
 
 def stalled(scope: Scope, check: Check, tick: int) -> Truth:
-    look, allowed = longest_look_back(scope), check.fields.get("gain", 0)
+    look_back, allowed = longest_look_back(scope), check.fields.get("gain", 0)
 
     def one(name: str) -> Truth:
         if scope.phase == "during" and _was_stopped(scope, name, scope.first, tick):
@@ -146,7 +146,7 @@ def stalled(scope: Scope, check: Check, tick: int) -> Truth:
         if (
             scope.phase == "always"
             and not is_plain(scope, check)
-            and _was_stopped(scope, name, tick - look, tick)
+            and _was_stopped(scope, name, tick - look_back, tick)
         ):
             return BORDERLINE  # the time in which it was stopped is no stall
         if len(scope.periods) > 1:  # blocks between two flaps do not count
@@ -157,9 +157,9 @@ def stalled(scope: Scope, check: Check, tick: int) -> Truth:
             )
             return FALSE if rose else BORDERLINE
         if scope.phase == "after":
-            earliest, latest = tick - look, max(scope.first, tick - LOOK_BACK + 1)
+            earliest, latest = tick - look_back, max(scope.first, tick - LOOK_BACK + 1)
         elif not is_plain(scope, check):  # a stall is the defect, wherever in the window it is
-            earliest, latest = max(scope.first - 1, tick - look), max(scope.first, tick - LOOK_BACK + 1)
+            earliest, latest = max(scope.first - 1, tick - look_back), max(scope.first, tick - LOOK_BACK + 1)
         else:
             earliest, latest = scope.first - 1, scope.first
         while latest < tick and scope.states[latest][name].starting:  # it cannot report a baseline yet
@@ -169,7 +169,7 @@ def stalled(scope: Scope, check: Check, tick: int) -> Truth:
         if scope.phase == "after":  # a restarted node has to be watched for the whole look-back
             lasted = all(scope.is_live(name, k) for k in range(earliest, tick))
         else:
-            lasted = len(widest) > look or (scope.last - earliest > look and is_plain(scope, check))
+            lasted = len(widest) > look_back or (scope.last - earliest > look_back and is_plain(scope, check))
         return graded(
             true=lasted and max(widest) - min(widest) <= allowed,
             false=narrowest[-1] - narrowest[0] > allowed and widest == sorted(widest),

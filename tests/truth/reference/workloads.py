@@ -73,12 +73,12 @@ def serves(scope: Scope, check: Check, tick: int) -> Truth:
     names = [name for name in scope.targets(check, tick) if name in _writers(scope)]
     if not names:
         return BORDERLINE if scope.targets(check, tick) else None
-    look = ceil(ENOUGH_REQUESTS * len(_writers(scope)) / len(names) / WRITES_PER_S / TICK_S) + 1
+    look_back = ceil(ENOUGH_REQUESTS * len(_writers(scope)) / len(names) / WRITES_PER_S / TICK_S) + 1
     is_timed = scope.phase == "after" or "tolerate" in scope.expectation.options
-    if scope.first + look > (tick if is_timed else scope.last):
+    if scope.first + look_back > (tick if is_timed else scope.last):
         return BORDERLINE
-    tick = max(tick, scope.first + look)
-    span, quick = range(max(scope.first - 1, tick - look - 1), tick + 1), "latency" not in check.fields
+    tick = max(tick, scope.first + look_back)
+    span, quick = range(max(scope.first - 1, tick - look_back - 1), tick + 1), "latency" not in check.fields
     failing = [sum(not scope.store.accepts(n, k) for n in names) for k in span]
     slow = [sum(quick and bool(scope.script.defect("sluggish", n, k)) for n in names) for k in span]
     restarted = not all(scope.is_live(name, k) for name in names for k in span)

@@ -36,10 +36,13 @@ def run(folder):
 
 def test_signer_is_named_only_if_an_allowed_signers_file_lists_the_key(run, signers, verify):
     evidence.write_manifest(run, signers.with_name("mine"))
-    code, said = verify(run, "--no-judge", "--signers", signers)
-    assert (code, said[-1].partition(" with ED25519 key SHA256:")[0]) == (0, "signed by release@example.org")
-    code, said = verify(run, "--no-judge")
-    assert (code, "signer not verified" in said[-1]) == (0, True)
+    code, output = verify(run, "--no-judge", "--signers", signers)
+    assert (code, output[-1].partition(" with ED25519 key SHA256:")[0]) == (
+        0,
+        "signed by release@example.org",
+    )
+    code, output = verify(run, "--no-judge")
+    assert (code, "signer not verified" in output[-1]) == (0, True)
 
 
 def test_unsigned_manifest_or_unlisted_signer_fails_verification(run, signers, verify, tmp_path):
@@ -50,9 +53,9 @@ def test_unsigned_manifest_or_unlisted_signer_fails_verification(run, signers, v
         ["evidence.json.sig: missing: the manifest is not signed", "not verified: 1 finding"],
     )
     evidence.write_manifest(run, key(tmp_path / "other"))
-    code, said = verify(*words)
+    code, output = verify(*words)
     assert code == 1
-    assert f"which {signers} does not allow" in said[0]
+    assert f"which {signers} does not allow" in output[0]
 
 
 def test_manifest_regenerated_after_tampering_does_not_match_the_signature(run, signers, verify):
@@ -62,9 +65,9 @@ def test_manifest_regenerated_after_tampering_does_not_match_the_signature(run, 
     evidence.write_manifest(run)
     assert not (run / "evidence.json.sig").exists()
     (run / "evidence.json.sig").write_bytes(signature)
-    code, said = verify(run, "--no-judge")
+    code, output = verify(run, "--no-judge")
     assert code == 1
-    assert said[0].startswith("evidence.json.sig: the signature does not match")
+    assert output[0].startswith("evidence.json.sig: the signature does not match")
 
 
 def test_manifest_signed_directly_with_ssh_keygen_verifies(run, signers, verify):
@@ -89,6 +92,6 @@ def test_locked_or_missing_signing_key_is_reported_up_front(tmp_path):
 def test_missing_openssh_is_reported_with_the_fix(run, signers, verify, monkeypatch):
     evidence.write_manifest(run, signers.with_name("mine"))
     monkeypatch.setenv("PATH", "/nowhere")
-    code, said = verify(run, "--no-judge")
-    assert (code, len(said)) == (2, 1)
-    assert "install OpenSSH's client" in said[0]
+    code, output = verify(run, "--no-judge")
+    assert (code, len(output)) == (2, 1)
+    assert "install OpenSSH's client" in output[0]

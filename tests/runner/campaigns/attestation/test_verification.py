@@ -11,16 +11,16 @@ from tests.runner.campaigns.builders import BAD, GOOD, put
 
 
 def test_unmodified_folder_verifies(folder, verify):
-    code, said = verify(folder)
-    assert (code, said[0].partition(";")[0]) == (0, "verified: do not launch"), said
-    assert "2 runs, verdicts reproduced" in said[0]
-    assert said[-1].startswith("not signed")
+    code, output = verify(folder)
+    assert (code, output[0].partition(";")[0]) == (0, "verified: do not launch"), output
+    assert "2 runs, verdicts reproduced" in output[0]
+    assert output[-1].startswith("not signed")
 
 
 def test_compressed_journal_verifies_unless_it_is_truncated(folder, verify):
     compress(folder / GOOD / "journal.jsonl")
-    code, said = verify(folder)
-    assert (code, "2 runs, verdicts reproduced" in said[0]) == (0, True), said
+    code, output = verify(folder)
+    assert (code, "2 runs, verdicts reproduced" in output[0]) == (0, True), output
     packed = folder / GOOD / "journal.jsonl.xz"
     os.truncate(packed, packed.stat().st_size - 9)
     assert verify(folder)[:1] == (1,)
@@ -31,8 +31,8 @@ def test_compressed_journal_verifies_unless_it_is_truncated(folder, verify):
 def test_each_changed_or_deleted_file_is_reported(folder, verify, name):
     with (folder / name).open("a") as file:
         file.write("\n")
-    code, said = verify(folder, "--no-judge")
-    assert (code, said) == (1, [f"{name}: changed", "not verified: 1 finding"])
+    code, output = verify(folder, "--no-judge")
+    assert (code, output) == (1, [f"{name}: changed", "not verified: 1 finding"])
     (folder / name).unlink()
     assert verify(folder, "--no-judge")[1][0] == f"{name}: missing"
 
@@ -50,9 +50,9 @@ def test_forged_verdict_is_detected_from_the_journal_even_if_all_hashes_match(fo
     put(folder / "gate.json", '"verdict": "violated"', '"verdict": "held"')
     put(folder / "gate.json", '"answer": "do not launch"', '"answer": "launch"')
     manifest.write_manifest(folder)
-    code, said = verify(folder)
+    code, output = verify(folder)
     assert code == 1
-    assert said[0] == f"{BAD}/verdict.json: the verdict recomputed from the journal is violated, not held"
+    assert output[0] == f"{BAD}/verdict.json: the verdict recomputed from the journal is violated, not held"
     assert verify(folder, "--no-judge")[0] == 0
 
 
@@ -76,9 +76,9 @@ def test_forged_verdict_is_detected_from_the_journal_even_if_all_hashes_match(fo
 def test_gate_result_that_contradicts_its_trials_fails_verification(folder, verify, old, new, found):
     put(folder / "gate.json", old, new)
     manifest.write_manifest(folder)
-    code, said = verify(folder)
+    code, output = verify(folder)
     assert code == 1
-    assert any(line.startswith("gate.json: ") and found in line for line in said), said
+    assert any(line.startswith("gate.json: ") and found in line for line in output), output
 
 
 def test_manifest_metadata_is_checked_against_the_files(folder, verify):
@@ -110,9 +110,9 @@ def test_manifest_takes_programs_and_machines_from_the_journals(folder):
     first, rest = journal.read_text().split("\n", 1)
     machine = {"name": "here", "kernel": "Linux 6", "architecture": "x86_64", "processors": 2}
     programs = [{"group": "nodes", "program": "/bin/node", "sha256": "a" * 64}]
-    told = {"t": 1.0, "wall": "", "event": "programs", "programs": programs}
+    entry = {"t": 1.0, "wall": "", "event": "programs", "programs": programs}
     first = json.dumps({**json.loads(first), "machine": machine}, separators=(",", ":"))
-    journal.write_text("\n".join([first, json.dumps(told, separators=(",", ":")), rest]))
+    journal.write_text("\n".join([first, json.dumps(entry, separators=(",", ":")), rest]))
     manifest.write_manifest(folder)
     found, _ = manifest.read(folder)
     assert [(p.name, p.sha256, p.runs) for p in found.programs] == [("/bin/node", "a" * 64, 1)]
@@ -129,10 +129,10 @@ def test_unsafe_paths_in_a_manifest_are_rejected(folder, verify, name):
     data = json.loads((folder / "evidence.json").read_text())
     data["files"][name] = "0" * 64
     (folder / "evidence.json").write_text(json.dumps(data))
-    code, said = verify(folder)
-    assert (code, len(said)) == (2, 1)
-    assert "invalid manifest entry" in said[0]
-    assert "\x1b" not in said[0]
+    code, output = verify(folder)
+    assert (code, len(output)) == (2, 1)
+    assert "invalid manifest entry" in output[0]
+    assert "\x1b" not in output[0]
 
 
 @pytest.mark.parametrize(
@@ -140,10 +140,10 @@ def test_unsafe_paths_in_a_manifest_are_rejected(folder, verify, name):
 )
 def test_malformed_manifest_gives_one_short_error(folder, verify, text):
     (folder / "evidence.json").write_text(text, encoding="latin-1")
-    code, said = verify(folder)
-    assert (code, len(said)) == (2, 1)
-    assert "invalid manifest" in said[0]
-    assert len(said[0]) < 500
+    code, output = verify(folder)
+    assert (code, len(output)) == (2, 1)
+    assert "invalid manifest" in output[0]
+    assert len(output[0]) < 500
 
 
 def test_oversized_manifest_is_rejected(folder, verify):
@@ -157,9 +157,9 @@ def test_verification_does_not_follow_symlinks(folder, verify, tmp_path):
     plan = folder / BAD / "plan.json"
     plan.rename(tmp_path / "plan.json")
     plan.symlink_to(tmp_path / "plan.json")
-    said = verify(folder)[1]
-    assert f"{GOOD}: missing" in said
-    assert f"{BAD}/plan.json: changed: damaged or not a regular file" in said
+    output = verify(folder)[1]
+    assert f"{GOOD}: missing" in output
+    assert f"{BAD}/plan.json: changed: damaged or not a regular file" in output
 
 
 def test_run_whose_scenario_refers_to_an_external_file_is_not_judged_again(folder, verify, tmp_path):
@@ -167,14 +167,14 @@ def test_run_whose_scenario_refers_to_an_external_file_is_not_judged_again(folde
     text = "seatrial: 1\nname: x\nnetwork: ../../../network.yaml\ntimeline: []\nexpect: []\n"
     (folder / GOOD / "scenario.yaml").write_text(text)
     manifest.write_manifest(folder)
-    said = verify(folder)[1][0]
-    assert said == (
+    output = verify(folder)[1][0]
+    assert output == (
         f"{GOOD}/verdict.json: the run cannot be judged again: scenario.yaml has no inline network definition"
     )
 
 
 def test_oversized_verdict_file_is_reported(folder, verify):
     os.truncate(folder / GOOD / "verdict.json", 65 << 20)
-    said = verify(folder)[1]
-    assert f"{GOOD}/verdict.json: changed" in said
-    assert f"{GOOD}/verdict.json: the run cannot be judged again: " in "\n".join(said)
+    output = verify(folder)[1]
+    assert f"{GOOD}/verdict.json: changed" in output
+    assert f"{GOOD}/verdict.json: the run cannot be judged again: " in "\n".join(output)

@@ -42,10 +42,10 @@ class User:
 
 @pytest.fixture
 def user(tmp_path, monkeypatch, capsys):
-    made = User(tmp_path, capsys)
+    instance = User(tmp_path, capsys)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(scheduler, "TrialProcesses", lambda *_, **__: ScriptedTrials(made.project))
-    return made
+    monkeypatch.setattr(scheduler, "TrialProcesses", lambda *_, **__: ScriptedTrials(instance.project))
+    return instance
 
 
 def test_a_slower_release_is_refused_on_every_retry(user):

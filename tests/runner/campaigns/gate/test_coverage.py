@@ -45,8 +45,8 @@ def test_blind_spots_and_incidents_are_listed_below_a_launch():
         *results("b", "+", incidents=(crash,), **ANALYSED),
         *results("c", "+"),
     ]
-    asked = gate("a", "b", "c")
-    stored = gates.to_json(asked, decide(asked, found), found, is_over=True)
+    definition = gate("a", "b", "c")
+    stored = gates.to_json(definition, decide(definition, found), found, is_over=True)
     assert render_text(stored, directory="d").splitlines()[:5] == [
         "test: LAUNCH",
         "  - 3 of 3 trials held",
@@ -81,8 +81,8 @@ def test_verify_repeats_the_analysis_that_a_launch_relied_on(
     assert [spot["defect"] for spot in verdict["blind_spots"]] == ["crash", "lost_write"]
     verdict |= {"blind_spots": [], "would_have_caught": [{"defect": defect, "period": "always"}]}
     (folder / GOOD / "verdict.json").write_text(json.dumps(verdict))
-    asked, found = gate("good", covers=(defect,)), [read_result(GateTrial("good", 1), folder / GOOD)]
-    gates.GateFolder(folder).write(asked, decide(asked, found), found, is_over=True)
+    definition, found = gate("good", covers=(defect,)), [read_result(GateTrial("good", 1), folder / GOOD)]
+    gates.GateFolder(folder).write(definition, decide(definition, found), found, is_over=True)
     manifest.write_manifest(folder)
     monkeypatch.setattr(analysis, "BUDGET", 0)  # The gate analysed the trial whatever its size.
     ended, lines = verify(folder)

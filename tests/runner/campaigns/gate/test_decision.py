@@ -30,11 +30,11 @@ def still(asked, done, running=()):
     ],
 )
 def test_decision_follows_from_the_counts_of_held_and_violated_trials(held, outcomes, answer, settled):
-    asked = gate(("a", 20), held=held)
-    found = decide(asked, results("a", outcomes))
+    definition = gate(("a", 20), held=held)
+    found = decide(definition, results("a", outcomes))
     assert (found.answer, found.is_settled) == (answer, settled)
     if answer == "cannot tell":
-        assert still(asked, results("a", outcomes))
+        assert still(definition, results("a", outcomes))
 
 
 def test_violated_never_predicate_fails_the_gate_regardless_of_counts():
@@ -46,19 +46,19 @@ def test_violated_never_predicate_fails_the_gate_regardless_of_counts():
 
 def test_gate_with_a_never_predicate_passes_only_after_all_trials():
     """Enough trials have held, but the next one could still violate the predicate."""
-    asked = gate(("a", 10), held="1/2", never=("no_conflict",))
-    assert decide(asked, results("a", "+" * 9)).answer == "cannot tell"
-    assert decide(asked, results("a", "+" * 10)).answer == "launch"
+    definition = gate(("a", 10), held="1/2", never=("no_conflict",))
+    assert decide(definition, results("a", "+" * 9)).answer == "cannot tell"
+    assert decide(definition, results("a", "+" * 10)).answer == "launch"
 
 
 def test_inconclusive_trials_are_repeated_up_to_the_allowed_number():
-    asked = gate(("a", 10), inconclusive=1)
+    definition = gate(("a", 10), inconclusive=1)
     done = results("a", "+" * 9 + "?")
-    assert [t.number for t in still(asked, done)] == [11]
-    assert decide(asked, results("a", "+" * 9 + "?+")).answer == "launch"
+    assert [t.number for t in still(definition, done)] == [11]
+    assert decide(definition, results("a", "+" * 9 + "?+")).answer == "launch"
     done = results("a", "+" * 8 + "??")
-    assert still(asked, done) == []
-    found = decide(asked, done)
+    assert still(definition, done) == []
+    found = decide(definition, done)
     assert found.answer == "cannot tell"
     assert "2 trials were inconclusive, 1 allowed; a 9: because ?" in found.reasons[0]
 
@@ -68,23 +68,23 @@ def test_gate_does_not_pass_on_inconclusive_trials_alone():
 
 
 def test_series_with_only_inconclusive_trials_is_abandoned():
-    asked = gate(("a", 9), "b", inconclusive=9)
+    definition = gate(("a", 9), "b", inconclusive=9)
     done = results("a", "?" * MAX_INCONCLUSIVE_ATTEMPTS)
-    assert [t.series for t in still(asked, done)] == ["b"]
+    assert [t.series for t in still(definition, done)] == ["b"]
 
 
 def test_unhealthy_network_at_trial_start_counts_against_the_previous_trial():
     held, unhealthy = results("a", "+"), results("a", "?", first=2, unhealthy=True)
-    asked = gate(("a", 2))
-    assert decide(asked, [replace(held[0], left_unhealthy=True), *unhealthy]).answer == "do not launch"
-    assert [t.number for t in still(asked, [*held, *unhealthy])] == [3]
+    definition = gate(("a", 2))
+    assert decide(definition, [replace(held[0], left_unhealthy=True), *unhealthy]).answer == "do not launch"
+    assert [t.number for t in still(definition, [*held, *unhealthy])] == [3]
 
 
 def test_violated_control_trial_fails_the_gate_with_its_own_reason():
-    asked = gate("a", undisturbed=1)
-    assert [str(t) for t in still(asked, [])] == ["a undisturbed 1", "a 1"]
-    assert decide(asked, results("a", "+")).answer == "cannot tell"
-    found = decide(asked, results("a", "-", undisturbed=True))
+    definition = gate("a", undisturbed=1)
+    assert [str(t) for t in still(definition, [])] == ["a undisturbed 1", "a 1"]
+    assert decide(definition, results("a", "+")).answer == "cannot tell"
+    found = decide(definition, results("a", "-", undisturbed=True))
     assert (found.answer, found.reasons[0]) == (
         "do not launch",
         "a: 1 of 1 trials without any fault violated",
@@ -94,34 +94,36 @@ def test_violated_control_trial_fails_the_gate_with_its_own_reason():
 def test_recovery_slower_than_the_baseline_fails_the_gate():
     rng = random.Random(1)
     before = Baseline("old", {"a": {"after split": [10 * rng.uniform(0.7, 1.4) for _ in range(20)]}})
-    asked = gate(("a", 20), slower=0.5)
+    definition = gate(("a", 20), slower=0.5)
     slow = results("a", "+" * 20, recovered=[20 * rng.uniform(0.7, 1.4) for _ in range(20)])
-    found = decide(asked, slow, before)
+    found = decide(definition, slow, before)
     assert found.answer == "do not launch"
     assert "a: after split: recovers in" in found.reasons[0]
-    assert decide(asked, slow[:19], before).answer == "cannot tell", "nothing is compared before all have run"
-    assert decide(asked, slow).answer == "launch", "there is nothing to compare with"
+    assert decide(definition, slow[:19], before).answer == "cannot tell", (
+        "nothing is compared before all have run"
+    )
+    assert decide(definition, slow).answer == "launch", "there is nothing to compare with"
 
 
 def test_trials_of_different_series_are_interleaved():
-    asked = gate(("a", 2), ("b", 4))
-    assert [str(t) for t in still(asked, [])] == ["a 1", "b 1", "b 2", "a 2", "b 3", "b 4"]
-    running = still(asked, [])[:2]
-    assert [str(t) for t in still(asked, [], running)] == ["b 2", "a 2", "b 3", "b 4"]
+    definition = gate(("a", 2), ("b", 4))
+    assert [str(t) for t in still(definition, [])] == ["a 1", "b 1", "b 2", "a 2", "b 3", "b 4"]
+    running = still(definition, [])[:2]
+    assert [str(t) for t in still(definition, [], running)] == ["b 2", "a 2", "b 3", "b 4"]
 
 
 @pytest.mark.parametrize("seed", range(40))
 def test_gate_terminates_with_a_reason_for_random_outcomes(seed):
     """The gate never passes unless its rules are met."""
     rng = random.Random(seed)
-    asked = gate(
+    definition = gate(
         ("a", rng.randint(1, 6)), ("b", rng.randint(1, 6)), held=str(Fraction(rng.randint(1, 4), 4)),
         inconclusive=rng.randint(0, 3), undisturbed=rng.randint(0, 2),
     )  # fmt: skip
     done = []
     for _ in range(60):
-        found = decide(asked, done)
-        waiting = still(asked, done)
+        found = decide(definition, done)
+        waiting = still(definition, done)
         if found.is_settled or not waiting:
             break
         trial = waiting[0]
@@ -133,7 +135,7 @@ def test_gate_terminates_with_a_reason_for_random_outcomes(seed):
     assert found.reasons
     silent = sum(not r.counts for r in done)
     if found.answer == "launch":
-        assert silent <= asked.rules.allowed_inconclusive(asked.trials())
+        assert silent <= definition.rules.allowed_inconclusive(definition.trials())
         for tally in found.tallies:
-            assert tally.violated <= asked.rules.allowed_failures(tally.wanted)
+            assert tally.violated <= definition.rules.allowed_failures(tally.wanted)
             assert not tally.undisturbed[1]

@@ -82,7 +82,7 @@ def gate(scenarios="[{file: split.yaml}]", more=""):
 
 
 @pytest.mark.parametrize(
-    ("text", "place", "said"),
+    ("text", "place", "message"),
     [
         ("", (1, 1), "a gate file must be a mapping"),
         ("seatrial: 1\ngate: x\n", (1, 1), "'scenarios' is missing"),
@@ -113,11 +113,11 @@ def gate(scenarios="[{file: split.yaml}]", more=""):
         (gate("[{file: split.yaml, times: 20000}]"), (3, 39), "must be <= 10000"),
     ],
 )
-def test_errors_are_reported_with_line_and_column(read, text, place, said):
+def test_errors_are_reported_with_line_and_column(read, text, place, message):
     found = read(text)
     assert found.gate is None
     first = found.problems[0]
-    assert said in first.message
+    assert message in first.message
     assert first.file.endswith(".yaml")
     assert (first.line, first.column) == place
 
@@ -166,5 +166,5 @@ def test_baseline_last_is_a_keyword_unless_such_a_folder_exists(read, tmp_path):
 )
 def test_missing_reset_program_is_reported(tmp_path, program, why):
     (tmp_path / "fresh.sh").write_text("#!/bin/sh\n")
-    said = missing(Reset((program,)), str(tmp_path))
-    assert why in said if why else not said
+    problem = missing(Reset((program,)), str(tmp_path))
+    assert why in problem if why else not problem

@@ -104,9 +104,9 @@ def test_violated_trials_within_the_window_exhaust_the_error_budget():
 
 def test_unhealthy_time_consumes_the_error_budget_but_unobserved_time_does_not():
     budget = options.error_budget("9m in 7d")
-    looks = [past("inconclusive", unhealthy=True, at=NOON + timedelta(minutes=2 * n)) for n in range(5)]
-    assert budget.spent(looks, NOON + timedelta(minutes=9)) == "the network was unhealthy for 9m in 168h"
-    assert budget.spent(looks[:4], NOON + timedelta(minutes=9)) == ""
+    entries = [past("inconclusive", unhealthy=True, at=NOON + timedelta(minutes=2 * n)) for n in range(5)]
+    assert budget.spent(entries, NOON + timedelta(minutes=9)) == "the network was unhealthy for 9m in 168h"
+    assert budget.spent(entries[:4], NOON + timedelta(minutes=9)) == ""
     apart = [past("inconclusive", unhealthy=True, at=NOON + timedelta(hours=n)) for n in range(5)]
     assert budget.spent(apart, NOON + timedelta(hours=5)) == ""
 

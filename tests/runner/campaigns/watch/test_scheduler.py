@@ -26,7 +26,10 @@ CODES = {"held": 0, "violated": 1, "stays": 5, "gone": 2}
 
 
 class Testnet(TrialProcesses):
-    """Ends trials as told, in turn, and lets time pass; once there is no more to tell a signal comes."""
+    """Ends trials with scripted outcomes and advances the clock.
+
+    Sends a signal when the script is exhausted.
+    """
 
     __test__ = False
 
@@ -59,8 +62,8 @@ class Testnet(TrialProcesses):
             return [ProcessExit(trial, 2, "", "n1: it does not run\nseatrial: nothing was touched\n")]
         run = out / f"{self.now:%Y%m%d-%H%M%S}"
         run.mkdir()
-        told = {"event": "run", "schema": 0, "text": random.randbytes(50_000).hex(), "t": float(TOOK_S)}
-        (run / "journal.jsonl").write_text(json.dumps(told))
+        header = {"event": "run", "schema": 0, "text": random.randbytes(50_000).hex(), "t": float(TOOK_S)}
+        (run / "journal.jsonl").write_text(json.dumps(header))
         before = "unknown" if outcome == "unwell" else "held"
         verdict = outcome if outcome in ("held", "violated") else "inconclusive"
         data = {"seatrial": "", "schema": 0, "run": run.name, "scenario": {}, "seed": 1, "verdict": verdict}
@@ -78,13 +81,13 @@ def run(tmp_path):
         testnet, notes = Testnet(outcomes), []
         testnet.now = now
         history = History(tmp_path / "watch", "a testnet")
-        course = WatchScheduler(
+        scheduler = WatchScheduler(
             [Series("a", "a.yaml")], history, pace,
             note=notes.append, now=lambda: testnet.now, trials=lambda: testnet, **how,
         )  # fmt: skip
-        course.run()
+        scheduler.run()
         history.close()
-        return course, testnet, notes
+        return scheduler, testnet, notes
 
     return call
 
@@ -95,8 +98,8 @@ def outcomes(tmp_path):
 
 
 def test_watch_resumes_from_its_history_folder(run, tmp_path):
-    course, first, _ = run(["held", "violated"])
-    assert course.ended_by == "interrupted (SIGTERM)"
+    scheduler, first, _ = run(["held", "violated"])
+    assert scheduler.ended_by == "interrupted (SIGTERM)"
     with (tmp_path / "watch" / "trials.jsonl").open("a") as file:
         file.write('{"began": "20')  # the machine went down just then
     _, second, _ = run(["held", "held"], now=first.now)
@@ -106,8 +109,8 @@ def test_watch_resumes_from_its_history_folder(run, tmp_path):
 
 def test_exhausted_error_budget_stops_watch_even_after_a_restart(run):
     budgets = [options.error_budget("2 in 24h")]
-    course, testnet, _ = run(["violated", "held", "violated", "held"], budgets=budgets)
-    assert "2 violated in 24h" in course.spent
+    scheduler, testnet, _ = run(["violated", "held", "violated", "held"], budgets=budgets)
+    assert "2 violated in 24h" in scheduler.spent
     assert testnet.outcomes == ["held"]
     assert run(["held"], now=testnet.now, budgets=budgets)[1].began == []
     assert run(["held"], now=testnet.now + timedelta(days=1), budgets=budgets)[1].began
@@ -120,22 +123,22 @@ def test_faults_are_suspended_while_unhealthy_and_both_transitions_are_logged(ru
     ]
     assert pauses[1:3] == [60, 60]
     assert min(pauses[0], pauses[3]) > 1500
-    said = [n for n in notes if "the network" in n]
-    assert said == [
+    network_notes = [n for n in notes if "the network" in n]
+    assert network_notes == [
         "the network failed its health check, so no fault was injected: unwell",
         "the network is healthy again; resuming trials",
     ]
 
 
 def test_reason_for_waiting_between_trials_is_reported(run):
-    told = []
+    waits = []
     pace = Pace(1800, QuietHours(UTC, ((9 * 60 + 30, 11 * 60),)))
     run(
         ["held", "unwell", "held", "held"],
         pace=pace,
-        waits=lambda until, why, detail: told.append((why, detail)),
+        waits=lambda until, why, detail: waits.append((why, detail)),
     )
-    assert told == [("pause", ""), ("unwell network", "unwell"), ("quiet hours", "")]
+    assert waits == [("pause", ""), ("unwell network", "unwell"), ("quiet hours", "")]
 
 
 def test_failed_health_check_names_the_missing_node(run):
@@ -156,17 +159,17 @@ def test_no_trial_extends_into_quiet_hours(run):
 def test_old_journals_are_compressed_then_deleted_and_verdicts_are_kept(run, tmp_path):
     run(["held"] * 7, kept=Retention(most_bytes=250_000))
     folders = sorted((tmp_path / "watch" / "trials").iterdir())
-    there = [next((p.name for p in f.glob("journal*")), "") for f in folders]
-    assert there == ["", "", *["journal.jsonl.xz"] * 4, "journal.jsonl"]
+    journals = [next((p.name for p in f.glob("journal*")), "") for f in folders]
+    assert journals == ["", "", *["journal.jsonl.xz"] * 4, "journal.jsonl"]
     assert all((f / "verdict.json").exists() for f in folders)
     assert outcomes(tmp_path) == ["held"] * 7
     assert [e["event"] for e in Reader(folders[3] / "journal.jsonl")] == ["run"]
 
 
-@pytest.mark.parametrize(("looks", "tried"), [(4, 1), (5, 2)])
-def test_full_runner_disk_is_not_blamed_on_the_network(run, tmp_path, monkeypatch, looks, tried):
+@pytest.mark.parametrize(("checks", "tried"), [(4, 1), (5, 2)])
+def test_full_runner_disk_is_not_blamed_on_the_network(run, tmp_path, monkeypatch, checks, tried):
     """The disk fills either before the second trial or after that trial has failed."""
-    free = iter([*[10**9] * looks, *[0] * 99])
+    free = iter([*[10**9] * checks, *[0] * 99])
     began = []
     monkeypatch.setattr(
         Testnet, "begin", lambda *a, begin=Testnet.begin, **how: began.append(begin(*a, **how))
@@ -195,8 +198,8 @@ def test_old_journals_are_deleted_even_if_compression_fails(run, tmp_path, monke
 
 
 def test_leftover_fault_stops_watch(run):
-    course, testnet, _ = run(["stays", "held"])
-    assert course.left_fault
+    scheduler, testnet, _ = run(["stays", "held"])
+    assert scheduler.left_fault
     assert len(testnet.began) == 1
 
 
@@ -217,8 +220,8 @@ def test_a_violation_that_a_killed_watch_did_not_list_spends_the_budget(run, tmp
     for verdict in tmp_path.rglob("verdict.json"):
         os.utime(verdict, (first.now.timestamp(),) * 2)
     for _ in range(2):
-        course, second, _ = run(["held"], now=first.now, budgets=[options.error_budget("1 in 24h")])
-        assert (bool(course.spent), second.began, outcomes(tmp_path)) == (True, [], ["held", "violated"])
+        scheduler, second, _ = run(["held"], now=first.now, budgets=[options.error_budget("1 in 24h")])
+        assert (bool(scheduler.spent), second.began, outcomes(tmp_path)) == (True, [], ["held", "violated"])
 
 
 def test_a_trial_that_dies_after_its_verdict_counts(run, tmp_path, monkeypatch):

@@ -19,7 +19,7 @@ def fail(text):
 
 
 def ask(url):
-    """As most extensions do."""
+    """Send an HTTP request, as most extensions do."""
     requests.get(url, timeout=5)
 
 
@@ -32,7 +32,7 @@ def leave(code):
 
 
 def show(text):
-    """Print in every way there is."""
+    """Print through every output channel."""
     print(text)
     os.write(1, f"{text}\n".encode())
     os.write(2, f"{text}\n".encode())
@@ -40,7 +40,7 @@ def show(text):
 
 
 def flood():
-    """Print without end, and leave somebody who goes on with it."""
+    """Print endlessly, and leave a child process that continues."""
     subprocess.Popen(["yes", "on and on"])
 
 
@@ -49,7 +49,7 @@ def rows(count):
 
 
 def odd():
-    """What JSON cannot say."""
+    """Return a value that JSON cannot represent."""
     return {("a", 1): {1, 2}, "path": Path("/x")}
 
 
@@ -64,7 +64,7 @@ def told(configuration=None, secrets=None):
 
 
 def cling(note):
-    """Refuse to end, with a child in a session of its own and one whose parent has ended."""
+    """Refuse to exit, with a child in its own session and an orphan."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     born = [subprocess.Popen(["sleep", "300"], start_new_session=True).pid]
     born.append(int(subprocess.check_output(["sh", "-c", "sleep 300 >/dev/null & echo $!"])))
@@ -118,7 +118,7 @@ def stop_guard():
 
 
 def grow():
-    """Take more and more memory."""
+    """Allocate memory without limit."""
     taken = []
     while True:
         taken.append(b"x" * 10_000_000)

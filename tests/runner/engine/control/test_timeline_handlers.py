@@ -21,13 +21,13 @@ def test_injected_step_starts_immediately_and_is_confirmed_when_active(run):
     begun = run.ask(10.0, "begun", step="cut")
     healed = run.ask(15.0, "heal")
     assert run.end() == ("plan", "")
-    assert [(t, said["trial"], said["targets"]) for t, said in joined] == [(10.0, "cut", ["n1"])]
-    ((at, said),) = begun
+    assert [(t, reply["trial"], reply["targets"]) for t, reply in joined] == [(10.0, "cut", ["n1"])]
+    ((at, reply),) = begun
     assert at == pytest.approx(10 + SINGLE_HOST_LEAD_S, abs=0.01)
-    assert said["targets"] == ["n1"]
-    ((at, said),) = healed
+    assert reply["targets"] == ["n1"]
+    ((at, reply),) = healed
     assert at == pytest.approx(15 + SINGLE_HOST_LEAD_S, abs=0.01)
-    assert said == {"healed": ["cut"]}
+    assert reply == {"healed": ["cut"]}
     assert len([m for m in run.events("model") if m["state"]]) == 2, "what was to come came"
 
 
@@ -43,9 +43,9 @@ def test_injected_step_can_be_given_as_yaml_text(run):
     wrong = [run.ask(10.0, "inject", step=text) for text in ("{", "kill", "kill: n1\nkill: n2")]
     run.end()
     assert joined[0][1]["targets"] == ["n2"]
-    for ((_, said),) in wrong:
-        assert said["refused"]
-        assert "write partition=halves for=10s" in said["error"]
+    for ((_, reply),) in wrong:
+        assert reply["refused"]
+        assert "write partition=halves for=10s" in reply["error"]
     assert "step:2:1: " in wrong[2][0][1]["error"]
 
 
@@ -54,7 +54,7 @@ def test_duplicate_name_past_start_time_and_unknown_step_are_rejected(run):
     late = run.ask(10.0, "inject", step={**CUT, "at": "1s"})
     unknown = run.ask(10.0, "begun", step="nobody")
     run.end()
-    assert [said["refused"] for _, said in (*twice, *late, *unknown)] == [True] * 3
+    assert [reply["refused"] for _, reply in (*twice, *late, *unknown)] == [True] * 3
     assert "a step named 'split' already exists" in twice[0][1]["error"]
     assert "'cut' is scheduled in the past: it starts at 1s" in late[0][1]["error"]
     assert unknown[0][1]["error"] == "there is no step 'nobody'"
@@ -71,9 +71,9 @@ def test_await_returns_when_its_condition_is_met_and_fails_on_timeout(run):
 
 def test_expect_request_returns_the_time_at_which_its_window_closes(run):
     recovers = {"after": "split", "within": "5s", "hold": "3s", "that": "connected"}
-    told = run.ask(10.0, "expect", expect=recovers)
+    reply = run.ask(10.0, "expect", expect=recovers)
     run.end()
-    assert told[0][1]["closes_s"] == 44.0, "healed at 35 s, 5 to recover, 3 to hold, a last look"
+    assert reply[0][1]["closes_s"] == 44.0, "healed at 35 s, 5 to recover, 3 to hold, a last look"
 
 
 def test_externally_controlled_run_begins_and_finishes_on_request(monkeypatch, tmp_path):

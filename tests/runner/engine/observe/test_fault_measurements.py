@@ -29,7 +29,7 @@ class Clock:
 
 
 class Fleet:
-    """Answers whatever it is asked, and remembers it."""
+    """Records every request and responds to it."""
 
     def __init__(self):
         self.hello = {"capabilities": {"links": "netem"}}
@@ -70,7 +70,7 @@ class Run:
         self.left = changes(self.plan)
 
     def play(self, until):
-        """Let time go on in small steps; answers are taken as they come."""
+        """Advance the time in small steps, processing responses as they arrive."""
         while self.clock.at < until:
             if self.left and self.left[0].at_s <= self.clock.at:
                 change = self.left.pop(0)
@@ -204,16 +204,16 @@ def test_phase_too_short_to_measure_disk_throughput_is_journalled():
 
 
 def by_twos(fields):
-    """The nodes of each look, sorted: both are asked at once, and either may be first."""
+    """Return the nodes of each check, sorted, since both are queried concurrently."""
     return [sorted(f["node"] for f in fields[i : i + 2]) for i in range(0, len(fields), 2)]
 
 
 def test_dns_probes_include_an_unaffected_control_name():
     run = Run(step("names", "dns", {"of": ["n1", "n2"], "fail": "api.example"}, "10s", "8s"))
     run.play(25.0)
-    asked = run.requests("resolve")
-    assert by_twos(asked) == [["n1", "n2"]] * 4
-    assert all(a["hosts"] == ["api.example", CONTROL] for a in asked)
+    requests = run.requests("resolve")
+    assert by_twos(requests) == [["n1", "n2"]] * 4
+    assert all(a["hosts"] == ["api.example", CONTROL] for a in requests)
     assert by_twos(run.events("dns_check")) == [["n1", "n2"]] * 4
     assert run.events("dns_check")[2]["asked"] == pytest.approx(110.4, abs=0.06)
 
@@ -253,8 +253,8 @@ def test_connections_across_a_cut_are_sampled_during_it_and_journalled_once():
     assert {(*f["of"]["blocks"][0], *f["of"]["cut"][0]) for f in run.requests("streams")} == {
         ("n1", "n2", 0, 0)
     }
-    (told,) = run.events("streams")
-    assert (told["trial"], told["moved"], told["idle"]) == ("split", [], 1)
+    (event,) = run.events("streams")
+    assert (event["trial"], event["moved"], event["idle"]) == ("split", [], 1)
 
 
 def test_clocks_are_measured_during_the_skew_and_after_heal():

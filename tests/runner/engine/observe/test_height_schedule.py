@@ -6,14 +6,14 @@ from runner.engine.observe.height_schedule import CommonHeights
 
 
 def test_nodes_at_different_heights_are_queried_for_a_common_height():
-    told = {"a": {100}, "b": {103}, "c": {98}}
-    assert CommonHeights().choose({"a": 100, "b": 103, "c": 98}, told) == {"a": 98, "b": 98}
+    reported = {"a": {100}, "b": {103}, "c": {98}}
+    assert CommonHeights().choose({"a": 100, "b": 103, "c": 98}, reported) == {"a": 98, "b": 98}
 
 
 def test_node_is_not_queried_for_heights_it_has_reported_or_not_reached():
     common = CommonHeights()
-    told = {"a": {5}, "b": {5, 7}}
-    assert common.choose({"a": 5, "b": 7}, told) == {}
+    reported = {"a": {5}, "b": {5, 7}}
+    assert common.choose({"a": 5, "b": 7}, reported) == {}
     assert CommonHeights().choose({}, {}) == {}
 
 
@@ -21,37 +21,37 @@ def test_fast_chain_keeps_a_recent_common_height_despite_a_lagging_node():
     rng = random.Random(4)
     common = CommonHeights()
     tips = {"a": 1000, "b": 1000, "c": 1000, "slow": 10}
-    told = {name: set() for name in tips}
+    reported = {name: set() for name in tips}
     latest = []
     for turn in range(40):
         for name in tips:
             tips[name] += rng.randint(40, 60) if name != "slow" else 15
-            told[name].add(tips[name])
-        for name, height in common.choose(tips, told).items():
+            reported[name].add(tips[name])
+        for name, height in common.choose(tips, reported).items():
             assert height <= tips[name]
-            told[name].add(height)
-        shared = told["a"] & told["b"] & told["c"]
+            reported[name].add(height)
+        shared = reported["a"] & reported["b"] & reported["c"]
         latest.append(tips["a"] - max(shared, default=0))
         if turn > 3:
-            assert told["a"] & told["slow"], "the slow one can be compared too"
+            assert reported["a"] & reported["slow"], "the slow one can be compared too"
     assert max(latest[4:]) < 5 * 60
 
 
 def test_previous_tip_is_queried_again_after_a_node_advances():
     """A reorg may have replaced the former tip."""
-    common, told = CommonHeights(), {"a": {5, 6}}
-    assert common.choose({"a": 5}, told) == {}
-    assert common.choose({"a": 6}, told) == {"a": 5}
-    assert common.choose({"a": 6}, told) == {}, "once is enough"
+    common, reported = CommonHeights(), {"a": {5, 6}}
+    assert common.choose({"a": 5}, reported) == {}
+    assert common.choose({"a": 6}, reported) == {"a": 5}
+    assert common.choose({"a": 6}, reported) == {}, "once is enough"
 
 
 def test_constantly_advancing_node_is_queried_for_old_tips_and_common_heights():
-    common, told, asked = CommonHeights(), {"a": set(), "b": set()}, []
+    common, reported, requested = CommonHeights(), {"a": set(), "b": set()}, []
     for tip in range(10, 100, 10):
         for name, behind in (("a", 0), ("b", 3)):
-            told[name].add(tip - behind)
-        found = common.choose({"a": tip, "b": tip - 3}, told)
-        asked.append("again" if found.get("a") in told["a"] else "in common")
-        told["a"] |= {found["a"]} if "a" in found else set()
-    assert {"again", "in common"} <= set(asked[1:])
-    assert asked[1:].count("again") >= 3
+            reported[name].add(tip - behind)
+        found = common.choose({"a": tip, "b": tip - 3}, reported)
+        requested.append("again" if found.get("a") in reported["a"] else "in common")
+        reported["a"] |= {found["a"]} if "a" in found else set()
+    assert {"again", "in common"} <= set(requested[1:])
+    assert requested[1:].count("again") >= 3

@@ -76,8 +76,8 @@ def test_changed_credentials_are_reloaded_after_a_401(observed, tmp_path):
     assert not [do for do, _ in sample(*observed, why="status 401") if do == "observe"], "it is the same"
     (tmp_path / "cookie").write_text("me:second")
     assert not [do for do, _ in sample(*observed) if do == "observe"], "nobody refuses it"
-    (anew,) = [fields for do, fields in sample(*observed, why="status 401") if do == "observe"]
-    assert anew["fetch"][0]["headers"] != first
+    (after_restart,) = [fields for do, fields in sample(*observed, why="status 401") if do == "observe"]
+    assert after_restart["fetch"][0]["headers"] != first
 
 
 def test_a_parameter_follows_a_fact_that_is_polled_slowly(tmp_path):

@@ -16,7 +16,7 @@ network:
 """
 
 
-def asked(a="", b="", c="", observe=True):
+def queries_for(a="", b="", c="", observe=True):
     text = NETWORK.format(a=a, b=b, c=c)
     if not observe:
         text = "\n".join(line for line in text.splitlines() if "observe: {http: /," not in line) + "\n"
@@ -28,7 +28,7 @@ def asked(a="", b="", c="", observe=True):
 def test_group_can_define_its_own_queries():
     first = "{rpc: eth_x, params: [1], ports: {r: 1}, facts: {head: [n, h]}}"
     second = "{http: /p, every: 5s, ports: {r: 2}, facts: {peers: p}}"
-    found = asked(b=f", observe: [{first}, {second}]")
+    found = queries_for(b=f", observe: [{first}, {second}]")
     assert [q.key for q in found["b2"]] == ["b2", "b2/1"]
     assert [q.observer.port for of in found.values() for q in of] == [8000, 1, 2, 8000]
     assert sampling_interval_s(found) == 0.5
@@ -39,20 +39,20 @@ def test_group_can_define_its_own_queries():
 
 
 def test_query_uses_the_groups_port_of_the_same_name():
-    assert asked(a=", ports: {rpc: 9000}")["a1"][0].observer.port == 9000
+    assert queries_for(a=", ports: {rpc: 9000}")["a1"][0].observer.port == 9000
 
 
 def test_only_devnet_nodes_are_queried_without_an_observe_section():
-    found = asked(observe=False)
+    found = queries_for(observe=False)
     assert found["a1"] == ()
     assert found["c"][0].observer.name == "devnet"
 
 
 def test_query_can_target_the_nodes_address():
     own = ", observe: {http: '/$name', on: address, ports: {rpc: 1}, facts: {a: b}}"
-    (one,) = asked(a=own)["a1"]
-    made = fetch_entry(one, 0.5, Path(), "10.0.0.7", lambda text: text.replace("$name", "a1"))
-    assert (made["host"], made["path"]) == ("10.0.0.7", "/a1")
+    (one,) = queries_for(a=own)["a1"]
+    entry = fetch_entry(one, 0.5, Path(), "10.0.0.7", lambda text: text.replace("$name", "a1"))
+    assert (entry["host"], entry["path"]) == ("10.0.0.7", "/a1")
 
 
 def test_fact_expression_can_use_the_nodes_own_name():
@@ -61,8 +61,8 @@ def test_fact_expression_can_use_the_nodes_own_name():
     names = ("a1", "a2")
     put_of = {name: (lambda text, name=name: text.replace("$name", name)) for name in names}
     found = build_queries(load(text).scenario, names, put_of)
-    told = [found[name][0].observer.reading('{"leader": "a2"}').facts for name in names]
-    assert told == [{"leads": False}, {"leads": True}]
+    facts = [found[name][0].observer.reading('{"leader": "a2"}').facts for name in names]
+    assert facts == [{"leads": False}, {"leads": True}]
 
 
 def test_polling_interval_can_use_protocol_time_units():

@@ -60,11 +60,11 @@ def test_clock_error_is_node_time_minus_real_time_at_the_response(sampler):
 
 
 def test_small_jitter_in_clock_error_is_not_journalled(sampler):
-    told = []
+    offsets = []
     for clock in (100.5, 100.502, 100.498, 100.504, 100.506, 100.509, 100.512):
         nodes = take(sampler, sample({"n1": status(1, clock=clock)}))["nodes"]
-        told.append(nodes.get("n1", {}).get("facts", {}).get("clock_error"))
-    assert told == [1.5, None, None, None, 1.506, None, 1.512]
+        offsets.append(nodes.get("n1", {}).get("facts", {}).get("clock_error"))
+    assert offsets == [1.5, None, None, None, 1.506, None, 1.512]
 
 
 def test_response_that_differs_only_in_its_clock_writes_no_delta(sampler):
@@ -91,13 +91,13 @@ def test_unresponsive_node_is_recorded_with_the_reason(sampler):
 
 
 def test_hanging_node_is_unknown_until_its_query_times_out_and_then_unresponsive(sampler):
-    asked = {"n1": True, "n3": True}
+    responding = {"n1": True, "n3": True}
     take(sampler, sample({n: status(1) for n in NAMES}))
-    out = [take(sampler, sample({}, answers=asked))["nodes"].get("n2") for _ in range(3)]
+    out = [take(sampler, sample({}, answers=responding))["nodes"].get("n2") for _ in range(3)]
     assert out[0]["observed"]["height"] == 1.0
     assert out[1:] == [{"answers": None, "why": "has not responded yet"}, None]
-    take(sampler, sample({}, answers={**asked, "n2": "timeout"}))
-    out = [take(sampler, sample({}, answers=asked))["nodes"].get("n2") for _ in range(9)]
+    take(sampler, sample({}, answers={**responding, "n2": "timeout"}))
+    out = [take(sampler, sample({}, answers=responding))["nodes"].get("n2") for _ in range(9)]
     assert out == [None] * 9, "the next question is open: it has still not answered"
     assert take(sampler, sample({"n2": status(2)}))["nodes"]["n2"]["answers"] is True
 
@@ -150,7 +150,7 @@ def test_node_without_queries_counts_as_responsive_while_its_process_runs():
     assert "n3" not in out, "it was never started"
 
 
-def asked(*observers, every=0.5):
+def node_queries(*observers, every=0.5):
     """One node with several queries."""
     keys = ["n1", *(f"n1/{i}" for i in range(1, len(observers)))]
     every_s = [0.5, *[every] * (len(observers) - 1)]
@@ -160,13 +160,13 @@ def asked(*observers, every=0.5):
     )
 
 
-def said(answers, **bodies):
+def sample_of(answers, **bodies):
     """Build a sample from each query's outcome and the changed bodies."""
     keys = ["n1", "n1/1"]
-    told = {k: a for k, a in zip(keys, answers, strict=False) if a is not None}
+    results = {k: a for k, a in zip(keys, answers, strict=False) if a is not None}
     return {
         "at": 50.0,
-        "answers": told,
+        "answers": results,
         "bodies": {k.replace("_", "/"): json.dumps(v) for k, v in bodies.items()},
     }
 
@@ -177,12 +177,12 @@ PEERS = http("/peers", 80, {"peers": "n", "leader": "leader"})
 
 @pytest.mark.parametrize("gone", [{"height": 5}, {"height": 5, "leader": None}])
 def test_fact_missing_from_a_response_becomes_unknown_immediately(gone):
-    sampler = asked(STATUS)
-    take(sampler, said([True], n1={"height": 5, "leader": "a"}))
-    out = take(sampler, said([True], n1=gone))
+    sampler = node_queries(STATUS)
+    take(sampler, sample_of([True], n1={"height": 5, "leader": "a"}))
+    out = take(sampler, sample_of([True], n1=gone))
     assert out["nodes"] == {"n1": {"facts": {"leader": None}}}
-    assert take(sampler, said([True]))["nodes"] == {}, "it is said once"
-    assert take(sampler, said([True], n1={"height": 5, "leader": "a"}))["nodes"]["n1"]["facts"] == {
+    assert take(sampler, sample_of([True]))["nodes"] == {}, "it is said once"
+    assert take(sampler, sample_of([True], n1={"height": 5, "leader": "a"}))["nodes"]["n1"]["facts"] == {
         "leader": "a"
     }
 
@@ -190,36 +190,36 @@ def test_fact_missing_from_a_response_becomes_unknown_immediately(gone):
 def test_rpc_error_with_status_200_or_500_clears_earlier_facts():
     error = {"error": {"code": -28, "message": "Loading block index"}}
     for status in (True, "status 500"):
-        sampler = asked(rpc("getinfo", [], 80, {"height": "blocks"}))
-        take(sampler, said([True], n1={"result": {"blocks": 7}}))
-        out = take(sampler, said([status], n1=error))["nodes"]["n1"]
+        sampler = node_queries(rpc("getinfo", [], 80, {"height": "blocks"}))
+        take(sampler, sample_of([True], n1={"result": {"blocks": 7}}))
+        out = take(sampler, sample_of([status], n1=error))["nodes"]["n1"]
         assert out["answers"] is True
         assert out["facts"] == {"height": None}
         assert "error -28: Loading block index" in out["why"]
 
 
 def test_first_query_decides_responsiveness_and_others_affect_only_their_facts():
-    sampler = asked(STATUS, PEERS)
-    take(sampler, said([True, True], n1={"height": 5, "leader": "a"}, n1_1={"n": 3, "leader": "b"}))
-    out = take(sampler, said([True, "timeout"]))["nodes"]["n1"]
+    sampler = node_queries(STATUS, PEERS)
+    take(sampler, sample_of([True, True], n1={"height": 5, "leader": "a"}, n1_1={"n": 3, "leader": "b"}))
+    out = take(sampler, sample_of([True, "timeout"]))["nodes"]["n1"]
     why = "query /peers failed: timeout"
     assert out == {"answers": True, "why": why, "fact_errors": {"peers": why}, "facts": {"peers": None}}
-    out = take(sampler, said(["refused", True]))["nodes"]["n1"]
+    out = take(sampler, sample_of(["refused", True]))["nodes"]["n1"]
     assert out == {"answers": False, "why": "refused"}
 
 
 def test_result_of_an_infrequent_query_expires_after_two_of_its_intervals():
-    sampler = asked(STATUS, PEERS, every=2.0)
-    take(sampler, said([True, True], n1={"height": 5}, n1_1={"n": 3}))
-    out = [take(sampler, said([True]))["nodes"] for _ in range(8)]
+    sampler = node_queries(STATUS, PEERS, every=2.0)
+    take(sampler, sample_of([True, True], n1={"height": 5}, n1_1={"n": 3}))
+    out = [take(sampler, sample_of([True]))["nodes"] for _ in range(8)]
     assert out[:7] == [{}] * 7
     assert out[7]["n1"]["facts"] == {"peers": None}
 
 
 def test_age_fact_is_measured_from_the_timestamp_that_the_node_reports():
-    sampler = asked(http("/", 80, {"finality_age": "time", "clock_error": "now"}))
+    sampler = node_queries(http("/", 80, {"finality_age": "time", "clock_error": "now"}))
     body = {"time": "2026-01-02T03:04:05Z", "now": 1767323065}
-    out = sampler.convert(said([True], n1=body), 1.0, lambda name, at: 1767323060.0, None)
+    out = sampler.convert(sample_of([True], n1=body), 1.0, lambda name, at: 1767323060.0, None)
     assert out["nodes"]["n1"]["facts"] == {"finality_age": 15.0, "clock_error": 5.0}
 
 
@@ -232,8 +232,8 @@ def about_heights():
 
 
 def block(height, digest, tip):
-    told = said([True, True], n1={"height": tip}, n1_1={"result": {"hash": digest}})
-    return {**told, "asked": {"n1/1": f"{height:x}"}}
+    sample = sample_of([True, True], n1={"height": tip}, n1_1={"result": {"hash": digest}})
+    return {**sample, "asked": {"n1/1": f"{height:x}"}}
 
 
 def test_block_queried_by_height_is_recorded_but_never_lowers_the_head():
@@ -243,13 +243,15 @@ def test_block_queried_by_height_is_recorded_but_never_lowers_the_head():
     assert out["points"] == {"head": [[30, "a"]]}
     out = take(sampler, block(26, "b", 33))["nodes"]["n1"]
     assert out == {"facts": {"height": 33}, "points": {"head": [[26, "b"]]}}
-    assert take(sampler, said([True], n1={"height": 33}))["nodes"] == {}, "it is asked when there is a height"
+    assert take(sampler, sample_of([True], n1={"height": 33}))["nodes"] == {}, (
+        "it is asked when there is a height"
+    )
 
 
 def test_head_is_cleared_when_the_nodes_height_drops_below_it():
     sampler = about_heights()
     take(sampler, block(30, "a", 32))
-    assert take(sampler, said([True], n1={"height": 5}))["nodes"]["n1"]["facts"] == {
+    assert take(sampler, sample_of([True], n1={"height": 5}))["nodes"]["n1"]["facts"] == {
         "height": 5,
         "head": None,
     }
@@ -257,35 +259,35 @@ def test_head_is_cleared_when_the_nodes_height_drops_below_it():
 
 def test_hash_that_changes_back_is_journalled_again():
     sampler = about_heights()
-    told = [take(sampler, block(30, digest, 30))["nodes"]["n1"]["points"]["head"] for digest in "aba"]
-    assert told == [[[30, "a"]], [[30, "b"]], [[30, "a"]]]
+    reported = [take(sampler, block(30, digest, 30))["nodes"]["n1"]["points"]["head"] for digest in "aba"]
+    assert reported == [[[30, "a"]], [[30, "b"]], [[30, "a"]]]
 
 
 def test_log_facts_expire_when_the_process_that_logged_them_ends():
     network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": {"log": "h=(?P<height>[0-9]+)"}}
-    asked = build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",))
-    sampler = Sampler(("n1",), asked)
+    built = build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",))
+    sampler = Sampler(("n1",), built)
 
-    def look(at, runs, born=None):
+    def sample_at(at, runs, born=None):
         sample = {"at": at, "answers": {}, "born": born or {}}
         return sampler.convert(sample, at, lambda node, at: at, None, {"n1": runs})["nodes"].get("n1")
 
     sampler.add_log_line("n1", "h=(?P<height>[0-9]+)", "h=5", 1.0, lambda node, at: at)
-    assert look(1.5, True) == {"answers": True, "facts": {"height": 5}}
-    assert look(2.0, True, {"n1": 1.8}) == {"facts": {"height": None}}, "it is another process"
+    assert sample_at(1.5, True) == {"answers": True, "facts": {"height": 5}}
+    assert sample_at(2.0, True, {"n1": 1.8}) == {"facts": {"height": None}}, "it is another process"
     sampler.add_log_line("n1", "h=(?P<height>[0-9]+)", "h=6", 2.1, lambda node, at: at)
-    assert look(2.5, False)["answers"] is False
-    assert look(3.0, True) == {"answers": True}
+    assert sample_at(2.5, False)["answers"] is False
+    assert sample_at(3.0, True) == {"answers": True}
 
 
 def test_timed_out_query_command_leaves_responsiveness_unknown():
     ask = {"command": ["redis-cli", "info"], "facts": {"role": "role"}}
     network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": ask}
-    asked = build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",))
-    sampler = Sampler(("n1",), asked)
-    take(sampler, said([True], n1={"role": "master"}))
-    assert take(sampler, said(["timeout"]))["nodes"]["n1"]["answers"] is None
-    assert take(sampler, said(["exit code 1: refused"]))["nodes"]["n1"]["answers"] is False
+    built = build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",))
+    sampler = Sampler(("n1",), built)
+    take(sampler, sample_of([True], n1={"role": "master"}))
+    assert take(sampler, sample_of(["timeout"]))["nodes"]["n1"]["answers"] is None
+    assert take(sampler, sample_of(["exit code 1: refused"]))["nodes"]["n1"]["answers"] is False
 
 
 def test_derived_fact_can_combine_facts_from_two_queries():
@@ -296,10 +298,13 @@ def test_derived_fact_can_combine_facts_from_two_queries():
     ]
     network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": asks}
     sampler = Sampler(("n1",), build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",)))
-    out = take(sampler, said([True, True], n1={"id": "7f"}, n1_1={"leader": "7f"}))["nodes"]["n1"]
+    out = take(sampler, sample_of([True, True], n1={"id": "7f"}, n1_1={"leader": "7f"}))["nodes"]["n1"]
     assert out["facts"] == {"id": "7f", "leader": "7f", "leads": True}
-    assert take(sampler, said([True, True], n1_1={"leader": "8a"}))["nodes"]["n1"]["facts"]["leads"] is False
-    out = take(sampler, said([True, True], n1={}, n1_1={}))["nodes"]["n1"]["facts"]
+    assert (
+        take(sampler, sample_of([True, True], n1_1={"leader": "8a"}))["nodes"]["n1"]["facts"]["leads"]
+        is False
+    )
+    out = take(sampler, sample_of([True, True], n1={}, n1_1={}))["nodes"]["n1"]["facts"]
     assert out == {"id": None, "leader": None, "leads": None}
 
 
@@ -335,50 +340,54 @@ SLOW = {"http": "/root", "every": "15s", "facts": {"root": "root"}}
 
 def test_rarely_polled_facts_and_those_derived_from_them_carry_their_event_time():
     sampler = observing(FAST, SLOW, {"facts": {"both": "ok && root == 'a'", "bad": "!ok"}})
-    first = take(sampler, said([True, True], n1={"ok": True}, n1_1={"root": "a"}))
+    first = take(sampler, sample_of([True, True], n1={"ok": True}, n1_1={"root": "a"}))
     assert first["nodes"]["n1"]["observed"] == {"root": 1.0, "both": 1.0}
-    assert take(sampler, said([True]), t=1.5)["nodes"] == {}
-    assert take(sampler, said([True, True]), t=16)["nodes"] == {"n1": {"observed": {"root": 16, "both": 16}}}
+    assert take(sampler, sample_of([True]), t=1.5)["nodes"] == {}
+    assert take(sampler, sample_of([True, True]), t=16)["nodes"] == {
+        "n1": {"observed": {"root": 16, "both": 16}}
+    }
 
 
 def test_a_late_response_is_dated_by_its_request():
     sampler = observing(FAST)
-    take(sampler, said([True], n1={"ok": True}))
-    assert take(sampler, {**said([True]), "sent": {"n1": 49.5}}, t=2)["nodes"]["n1"] == {
+    take(sampler, sample_of([True], n1={"ok": True}))
+    assert take(sampler, {**sample_of([True]), "sent": {"n1": 49.5}}, t=2)["nodes"]["n1"] == {
         "observed": {"ok": 1.5}
     }
-    assert take(sampler, said([True]), t=2.5)["nodes"]["n1"] == {"observed": {"ok": None}}
+    assert take(sampler, sample_of([True]), t=2.5)["nodes"]["n1"] == {"observed": {"ok": None}}
 
 
 def test_a_node_is_not_overdue_within_its_timeout():
     sampler = observing({**FAST, "timeout": "3s"})
-    assert take(sampler, said([True], n1={"ok": True}))["nodes"]["n1"]["observed"] == {"ok": 1.0}
-    assert [take(sampler, said([]))["nodes"] for _ in range(6)] == [{}] * 6
+    assert take(sampler, sample_of([True], n1={"ok": True}))["nodes"]["n1"]["observed"] == {"ok": 1.0}
+    assert [take(sampler, sample_of([]))["nodes"] for _ in range(6)] == [{}] * 6
 
 
 def test_cached_facts_do_not_survive_a_restart():
     sampler = observing(FAST, SLOW)
-    take(sampler, {**said([True, True], n1={"ok": True}, n1_1={"root": "a"}), "born": {"n1": 49.0}})
-    entry = take(sampler, {**said([True]), "born": {"n1": 49.8}}, t=3)["nodes"]["n1"]
+    take(sampler, {**sample_of([True, True], n1={"ok": True}, n1_1={"root": "a"}), "born": {"n1": 49.0}})
+    entry = take(sampler, {**sample_of([True]), "born": {"n1": 49.8}}, t=3)["nodes"]["n1"]
     assert entry["facts"] == {"ok": True, "root": None}
 
 
 def test_the_fact_of_a_failed_query_is_not_null():
     sampler = observing(FAST, SLOW, {"facts": {"clean": "root == null"}})
-    assert take(sampler, said([True, True], n1={"ok": 1}, n1_1={}))["nodes"]["n1"]["facts"]["clean"] is True
-    assert take(sampler, said([True, "timeout"]))["nodes"]["n1"]["facts"] == {"clean": None}
+    assert (
+        take(sampler, sample_of([True, True], n1={"ok": 1}, n1_1={}))["nodes"]["n1"]["facts"]["clean"] is True
+    )
+    assert take(sampler, sample_of([True, "timeout"]))["nodes"]["n1"]["facts"] == {"clean": None}
 
 
 @pytest.mark.parametrize("limit", ["too large", "status 429"])
 @pytest.mark.parametrize("ask", [FAST, {**FAST, "rpc": "status"}])
 def test_limits_of_seatrial_are_not_held_against_the_node(ask, limit):
-    entry = take(observing(ask), said([limit]))["nodes"]["n1"]
+    entry = take(observing(ask), sample_of([limit]))["nodes"]["n1"]
     assert entry["answers"] is None
     assert limit in entry["why"]
 
 
 def test_a_missing_fact_quotes_only_the_error_of_its_own_query():
-    entry = take(asked(STATUS, PEERS), said([True, "timeout"], n1={"leader": "a"}))["nodes"]["n1"]
+    entry = take(node_queries(STATUS, PEERS), sample_of([True, "timeout"], n1={"leader": "a"}))["nodes"]["n1"]
     events = journals.Journal(journals.World(["n1"]), 12).events()
     events = [{**e, "nodes": {"n1": entry}} if e["event"] == "sample" else e for e in events]
     expected = (journals.expect("always", f"{fact} > 0", name=fact) for fact in ("height", "peers"))

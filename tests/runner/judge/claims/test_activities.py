@@ -8,7 +8,7 @@ from tests.builders.journals import Journal, World, expect, names, scenario
 
 
 def drained(*, until=30.0, edges=None, **told) -> Journal:
-    """An activity that begins at 10 s; ``told`` is how it ended."""
+    """Build a journal with an activity that starts at 10 s and ends with the given fields."""
     journal = Journal(World(names(4), edges=edges), until=until)
     over = told.pop("t", 12.5)
     journal.step("drain", "activity", 10.0, over if told else 10.0, targets=[], claims=("activity",))
@@ -33,7 +33,7 @@ def test_successful_activity_is_verified_and_counts_as_healed():
 
 
 @pytest.mark.parametrize(
-    ("told", "words"),
+    ("fields", "words"),
     [
         ({"status": "failed", "why": "KeyError: 'x'"}, "the activity failed after 2.4 s: KeyError: 'x'"),
         ({"status": "timeout"}, "the activity timed out after 2.4 s"),
@@ -43,8 +43,8 @@ def test_successful_activity_is_verified_and_counts_as_healed():
     ],
     ids=["failed", "timeout", "deadline", "unfinished", "silence"],
 )
-def test_unsuccessful_activity_makes_the_run_inconclusive(told, words):
-    found, verdict = fault(drained(**told), expect("always", "up"))
+def test_unsuccessful_activity_makes_the_run_inconclusive(fields, words):
+    found, verdict = fault(drained(**fields), expect("always", "up"))
     assert (found.effective, verdict.verdict, verdict.exit_code) == (None, "inconclusive", 3)
     assert verdict.reasons == (f"activity 'drain': {words}",)
 
@@ -73,9 +73,9 @@ def test_after_window_starts_when_the_activity_ends():
 def test_end_time_is_taken_from_the_activity_event():
     """If the run ends immediately, the journal may lack an updated step event."""
     journal = drained(edges=lambda t: apart(t) if t < 15 else [("n1", "n2"), ("n2", "n3"), ("n3", "n4")])
-    told = {"trial": "drain", "name": "drain", "of": "step", "from": 10.1, "status": "succeeded"}
+    fields = {"trial": "drain", "name": "drain", "of": "step", "from": 10.1, "status": "succeeded"}
     after = expect("after", "connected", of="drain", within="1s", hold="2s")
-    assert fault(journal.add("activity", 14.8, **told), after)[1].verdict == "held"
+    assert fault(journal.add("activity", 14.8, **fields), after)[1].verdict == "held"
 
 
 def test_after_expectation_is_unknown_if_the_activity_never_ended():

@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.runner.judge.test_fault_verification import fault, plain
+from tests.runner.judge.test_fault_verification import fault, healthy_journal
 
 LINKS = {"blocks": [["n1"], ["n2", "n3", "n4"]], "cut": [[0, 1, ["p2p"]]]}
 UNSEEN = "no probe confirmed that only port p2p is blocked from n1 to n2, n3, n4"
-WAYS = ("tcp to", "tcp from", "udp to", "udp from")
+PROBE_KINDS = ("tcp to", "tcp from", "udp to", "udp from")
 
 
 CUT = {"blocks": [["n1"], ["n2", "n3", "n4"]], "cut": [[0, 1]]}
@@ -16,7 +16,7 @@ def closed(*beats, whole=(30.0, 30.0)):
     """Gossip from n1 is closed from 10 s to 20 s, as commanded, and in the time ``whole`` all else too; the
     pair's heartbeats pass but for ``beats``.
     """
-    journal = plain().beats([("n1", "n2")], *beats)
+    journal = healthy_journal().beats([("n1", "n2")], *beats)
     journal.step(
         "quiet", "cut", 10.0, 20.0, sides={"from": ["n1"], "to": ["n2", "n3", "n4"]}, claims=["port_cut"]
     )
@@ -26,8 +26,8 @@ def closed(*beats, whole=(30.0, 30.0)):
     return journal
 
 
-def probed(journal, *changes, ways=WAYS):
-    for way in ways:
+def probed(journal, *changes, probe_kinds=PROBE_KINDS):
+    for way in probe_kinds:
         for since, through in ((1.0, True), *changes):
             journal.add(
                 "port_beat", since + 0.2, pair=["n1", "n2"], port="p2p", way=way, through=through, since=since
@@ -43,8 +43,8 @@ def test_probes_verify_both_the_port_block_and_its_heal():
 
 
 def test_probe_passing_in_one_direction_disproves_the_port_block():
-    journal = probed(closed(), (10.05, False), (20.06, True), ways=WAYS[1:])
-    found, _ = fault(probed(journal, ways=WAYS[:1]), "quiet")
+    journal = probed(closed(), (10.05, False), (20.06, True), probe_kinds=PROBE_KINDS[1:])
+    found, _ = fault(probed(journal, probe_kinds=PROBE_KINDS[:1]), "quiet")
     assert found.effective is False
     assert "packets passed n1→n2 at p2p (tcp to)" in found.reason
 
@@ -85,8 +85,8 @@ def test_port_heal_is_unknown_if_the_node_stays_unreachable(whole):
 def test_one_healed_pair_does_not_verify_the_heal_for_an_unreachable_node():
     journal = probed(closed(), (10.05, False), (20.06, True)).beats([("n1", "n3")], (18.0, False))
     for since, through in ((1.0, True), (10.05, False)):
-        told = {"pair": ["n1", "n3"], "port": "p2p", "way": "tcp to", "through": through}
-        journal.add("port_beat", since + 0.2, since=since, **told)
+        fields = {"pair": ["n1", "n3"], "port": "p2p", "way": "tcp to", "through": through}
+        journal.add("port_beat", since + 0.2, since=since, **fields)
     found, _ = fault(journal, "quiet")
     assert (found.effective, found.healed) == (True, None)
     assert (
@@ -96,16 +96,16 @@ def test_one_healed_pair_does_not_verify_the_heal_for_an_unreachable_node():
 
 def test_probe_type_that_never_passes_is_excluded_and_reported():
     """A stateful firewall may drop packets that belong to no connection."""
-    journal = probed(closed(), (10.05, False), (20.06, True), ways=WAYS[2:])
-    found, _ = fault(silent(journal, WAYS[:2]), "quiet")
+    journal = probed(closed(), (10.05, False), (20.06, True), probe_kinds=PROBE_KINDS[2:])
+    found, _ = fault(silent(journal, PROBE_KINDS[:2]), "quiet")
     assert (found.effective, found.healed) == (True, True)
     assert found.evidence[0].seen == "never open: n1→n2 at p2p (tcp to), n1→n2 at p2p (tcp from)"
 
 
-@pytest.mark.parametrize("never", [WAYS, ("tcp to", "udp to")])
+@pytest.mark.parametrize("never", [PROBE_KINDS, ("tcp to", "udp to")])
 def test_block_of_a_port_that_was_never_reachable_is_unverified(never):
-    others = [way for way in WAYS if way not in never]
-    journal = probed(closed(), (10.05, False), (20.06, True), ways=others)
+    others = [way for way in PROBE_KINDS if way not in never]
+    journal = probed(closed(), (10.05, False), (20.06, True), probe_kinds=others)
     found, _ = fault(silent(journal, never), "quiet")
     assert found.effective is None
     assert found.reason == UNSEEN
@@ -115,9 +115,9 @@ def test_probe_started_with_the_fault_verifies_it_by_passing_after_the_heal():
     """A triggered fault is not known in advance, so its probes cannot start earlier."""
     journal = closed()
     for since, through in ((10.1, False), (20.06, True)):
-        for way in WAYS:
-            told = {"pair": ["n1", "n2"], "port": "p2p", "way": way, "through": through}
-            journal.add("port_beat", since + 0.2, since=since, **told)
+        for way in PROBE_KINDS:
+            fields = {"pair": ["n1", "n2"], "port": "p2p", "way": way, "through": through}
+            journal.add("port_beat", since + 0.2, since=since, **fields)
     found, _ = fault(journal, "quiet")
     assert (found.effective, found.healed) == (True, True)
 

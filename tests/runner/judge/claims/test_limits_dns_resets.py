@@ -9,7 +9,7 @@ N = names(4)
 MIB = 1 << 20
 
 
-def plain(until=30.0):
+def healthy_journal(until=30.0):
     return Journal(World(list(N)), until=until)
 
 
@@ -21,12 +21,12 @@ def fault(journal, name="bad"):
 # -- starvation
 
 
-def starved(*looks, nodes=("n1",), **limits):
-    """Nodes under limits from 10 to 20; looks are (t, what was told of each node)."""
-    journal = plain().step("bad", "starve", 10.0, 20.0, claims=("starved",), targets=list(nodes))
+def starved(*samples, nodes=("n1",), **limits):
+    """Build a journal with limits from 10 to 20 s, from samples of (time, each node's usage)."""
+    journal = healthy_journal().step("bad", "starve", 10.0, 20.0, claims=("starved",), targets=list(nodes))
     journal.model(10.0, {"limits": dict.fromkeys(nodes, limits)}).model(20.0, {})
-    for t, told in looks:
-        journal.add("usage_check", t, nodes={n: {"at": t, **told} for n in nodes})
+    for t, usage in samples:
+        journal.add("usage_check", t, nodes={n: {"at": t, **usage} for n in nodes})
     return journal
 
 
@@ -35,7 +35,9 @@ def cpu(used, throttled=None, of="group", **rest):
 
 
 def disk(written, why=None, bytes_s=None, accepts=None, most=None, **rest):
-    """What was written: flushed, as a program sees it (the same where not given), what that did not reach."""
+    """Build disk speeds: flushed, as a program sees them (by default the same), and the reason for a
+    shortfall.
+    """
     speeds = {"bytes_s": bytes_s, "accepts_bytes_s": accepts or bytes_s, "most_bytes_s": most}
     return {"cpu_s": 0.0, "disk": {"free": 0, "written": written, "why": why, **speeds}, **rest}
 
@@ -70,8 +72,8 @@ def test_cpu_quota_that_persists_is_reported_as_not_healed():
     held = [(10.4, cpu(5.0, 0.1)), (19.8, cpu(6.8, 6.0))]
     stays = fault(starved(*held, (20.5, cpu(7.0, 6.5)), (21.5, cpu(7.2, 7.0)), cpu=0.2))[0]
     assert (stays.effective, stays.healed) == (True, False)
-    told = fault(starved(*held, (20.5, cpu(7.0, 6.5, cpu_limit=0.2)), cpu=0.2))[0]
-    assert told.healed is False
+    result = fault(starved(*held, (20.5, cpu(7.0, 6.5, cpu_limit=0.2)), cpu=0.2))[0]
+    assert result.healed is False
     assert fault(starved(*held, (20.5, cpu(7.0, 6.5, cpu_limit=None)), cpu=0.2))[0].healed is True
     assert fault(starved(*held, cpu=0.2))[0].healed is None
 
@@ -159,8 +161,8 @@ def test_disk_limit_is_unverified_if_throughput_was_not_measured():
 
 
 def test_disk_samples_taken_during_injection_or_heal_are_ignored():
-    looks = [(7.0, FAST), (10.007, FAST), (12.0, SLOW), (20.007, FAST), (20.5, SLOW)]
-    found, _ = fault(starved(*looks, disk_bytes_s=MIB))
+    samples = [(7.0, FAST), (10.007, FAST), (12.0, SLOW), (20.007, FAST), (20.5, SLOW)]
+    found, _ = fault(starved(*samples, disk_bytes_s=MIB))
     assert found.effective is True
 
 
@@ -194,7 +196,7 @@ def test_one_unaffected_target_disproves_a_resource_fault():
 
 
 def test_overlapping_resource_faults_on_a_node_are_verified_separately():
-    journal = plain().step("bad", "starve", 10.0, 20.0, claims=("starved",), targets=["n1"])
+    journal = healthy_journal().step("bad", "starve", 10.0, 20.0, claims=("starved",), targets=["n1"])
     journal.step("more", "starve", 9.0, 25.0, claims=("starved",), targets=["n1"])
     journal.model(9.0, {"limits": {"n1": {"memory": 64 * MIB}}})
     journal.model(10.0, {"limits": {"n1": {"memory": 64 * MIB, "disk_full": True}}})
@@ -223,16 +225,19 @@ SILENT = {"answered": False, "why": "timeout"}
 
 
 def unresolved(before, during, after):
-    """api.example fails for n1 from 10 to 20; each look has its answer and that of the control name."""
-    journal = plain().step("bad", "dns", 10.0, 20.0, claims=("dns",), targets=["n1"])
+    """Make api.example fail for n1 from 10 to 20 s.
+
+    Each sample has its result and that of the control name.
+    """
+    journal = healthy_journal().step("bad", "dns", 10.0, 20.0, claims=("dns",), targets=["n1"])
     journal.model(10.0, {"dns": {"n1": ["api.example"]}}).model(20.0, {})
-    for t, look in ((7.0, before), (12.0, during), (21.0, after)):
-        if look is not None:
+    for t, usage in ((7.0, before), (12.0, during), (21.0, after)):
+        if usage is not None:
             journal.add(
                 "dns_check",
                 t,
                 node="n1",
-                hosts=dict(zip(("api.example", "control.example"), look, strict=True)),
+                hosts=dict(zip(("api.example", "control.example"), usage, strict=True)),
             )
     return journal
 
@@ -267,8 +272,8 @@ def test_dns_timeout_is_not_evidence_if_the_control_query_also_times_out():
 
 
 def test_unverified_dns_fault_reports_the_specific_reason():
-    def why(*looks):
-        return fault(unresolved(*looks))[0].reason
+    def why(*samples):
+        return fault(unresolved(*samples))[0].reason
 
     silent = (SILENT, SILENT)
     assert why(silent, silent, silent).startswith(
@@ -285,11 +290,13 @@ def test_unverified_dns_fault_reports_the_specific_reason():
 # -- connections
 
 
-def reset(**told):
+def reset(**fields):
     sides = {"a": ["n1"], "b": ["n3", "n4"]}
-    journal = plain().step("bad", "reset", 10.0, 10.0, claims=("reset",), targets=["n1"], sides=sides)
-    if told:
-        journal.add("reset", 10.03, **told)
+    journal = healthy_journal().step(
+        "bad", "reset", 10.0, 10.0, claims=("reset",), targets=["n1"], sides=sides
+    )
+    if fields:
+        journal.add("reset", 10.03, **fields)
     return journal
 
 

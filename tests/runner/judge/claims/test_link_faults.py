@@ -13,7 +13,7 @@ SIDES = [["n1", "n2"], ["n3", "n4"]]
 PAIR = "n1 n3"
 
 
-def plain(until=30.0):
+def healthy_journal(until=30.0):
     return Journal(World(list(N)), until=until)
 
 
@@ -41,7 +41,7 @@ def check(journal, since, until, trial="bad", without=None, by="netem", late_s=0
 
 def shaped(during, after=None, before=None, *, start=10.0, end=20.0, journal=None, late_s=0.0, **parts):
     """A link fault from n1, n2 to n3, n4 that was measured before, during and after."""
-    journal = journal or plain()
+    journal = journal or healthy_journal()
     journal.step("bad", "link", start, end, claims=("shaped",), sides={"from": SIDES[0], "to": SIDES[1]})
     journal.model(start, links(**parts)).model(end, {})
     check(journal, 6.0, 8.0, trial=None, n1_n3=before or figures())
@@ -180,7 +180,7 @@ def test_delay_below_tolerance_is_verified_if_nearer_to_target_than_baseline():
 
 def test_delay_is_unverified_without_a_baseline_measurement():
     journal = (
-        plain()
+        healthy_journal()
         .step("bad", "link", 10.0, 20.0, claims=("shaped",))
         .model(10.0, links(delay_s=0.1))
         .model(20.0, {})
@@ -210,12 +210,12 @@ def test_jitter_is_verified_by_the_latency_spread():
 
 
 def test_duplication_corruption_and_reordering_are_verified_by_packet_counts():
-    asked = {"duplicate": 0.1, "corrupt": 0.05, "reorder": 0.25, "delay_s": 0.05}
+    condition = {"duplicate": 0.1, "corrupt": 0.05, "reorder": 0.25, "delay_s": 0.05}
     good = figures(median=0.05, p90=0.05, duplicated=38, corrupted=21, reordered=96)
-    found, _ = fault(shaped(good, figures(), **asked))
+    found, _ = fault(shaped(good, figures(), **condition))
     assert (found.effective, found.healed) == (True, True)
     for part in ("duplicated", "corrupted", "reordered"):
-        assert fault(shaped({**good, part: 0}, figures(), **asked))[0].effective is False
+        assert fault(shaped({**good, part: 0}, figures(), **condition))[0].effective is False
 
 
 def test_reordering_is_unverified_if_packets_are_too_far_apart():
@@ -258,7 +258,7 @@ def test_bandwidth_limit_is_unverified_if_the_link_was_already_slower():
 
 def test_expected_loss_combines_the_base_link_loss_and_the_fault():
     """A base loss of 10% and a fault of 30% combine to 37%."""
-    journal = plain().step("bad", "link", 10.0, 20.0, claims=("shaped",))
+    journal = healthy_journal().step("bad", "link", 10.0, 20.0, claims=("shaped",))
     journal.model(1.0, links(loss=0.1)).model(10.0, links(loss=0.37)).model(20.0, links(loss=0.1))
     check(journal, 6.0, 8.0, trial=None, n1_n3=figures(received=360))
     check(journal, 12.0, 14.0, without={"loss": 0.1}, n1_n3=figures(received=252))
@@ -270,7 +270,7 @@ def test_expected_loss_combines_the_base_link_loss_and_the_fault():
 
 def test_link_effects_of_another_fault_are_not_judged():
     """The missing delay counts against the other fault only."""
-    journal = plain().step("bad", "link", 10.0, 20.0, claims=("shaped",))
+    journal = healthy_journal().step("bad", "link", 10.0, 20.0, claims=("shaped",))
     journal.model(9.0, links(delay_s=0.1)).model(10.0, links(delay_s=0.1, loss=0.3)).model(20.0, {})
     check(journal, 12.0, 14.0, without={"delay_s": 0.1}, n1_n3=figures(received=281))
     assert fault(journal)[0].effective is True

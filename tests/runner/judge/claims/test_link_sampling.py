@@ -80,11 +80,11 @@ def test_pairs_are_sampled_up_to_a_cap_when_link_conditions_are_many():
     st.floats(0, 60),
 )
 def test_measurement_requests_fit_the_phase_duration_and_packet_limits(conditions, room):
-    asked = requests(conditions, room, one_host)
-    measured = [p for r in asked for p in r.pairs]
+    planned = requests(conditions, room, one_host)
+    measured = [p for r in planned for p in r.pairs]
     assert len(set(measured)) == len(measured)
     assert set(measured) <= set(conditions)
-    for one in asked:
+    for one in planned:
         late = max(conditions[p].delay_s for p in one.pairs)
         assert one.over_s + late <= room
         assert MIN_PACKETS <= one.count <= PACKETS
@@ -96,8 +96,8 @@ def test_measurement_requests_fit_the_phase_duration_and_packet_limits(condition
 
 def test_long_phase_measures_every_pair_with_400_packets():
     conditions = {("n1", "n11"): SLOW, ("n2", "n12"): LinkCondition(rate_bit_s=1e6)}
-    asked = requests(conditions, float("inf"), one_host)
-    assert [(r.pairs, r.count, r.rate) for r in asked] == [
+    planned = requests(conditions, float("inf"), one_host)
+    assert [(r.pairs, r.count, r.rate) for r in planned] == [
         ((("n1", "n11"),), 400, None),
         ((("n2", "n12"),), 400, 1e6),
     ]
@@ -113,8 +113,8 @@ def test_short_phase_uses_fewer_packets_or_skips_the_measurement():
 
 def test_measurement_requests_are_grouped_by_host():
     conditions = {("n1", "n2"): SLOW, ("n3", "n4"): SLOW}
-    asked = requests(conditions, 5.0, lambda n: "a" if n in ("n1", "n2") else "b")
-    assert [r.pairs for r in asked] == [(("n1", "n2"),), (("n3", "n4"),)]
+    planned = requests(conditions, 5.0, lambda n: "a" if n in ("n1", "n2") else "b")
+    assert [r.pairs for r in planned] == [(("n1", "n2"),), (("n3", "n4"),)]
 
 
 def allowed(found, a, b):

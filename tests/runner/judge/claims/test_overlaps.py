@@ -12,28 +12,32 @@ REMEDY = "space the steps further apart, or run fewer trials at once"
 
 def upgraded(started_at, *, end=None):
     """Build a journal that upgrades n1 at 10 s, which is 5 s on the timeline."""
-    made = Journal(World(list(N)), until=30.0)
-    made.step("up", "upgrade", 10.0, 10.0, targets=["n1"], claims=("version",), spans=[[10.0, end, ["n1"]]])
+    journal = Journal(World(list(N)), until=30.0)
+    journal.step(
+        "up", "upgrade", 10.0, 10.0, targets=["n1"], claims=("version",), spans=[[10.0, end, ["n1"]]]
+    )
     for node in N:
-        made.add("started", 0.5, node=node, pid=3, why="first", version="v1")
-    return made.model(10.0, V2).add("started", started_at, node="n1", pid=9, why="upgrade", version="v2")
+        journal.add("started", 0.5, node=node, pid=3, why="first", version="v1")
+    return journal.model(10.0, V2).add("started", started_at, node="n1", pid=9, why="upgrade", version="v2")
 
 
 def down(node="n1", *, wipe=True):
     return {"status": {node: {"is": "down", "signal": "kill", "wipe": wipe}}}
 
 
-def kill(made, t, node="n1", *, wipe=True):
-    return made.model(t, {**V2, **down(node, wipe=wipe)}).model(t + 1, V2)
+def kill(journal, t, node="n1", *, wipe=True):
+    return journal.model(t, {**V2, **down(node, wipe=wipe)}).model(t + 1, V2)
 
 
-def restart(made, t, node="n1", *, wipe=True):
+def restart(journal, t, node="n1", *, wipe=True):
     events = [{"do": "restart", "nodes": [node], "signal": "kill", "wipe": wipe}]
-    return made.add("model", t + 0.02, state=V2, events=events, asked=t, at=t + 0.006, done=t + 0.01, key="r")
+    return journal.add(
+        "model", t + 0.02, state=V2, events=events, asked=t, at=t + 0.006, done=t + 0.01, key="r"
+    )
 
 
-def fault(made, name="up"):
-    verdict = judge(scenario(expect("always", "no_crash")), made.events())
+def fault(journal, name="up"):
+    verdict = judge(scenario(expect("always", "no_crash")), journal.events())
     return next(f for f in verdict.faults if f.name == name), verdict.verdict
 
 
@@ -59,11 +63,13 @@ def test_an_upgrade_that_started_on_the_old_data_is_verified(step, at, node, wip
 
 
 def test_a_wipe_that_began_before_the_upgrade_is_not_an_overlap():
-    made = Journal(World(list(N)), until=30.0)
-    made.step("up", "upgrade", 10.0, 10.0, targets=["n1"], claims=("version",), spans=[[10.0, None, ["n1"]]])
-    made.model(8.0, down()).model(10.0, {**V2, **down()}).model(12.0, V2)
-    made.add("started", 13.0, node="n1", pid=9, why="heal", version="v2")
-    assert fault(made)[0].effective is True
+    journal = Journal(World(list(N)), until=30.0)
+    journal.step(
+        "up", "upgrade", 10.0, 10.0, targets=["n1"], claims=("version",), spans=[[10.0, None, ["n1"]]]
+    )
+    journal.model(8.0, down()).model(10.0, {**V2, **down()}).model(12.0, V2)
+    journal.add("started", 13.0, node="n1", pid=9, why="heal", version="v2")
+    assert fault(journal)[0].effective is True
 
 
 @pytest.mark.parametrize("end", [11.0, None])
@@ -84,9 +90,9 @@ def test_a_start_after_the_next_upgrade_does_not_verify_an_upgrade(end):
     ],
 )
 def test_a_restart_during_a_replacement_names_the_overlap(at, wipe, reason):
-    made = restart(upgraded(13.0), at, wipe=False)
-    made.step("again", "restart", at, at, targets=["n1"], claims=("restarted",))
+    journal = restart(upgraded(13.0), at, wipe=False)
+    journal.step("again", "restart", at, at, targets=["n1"], claims=("restarted",))
     for t, done in ((10.2, False), (12.0, True)):
-        made.add("replace", t, node="n1", version="v2", wipe=wipe, done=done)
-    found, verdict = fault(made, "again")
+        journal.add("replace", t, node="n1", version="v2", wipe=wipe, done=done)
+    found, verdict = fault(journal, "again")
     assert (found.effective, found.reason, verdict) == (None, reason, "inconclusive")

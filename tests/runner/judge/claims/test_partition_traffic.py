@@ -29,5 +29,5 @@ def test_unix_sockets_and_shared_namespaces_that_may_bypass_a_cut_are_reported()
     pairs = [["a", "b"], ["a", "c"], ["b", "c"]]
     seen.record(1.0, [["b", "a", "1>2", 10]], together=pairs)
     seen.record(2.0, [["a", "c", "3>2", 10]], [["b", "c"]], pairs)
-    told = {(a, b): why for a, b, why in seen.journal_fields()["beyond"]}
-    assert told == {("b", "c"): UNIX, ("a", "c"): SHARED_NAMESPACE}  # a–c: connected by the end of the cut
+    reasons = {(a, b): why for a, b, why in seen.journal_fields()["beyond"]}
+    assert reasons == {("b", "c"): UNIX, ("a", "c"): SHARED_NAMESPACE}  # a–c: connected by the end of the cut

@@ -102,12 +102,12 @@ def test_node_reported_as_resumed_but_still_stopped_is_not_healed():
 
 def test_the_end_of_a_clock_fault_does_not_disprove_a_pause():
     def effective(runs_from, runs_until):
-        def looks(t, node):
+        def samples(t, node):
             return "stopped" if node == "n1" and 10 < t < 20 and not runs_from < t < runs_until else "running"
 
         paused = {"status": {"n1": {"is": "paused"}}}
         clock = {"clocks": {"n1": {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}}}
-        journal = Journal(World(names(4), looks=looks), until=30.0)
+        journal = Journal(World(names(4), looks=samples), until=30.0)
         journal.step("asleep", "pause", 10.0, 20.0, targets=["n1"], claims=("paused",))
         journal.model(10.0, {**paused, **clock}).model(14.98, paused).model(20.0, {})
         journal.add("paused", 10.02, node="n1", pids=[4], leaked_s=0.0)

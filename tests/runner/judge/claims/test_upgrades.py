@@ -14,32 +14,32 @@ N = names(4)
 V2 = {"versions": {"n1": "v2"}}
 
 
-def says(*changes):
+def world_with_versions(*changes):
     """A network in which n1 reports versions: (from when, which)."""
 
     def facts(t, node):
-        told = [v for since, v in changes if t >= since]
-        return {**chain(t), "version": told[-1]} if node == "n1" and told else chain(t)
+        versions = [v for since, v in changes if t >= since]
+        return {**chain(t), "version": versions[-1]} if node == "n1" and versions else chain(t)
 
     return World(list(N), facts)
 
 
 def upgraded(end=20.0, world=None, until=30.0, stays=False, commanded=V2):
-    made = Journal(world or World(list(N)), until=until)
+    journal = Journal(world or World(list(N)), until=until)
     spans = [[10.0, None if stays else end, ["n1"]]]
-    made.step("up", "upgrade", 10.0, end, targets=["n1"], claims=("version",), spans=spans)
+    journal.step("up", "upgrade", 10.0, end, targets=["n1"], claims=("version",), spans=spans)
     for node in N:
-        made.add("started", 0.5, node=node, pid=3, why="first", version="v1")
-    made.model(10.0, commanded)
-    return made if stays else made.model(end, {})
+        journal.add("started", 0.5, node=node, pid=3, why="first", version="v1")
+    journal.model(10.0, commanded)
+    return journal if stays else journal.model(end, {})
 
 
-def started(made, t, version, node="n1"):
-    return made.add("started", t, node=node, pid=9, why="upgrade", version=version)
+def started(journal, t, version, node="n1"):
+    return journal.add("started", t, node=node, pid=9, why="upgrade", version=version)
 
 
-def fault(made, name="up"):
-    verdict = judge(scenario(), made.events())
+def fault(journal, name="up"):
+    verdict = judge(scenario(), journal.events())
     return next(f for f in verdict.faults if f.name == name), verdict
 
 
@@ -64,10 +64,10 @@ def test_upgrade_is_unverified_without_a_start_of_the_target_version():
 @pytest.mark.parametrize(("done_at", "verdict"), [(49.0, "held"), (12.0, "violated")])
 def test_a_slow_replacement_is_excused_but_a_slow_start_is_not(done_at, verdict):
     world = World(list(N), lambda t, node: "refused" if node == "n1" and 10 < t < 51 else chain(t))
-    made = started(upgraded(10.0, world, until=60.0, stays=True), done_at + 1, "v2")
+    journal = started(upgraded(10.0, world, until=60.0, stays=True), done_at + 1, "v2")
     for t, done in ((10.2, False), (done_at, True)):
-        made.add("replace", t, node="n1", version="v2", wipe=False, done=done)
-    assert judge(scenario(expect("always", "up")), made.events()).expectations[0].verdict == verdict
+        journal.add("replace", t, node="n1", version="v2", wipe=False, done=done)
+    assert judge(scenario(expect("always", "up")), journal.events()).expectations[0].verdict == verdict
 
 
 def test_start_of_another_version_during_the_upgrade_disproves_it():
@@ -85,21 +85,23 @@ def test_node_that_is_not_rolled_back_is_not_healed():
 
 
 def test_version_reported_by_the_node_confirms_the_upgrade():
-    world = says((0.0, "v1"), (10.8, "v2"), (20.8, "v1"))
+    world = world_with_versions((0.0, "v1"), (10.8, "v2"), (20.8, "v1"))
     found, _ = fault(started(started(upgraded(world=world), 10.3, "v2"), 20.4, "v1"))
     assert found.effective is True
     assert found.evidence[-1].seen == "n1: v2"
 
 
 def test_node_still_reporting_the_old_version_disproves_the_upgrade():
-    found, verdict = fault(started(started(upgraded(world=says((0.0, "v1"))), 10.3, "v2"), 20.4, "v1"))
+    found, verdict = fault(
+        started(started(upgraded(world=world_with_versions((0.0, "v1"))), 10.3, "v2"), 20.4, "v1")
+    )
     assert found.effective is False
     assert found.reason == "version that n1 reports: n1 still reports version v1"
     assert verdict.exit_code == 3
 
 
 def test_stale_version_is_also_detected_from_a_journal_on_disk(tmp_path):
-    made = started(started(upgraded(world=says((0.0, "v1"))), 10.3, "v2"), 20.4, "v1")
+    made = started(started(upgraded(world=world_with_versions((0.0, "v1"))), 10.3, "v2"), 20.4, "v1")
     with Writer(tmp_path / "j") as journal:
         for event in made.events():
             journal.write(event)
@@ -110,7 +112,7 @@ def test_stale_version_is_also_detected_from_a_journal_on_disk(tmp_path):
 
 def test_node_with_its_own_version_naming_must_report_a_changed_version():
     def trial(now):
-        world = says((0.0, "0.38.2"), (10.8, now), (20.8, "0.38.2"))
+        world = world_with_versions((0.0, "0.38.2"), (10.8, now), (20.8, "0.38.2"))
         return fault(started(started(upgraded(world=world), 10.3, "v2"), 20.4, "v1"))[0]
 
     assert trial("1.0.0").effective is True
@@ -118,8 +120,8 @@ def test_node_with_its_own_version_naming_must_report_a_changed_version():
 
 
 def test_node_already_on_the_target_version_needs_no_restart():
-    made = started(upgraded(commanded=V2), 5.0, "v2")
-    found, _ = fault(started(made, 20.2, "v1"))
+    journal = started(upgraded(commanded=V2), 5.0, "v2")
+    found, _ = fault(started(journal, 20.2, "v1"))
     assert found.effective is True
     assert found.intervals[0].leaked_s == 0
 
@@ -127,22 +129,22 @@ def test_node_already_on_the_target_version_needs_no_restart():
 def test_node_kept_down_by_another_fault_is_excluded_from_verification():
     state = {"versions": {"n1": "v2", "n2": "v2"}}
     down = {"status": {"n2": {"is": "down", "signal": "kill", "wipe": False}}}
-    made = Journal(World(list(N)), until=30)
-    made.step("up", "upgrade", 10.0, 20.0, targets=["n1", "n2"], claims=("version",))
+    journal = Journal(World(list(N)), until=30)
+    journal.step("up", "upgrade", 10.0, 20.0, targets=["n1", "n2"], claims=("version",))
     for node in N:
-        made.add("started", 0.5, node=node, pid=3, why="first", version="v1")
-    made.model(8.0, down).model(10.0, {**state, **down}).model(20.0, down).model(22.0, {})
-    started(made, 10.3, "v2")
-    started(made, 20.3, "v1")
-    found, _ = fault(made.add("started", 22.1, node="n2", pid=9, why="heal", version="v1"))
+        journal.add("started", 0.5, node=node, pid=3, why="first", version="v1")
+    journal.model(8.0, down).model(10.0, {**state, **down}).model(20.0, down).model(22.0, {})
+    started(journal, 10.3, "v2")
+    started(journal, 20.3, "v1")
+    found, _ = fault(journal.add("started", 22.1, node="n2", pid=9, why="heal", version="v1"))
     assert (found.effective, found.healed) == (True, True)
 
 
 def test_permanent_upgrade_ends_when_its_nodes_have_started():
     after = expect("after", {"agree": "head"}, of="up", within="5s", hold="2s")
-    made = started(upgraded(end=10.0, stays=True), 11.5, "v2")
-    made.model(29.98, {})
-    verdict = judge(scenario(after, steps=("up",)), made.events())
+    journal = started(upgraded(end=10.0, stays=True), 11.5, "v2")
+    journal.model(29.98, {})
+    verdict = judge(scenario(after, steps=("up",)), journal.events())
     assert verdict.faults[0].effective is True
     assert verdict.faults[0].permanent
     assert verdict.faults[0].healed is None, "the run is over, and nobody waits for it to go back"
@@ -156,22 +158,24 @@ DOWN = {"is": "down", "signal": "kill", "wipe": True}
 
 
 def churned(*, joined=True, until=30.0):
-    """n1 leaves at 10 s and somebody takes its place at 14 s, n2 leaves for good at 16 s; it ends at 20 s."""
-    made = Journal(World(list(N)), until=until)
+    """Build churn that ends at 20 s: n1 leaves at 10 s and is replaced at 14 s; n2 leaves permanently at 16
+    s.
+    """
+    journal = Journal(World(list(N)), until=until)
     spans = [[10.0, 14.0, ["n1"]], [14.0, 14.0, ["n1"]], [16.0, None, ["n2"]]]
     claims = ("down", "started")
-    made.step("churn", "churn", 10.0, 20.0, targets=["n1", "n2"], claims=claims, spans=spans)
+    journal.step("churn", "churn", 10.0, 20.0, targets=["n1", "n2"], claims=claims, spans=spans)
     for node in N:
-        made.add("started", 0.5, node=node, pid=3, why="first")
-    made.model(10.0, {"status": {"n1": DOWN}}).model(14.0, {})
-    made.model(16.0, {"status": {"n2": DOWN}}).model(20.0, {"status": {"n2": DOWN}})
-    made.add("exited", 10.01, node="n1", pid=3, code=-9, expected=True)
-    made.add("down", 10.02, node="n1", gone=[3], leaked_s=0.02)
-    made.add("exited", 16.01, node="n2", pid=3, code=-9, expected=True)
-    made.add("down", 16.02, node="n2", gone=[3], leaked_s=0.02)
+        journal.add("started", 0.5, node=node, pid=3, why="first")
+    journal.model(10.0, {"status": {"n1": DOWN}}).model(14.0, {})
+    journal.model(16.0, {"status": {"n2": DOWN}}).model(20.0, {"status": {"n2": DOWN}})
+    journal.add("exited", 10.01, node="n1", pid=3, code=-9, expected=True)
+    journal.add("down", 10.02, node="n1", gone=[3], leaked_s=0.02)
+    journal.add("exited", 16.01, node="n2", pid=3, code=-9, expected=True)
+    journal.add("down", 16.02, node="n2", gone=[3], leaked_s=0.02)
     if joined:
-        made.add("started", 14.1, node="n1", pid=9, why="heal")
-    return made.model(until, {}).add("started", until + 0.05, node="n2", pid=9, why="heal")
+        journal.add("started", 14.1, node="n1", pid=9, why="heal")
+    return journal.model(until, {}).add("started", until + 0.05, node="n2", pid=9, why="heal")
 
 
 def test_each_churn_leave_and_join_is_verified_separately():
@@ -201,11 +205,11 @@ def test_node_that_left_permanently_is_excluded_from_after_expectations():
 
 
 def test_during_window_spans_the_whole_churn_step():
-    account = JournalIndex()
+    index = JournalIndex()
     for event in churned().events():
-        account.feed(event)
-    account.settle()
-    [frame] = frames_of(expect("during", "connected", of="churn"), account, prove(account), {})
+        index.feed(event)
+    index.settle()
+    [frame] = frames_of(expect("during", "connected", of="churn"), index, prove(index), {})
     [(opens, closes)] = frame.spans
     assert 10 < opens < 10.5
     assert 19.5 < closes < 20
@@ -230,24 +234,30 @@ def test_sample_taken_before_a_node_started_shows_it_as_down():
 RESTART = {"state": {}, "events": [{"do": "restart", "nodes": ["n1"], "signal": "term"}]}
 
 
-def anew(change, silent, ended=10.4, asked="up"):
-    """What becomes of it where n1 is ended at 10.2 to start anew, and does not respond at these times."""
+def verdict_after_restart(change, silent, ended=10.4, asked="up"):
+    """Judge a run in which n1 is stopped at 10.2 s for a restart, and does not respond at these times."""
     world = World(list(N), lambda t, n: "reset" if n == "n1" and t in silent else chain(t))
-    made = Journal(world, until=30.0).add("model", 10.21, asked=10.2, at=10.2, done=10.2, key="c", **change)
-    made.add("started", 0.5, node="n1", pid=3, why="first")
-    made.add("exited", ended, node="n1", pid=3, code=-15, expected=True)
-    made.add("started", ended + 0.2, node="n1", pid=9, why="anew")
-    (found,) = judge(scenario(expect("always", asked)), made.events()).expectations
+    journal = Journal(world, until=30.0).add(
+        "model", 10.21, asked=10.2, at=10.2, done=10.2, key="c", **change
+    )
+    journal.add("started", 0.5, node="n1", pid=3, why="first")
+    journal.add("exited", ended, node="n1", pid=3, code=-15, expected=True)
+    journal.add("started", ended + 0.2, node="n1", pid=9, why="anew")
+    (found,) = judge(scenario(expect("always", asked)), journal.events()).expectations
     return found.verdict
 
 
 @pytest.mark.parametrize("change", [{"state": V2}, RESTART])
 def test_downtime_during_a_planned_restart_is_not_a_violation(change):
-    assert anew(change, [8.5, 9.0, 9.5, 10.0, 10.5]) == "held", (
+    assert verdict_after_restart(change, [8.5, 9.0, 9.5, 10.0, 10.5]) == "held", (
         "the question was under way when the node was ended"
     )
-    assert anew(change, [11.0, 11.5, 12.0, 12.5], ended=12.4) == "held", "it answered before it took its time"
-    assert anew(change, [8.0, 8.5, 9.0, 9.5]) == "violated"
-    assert anew(change, [13.0, 13.5, 14.0, 14.5]) == "violated", "it had been back"
-    assert anew({"state": {}}, [8.5, 9.0, 9.5, 10.0]) == "violated"
-    assert anew(change, [], asked={"up": {"of": "n1"}}, ended=10.21) == "held", "it was never seen away"
+    assert verdict_after_restart(change, [11.0, 11.5, 12.0, 12.5], ended=12.4) == "held", (
+        "it answered before it took its time"
+    )
+    assert verdict_after_restart(change, [8.0, 8.5, 9.0, 9.5]) == "violated"
+    assert verdict_after_restart(change, [13.0, 13.5, 14.0, 14.5]) == "violated", "it had been back"
+    assert verdict_after_restart({"state": {}}, [8.5, 9.0, 9.5, 10.0]) == "violated"
+    assert verdict_after_restart(change, [], asked={"up": {"of": "n1"}}, ended=10.21) == "held", (
+        "it was never seen away"
+    )

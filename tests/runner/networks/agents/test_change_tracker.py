@@ -5,7 +5,7 @@ from runner.networks.agents.change_tracker import ChangeTracker
 HOSTS = {"east", "west"}
 
 
-def told(at, *, generation=1, problems=()):
+def began_event(at, *, generation=1, problems=()):
     return {
         "event": "began",
         "generation": generation,
@@ -21,9 +21,9 @@ def told(at, *, generation=1, problems=()):
 def test_change_is_reported_once_after_the_last_host_confirms_it():
     begun = ChangeTracker()
     begun.record_sent(1, HOSTS)
-    begun.record_began("east", told(5.2, problems=["it was slow"]))
+    begun.record_began("east", began_event(5.2, problems=["it was slow"]))
     assert begun.pop_confirmed(HOSTS, set()) == []
-    begun.record_began("west", told(5.1))
+    begun.record_began("west", began_event(5.1))
     (event,) = begun.pop_confirmed(HOSTS, set())
     assert (event["at"], event["done"]) == (5.1, 5.2 + 0.1)
     assert event["problems"] == ["east: it was slow"]
@@ -35,7 +35,7 @@ def test_unreachable_or_uninvolved_host_does_not_delay_confirmation():
     begun = ChangeTracker()
     begun.record_sent(1, HOSTS)
     begun.record_sent(2, ["east"])
-    begun.record_began("east", told(5.0))
-    begun.record_began("east", told(6.0, generation=2))
+    begun.record_began("east", began_event(5.0))
+    begun.record_began("east", began_event(6.0, generation=2))
     assert [e["at"] for e in begun.pop_confirmed(HOSTS, set())] == [6.0]
     assert [e["at"] for e in begun.pop_confirmed(HOSTS, {"west"})] == [5.0]

@@ -22,15 +22,15 @@ HELLO = {"now": 0.0, "wall_ns": 5_000_000_000}
     later=st.floats(0, 60),
 )
 def test_reported_error_bound_covers_the_actual_offset_error(ahead, ppm, trips, later):
-    def theirs(t):
+    def host_time(t):
         return t + ahead + t * ppm * 1e-6
 
     offset, t = ClockOffset(), 100.0
     for trip, share in trips:
-        offset.exchange(t, t + trip, {"now": theirs(t + trip * share), "wall_ns": 0})
+        offset.exchange(t, t + trip, {"now": host_time(t + trip * share), "wall_ns": 0})
         t += trip + 1
     now = t + later
-    assert abs(offset.to_runner(theirs(now)) - now) <= offset.error_s(now) + 1e-6
+    assert abs(offset.to_runner(host_time(now)) - now) <= offset.error_s(now) + 1e-6
     assert offset.to_host(offset.to_runner(7.0)) == pytest.approx(7.0, abs=1e-6)
 
 

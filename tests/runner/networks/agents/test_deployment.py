@@ -39,7 +39,7 @@ def unpacked(python: str, folder: Path) -> subprocess.Popen[bytes]:
     return process
 
 
-def said(process: subprocess.Popen[bytes]) -> str:
+def stderr_of(process: subprocess.Popen[bytes]) -> str:
     assert process.stderr
     return process.stderr.read().decode()
 
@@ -53,7 +53,7 @@ def test_agent_archive_is_reproducible() -> None:
 def test_archive_unpacks_idempotently_to_a_working_agent(tmp_path: Path) -> None:
     for _ in range(2):  # again: it is there already
         process = unpacked(sys.executable, tmp_path / "code")
-        assert (process.returncode, said(process)) == (0, "")
+        assert (process.returncode, stderr_of(process)) == (0, "")
     assert os.listdir(tmp_path) == ["code"]
     words = [
         w.replace(deployment.folder(), str(tmp_path / "code")) for w in deployment.heal(str(tmp_path / "x"))
@@ -69,7 +69,7 @@ def test_outdated_python_in_a_container_gives_a_one_line_error(tmp_path: Path) -
     text = (
         r"seatrial: the agent needs Python 3.9 or newer, and this container has 3.\d+.\d+: use another .*\n"
     )
-    assert re.fullmatch(text, said(process))
+    assert re.fullmatch(text, stderr_of(process))
     assert os.listdir(tmp_path) == []
 
 
@@ -77,7 +77,7 @@ def test_outdated_python_in_a_container_gives_a_one_line_error(tmp_path: Path) -
 
 
 def run_piped(words: Sequence[str], python: str = sys.executable) -> subprocess.CompletedProcess[bytes]:
-    """Run the agent's command as a login shell would; its input goes on after what is sent ahead."""
+    """Run the agent's command as a login shell would. Its input stays open after the initial data."""
     command = shlex.join([python, *deployment.bootstrap_command(words)[1:]])
     env = {**os.environ, "SUDO_UID": "0"}  # we are who we are
     return subprocess.run(

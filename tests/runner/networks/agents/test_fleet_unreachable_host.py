@@ -9,7 +9,7 @@ from runner.networks.agents.link import LinkError
 
 
 class Host:
-    """An agent that answers at once, unless the way to it is cut."""
+    """An agent that responds at once, unless its connection is cut."""
 
     def __init__(self, name):
         self.name, self.cut, self.tell, self.heard = name, False, None, []
@@ -31,12 +31,12 @@ class Host:
 
     def began(self, key):
         now = time.monotonic()
-        said = {"asked": now, "at": now, "done": now, "problems": []}
-        self.tell({"event": "began", "generation": 1, "key": key, **said})
+        fields = {"asked": now, "at": now, "done": now, "problems": []}
+        self.tell({"event": "began", "generation": 1, "key": key, **fields})
 
 
 @pytest.fixture
-def told():
+def emitted():
     return []
 
 
@@ -46,13 +46,13 @@ def hosts():
 
 
 @pytest.fixture
-def fleet(hosts, told):
-    made = Fleet(told.append)
+def fleet(hosts, emitted):
+    instance = Fleet(emitted.append)
     for host in hosts:
-        made.join(host.name, lambda take, host=host: setattr(host, "tell", take) or host)
-    made.place({"n1": "east", "n2": "west"})
-    yield made
-    made.close()
+        instance.join(host.name, lambda take, host=host: setattr(host, "tell", take) or host)
+    instance.place({"n1": "east", "n2": "west"})
+    yield instance
+    instance.close()
 
 
 def test_requests_skip_an_unreachable_host_unless_they_need_all_hosts(fleet, hosts):
@@ -74,19 +74,19 @@ def test_height_is_sent_only_to_the_host_that_runs_the_query(fleet, hosts):
     assert [h.asked["of"] for h in hosts] == [{"n1 hash": 7}, {"n2 hash": 9}]
 
 
-def test_change_begins_once_all_reachable_hosts_confirm_it(fleet, hosts, told):
+def test_change_begins_once_all_reachable_hosts_confirm_it(fleet, hosts, emitted):
     fleet.request("reconcile", generation=1, changes=[])
     hosts[0].began("cut")
-    assert not [e for e in told if e["event"] == "began"]
+    assert not [e for e in emitted if e["event"] == "began"]
     hosts[1].lose()
-    assert [e["key"] for e in told if e["event"] == "began"] == ["cut"]
+    assert [e["key"] for e in emitted if e["event"] == "began"] == ["cut"]
 
 
-def test_fleet_is_reported_gone_only_when_its_last_host_is_gone(fleet, hosts, told):
+def test_fleet_is_reported_gone_only_when_its_last_host_is_gone(fleet, hosts, emitted):
     for host in hosts:
         host.lose()
         host.tell({"event": "gone", "why": "its lease is over", "healed": True})
-    assert [(e["event"], e["host"]) for e in told if e["event"] in ("gone", "given_up")] == [
+    assert [(e["event"], e["host"]) for e in emitted if e["event"] in ("gone", "given_up")] == [
         ("given_up", "east"),
         ("gone", "west"),
     ]

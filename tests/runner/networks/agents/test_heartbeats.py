@@ -7,18 +7,18 @@ def beat(through, since, at=None):
     return {"event": "beat", "pair": ["a", "c"], "through": through, "since": since, "at": at or since or 0.0}
 
 
-def told(events):
+def transitions(events):
     return [(e["through"], e["since"]) for e in events]
 
 
 def test_heartbeat_loss_counts_only_after_the_sender_confirms_sending():
     heartbeats = Heartbeats()
-    assert told(heartbeats.beat("east", beat(True, 1.0))) == [(True, 1.0)]
+    assert transitions(heartbeats.beat("east", beat(True, 1.0))) == [(True, 1.0)]
     assert heartbeats.sending("east", 0.5, 2.0) == []
     assert heartbeats.beat("east", beat(False, 2.1)) == []
     assert heartbeats.sending("west", 0.5, 9.0) == [], "another host"
-    assert told(heartbeats.sending("east", 0.5, 2.3)) == [(False, 2.1)]
-    assert told(heartbeats.beat("east", beat(True, 4.0))) == [(True, 4.0)]
+    assert transitions(heartbeats.sending("east", 0.5, 2.3)) == [(False, 2.1)]
+    assert transitions(heartbeats.beat("east", beat(True, 4.0))) == [(True, 4.0)]
 
 
 def test_stalled_sender_does_not_count_as_heartbeat_loss():
@@ -36,14 +36,14 @@ def test_cut_during_a_sender_stall_is_dated_to_the_next_heartbeat_sent():
     heartbeats.beat("east", beat(True, 1.0))
     heartbeats.beat("east", beat(False, 2.1))
     assert heartbeats.sending("east", 3.0, 3.2) == []
-    assert told(heartbeats.sending("east", 3.0, 3.6)) == [(False, 3.0)]
+    assert transitions(heartbeats.sending("east", 3.0, 3.6)) == [(False, 3.0)]
 
 
 def test_loss_on_a_pair_with_no_heartbeat_yet_is_dated_by_the_receiver():
     heartbeats = Heartbeats()
     heartbeats.sending("east", 0.5, 1.0)
     heartbeats.beat("east", beat(False, None, at=2.25))
-    assert told(heartbeats.sending("east", 0.5, 2.1)) == [(False, 2.0)]
+    assert transitions(heartbeats.sending("east", 0.5, 2.1)) == [(False, 2.0)]
 
 
 def test_brief_heartbeat_loss_and_recovery_are_reported_in_order():
@@ -51,7 +51,7 @@ def test_brief_heartbeat_loss_and_recovery_are_reported_in_order():
     heartbeats.beat("east", beat(True, 1.0))
     heartbeats.beat("east", beat(False, 2.0))
     assert heartbeats.beat("east", beat(True, 2.2)) == []
-    assert told(heartbeats.sending("east", 0.5, 2.3)) == [(False, 2.0), (True, 2.2)]
+    assert transitions(heartbeats.sending("east", 0.5, 2.3)) == [(False, 2.0), (True, 2.2)]
 
 
 def test_each_port_probe_type_is_tracked_separately():
@@ -59,5 +59,5 @@ def test_each_port_probe_type_is_tracked_separately():
     heartbeats.sending("east", 0.5, 9.0)
     for way in ("tcp to", "udp to"):
         event = {**beat(False, 2.0), "event": "port_beat", "port": "p2p", "way": way}
-        assert told(heartbeats.beat("east", event)) == [(False, 2.0)]
-    assert told(heartbeats.beat("east", beat(False, 2.0))) == [(False, 2.0)]
+        assert transitions(heartbeats.beat("east", event)) == [(False, 2.0)]
+    assert transitions(heartbeats.beat("east", beat(False, 2.0))) == [(False, 2.0)]

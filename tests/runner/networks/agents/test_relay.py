@@ -12,7 +12,7 @@ from runner.networks.agents.relay import Pipe, Relay
 
 
 class Daemon:
-    """Answers every request, tells the same numbered events whoever greets, and can be cut off."""
+    """Responds to every request, sends the same numbered events to every client, and can be disconnected."""
 
     def __init__(self):
         self.who = {"boot": "b", "pid": 1, "started": 5}
@@ -21,11 +21,11 @@ class Daemon:
         self.refuses = None
 
     def connect(self):
-        theirs, ours_out = os.pipe()
-        ours, out = os.pipe()
+        child_in, to_child = os.pipe()
+        from_child, out = os.pipe()
         self.ends.append(out)
-        threading.Thread(target=self._serve, args=(theirs, out), daemon=True).start()
-        return Pipe(ours, ours_out)
+        threading.Thread(target=self._serve, args=(child_in, out), daemon=True).start()
+        return Pipe(from_child, to_child)
 
     def _serve(self, read, out):
         greeted = False
@@ -38,9 +38,9 @@ class Daemon:
                 answer = {"id": request["id"], "ok": {**self.who, "generation": 4}}
                 if self.refuses:
                     answer = {"id": request["id"], "error": self.refuses, "kind": "held"}
-                said = [answer, *([] if greeted else self.again)]
+                replies = [answer, *([] if greeted else self.again)]
                 greeted = True
-                os.write(out, b"".join(json.dumps(m).encode() + b"\n" for m in said))
+                os.write(out, b"".join(json.dumps(m).encode() + b"\n" for m in replies))
         if out in self.ends:
             self.ends.remove(out)
             os.close(out)
@@ -55,33 +55,33 @@ def daemon():
 
 
 @pytest.fixture
-def told():
+def emitted():
     return queue.Queue()
 
 
 @pytest.fixture
-def relay(daemon, told):
+def relay(daemon, emitted):
     greeting = {"run": "r", "owner": "o"}
-    made = Relay("east", daemon.connect, told.put, greeting=greeting, lease_s=20.0)
-    yield made
-    made.close()
+    instance = Relay("east", daemon.connect, emitted.put, greeting=greeting, lease_s=20.0)
+    yield instance
+    instance.close()
 
 
-def events(told, count):
-    return [told.get(timeout=10) for _ in range(count)]
+def events(emitted, count):
+    return [emitted.get(timeout=10) for _ in range(count)]
 
 
-def test_hello_carries_the_run_owner_and_last_seen_sequence_number(relay, daemon, told):
-    assert [e["key"] for e in events(told, 2)] == ["a", "b"]
+def test_hello_carries_the_run_owner_and_last_seen_sequence_number(relay, daemon, emitted):
+    assert [e["key"] for e in events(emitted, 2)] == ["a", "b"]
     assert daemon.heard[0]["do"] == "hello"
     assert (daemon.heard[0]["run"], daemon.heard[0]["owner"], daemon.heard[0]["seen"]) == ("r", "o", 0)
 
 
-def test_events_are_delivered_exactly_once_after_a_reconnect(relay, daemon, told):
-    events(told, 2)
+def test_events_are_delivered_exactly_once_after_a_reconnect(relay, daemon, emitted):
+    events(emitted, 2)
     daemon.again.append({"event": "began", "key": "c", "seq": 3})
     daemon.cut()
-    lost, again, back = events(told, 3)
+    lost, again, back = events(emitted, 3)
     assert (lost["event"], lost["host"], lost["back"]) == ("link", "east", None)
     assert again["key"] == "c", "what was seen before came again"
     assert back["back"] >= back["lost"] == lost["lost"]
@@ -90,8 +90,8 @@ def test_events_are_delivered_exactly_once_after_a_reconnect(relay, daemon, told
     assert relay.request("members")["pid"] == 1
 
 
-def test_received_events_are_acknowledged_with_the_lease_renewal(relay, daemon, told):
-    events(told, 2)
+def test_received_events_are_acknowledged_with_the_lease_renewal(relay, daemon, emitted):
+    events(emitted, 2)
     relay.request("renew", lease=3)
     assert {"do": "ack", "seq": 2} in daemon.heard
 
@@ -104,12 +104,12 @@ def test_received_events_are_acknowledged_with_the_lease_renewal(relay, daemon, 
         ({"boot": "c"}, "east rebooted"),
     ],
 )
-def test_reconnecting_to_a_different_agent_marks_the_link_as_lost(relay, daemon, told, other, why):
-    events(told, 2)
+def test_reconnecting_to_a_different_agent_marks_the_link_as_lost(relay, daemon, emitted, other, why):
+    events(emitted, 2)
     daemon.who |= other
     daemon.cut()
-    told.get(timeout=10)
-    gone = told.get(timeout=10)
+    emitted.get(timeout=10)
+    gone = emitted.get(timeout=10)
     assert gone["event"] == "gone"
     assert why in gone["why"]
     with pytest.raises(LinkError) as error:
@@ -117,25 +117,25 @@ def test_reconnecting_to_a_different_agent_marks_the_link_as_lost(relay, daemon,
     assert error.value.kind == "lost"
 
 
-def test_host_locked_by_another_run_fails_immediately(daemon, told):
+def test_host_locked_by_another_run_fails_immediately(daemon, emitted):
     daemon.refuses = "held by run x"
     with pytest.raises(LinkError, match="held by run x") as error:
-        Relay("east", daemon.connect, told.put, greeting={"run": "r"}, lease_s=20.0)
+        Relay("east", daemon.connect, emitted.put, greeting={"run": "r"}, lease_s=20.0)
     assert error.value.kind == "held"
 
 
-def test_request_fails_immediately_while_disconnected(daemon, told):
-    ways = [daemon.connect]
+def test_request_fails_immediately_while_disconnected(daemon, emitted):
+    connectors = [daemon.connect]
 
     def connect():
-        if not ways:
+        if not connectors:
             raise ConnectionRefusedError(111, "no way")
-        return ways.pop()()
+        return connectors.pop()()
 
-    relay = Relay("east", connect, told.put, greeting={"run": "r"}, lease_s=20.0)
-    events(told, 2)
+    relay = Relay("east", connect, emitted.put, greeting={"run": "r"}, lease_s=20.0)
+    events(emitted, 2)
     daemon.cut()
-    told.get(timeout=10)
+    emitted.get(timeout=10)
     with pytest.raises(LinkError) as error:
         relay.request("renew", lease=20)
     assert error.value.kind == "away"

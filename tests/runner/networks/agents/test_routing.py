@@ -17,22 +17,22 @@ HOSTS = {"a": "east", "b": "east", "c": "west", "d": "west"}
 NAMES = list(HOSTS)
 
 
-def of(do, host, **fields):
+def routed(do, host, **fields):
     return request_for_host(do, fields, host, HOSTS.__getitem__)
 
 
 def test_each_host_receives_requests_only_for_its_own_nodes():
-    assert of("members", "east", nodes=["a", "c"]) == {"nodes": ["a"]}
-    assert of("members", "west", nodes=["a"]) is None
-    assert of("members", "west") == {}
-    assert of("attach", "west", nodes=[{"name": "a"}, {"name": "c"}]) == {"nodes": [{"name": "c"}]}
+    assert routed("members", "east", nodes=["a", "c"]) == {"nodes": ["a"]}
+    assert routed("members", "west", nodes=["a"]) is None
+    assert routed("members", "west") == {}
+    assert routed("attach", "west", nodes=[{"name": "a"}, {"name": "c"}]) == {"nodes": [{"name": "c"}]}
     moved = {"a": None, "c": {"pod": "x"}}
-    assert of("refind", "west", nodes=moved) == {"nodes": {"c": {"pod": "x"}}}
-    assert of("exec", "east", node="a", argv=["x"]) == {"node": "a", "argv": ["x"]}
-    assert of("exec", "west", node="a", argv=["x"]) is None
-    assert of("fetch", "east", gets=[{"node": "a"}, {"node": "c"}]) == {"gets": [{"node": "a"}]}
-    assert of("observe", "west", fetch=[{"node": "a"}], every=1) == {"fetch": [], "every": 1}
-    assert of("tail", "west", files={"a": "x", "c": "y"}) == {"files": {"c": "y"}}
+    assert routed("refind", "west", nodes=moved) == {"nodes": {"c": {"pod": "x"}}}
+    assert routed("exec", "east", node="a", argv=["x"]) == {"node": "a", "argv": ["x"]}
+    assert routed("exec", "west", node="a", argv=["x"]) is None
+    assert routed("fetch", "east", gets=[{"node": "a"}, {"node": "c"}]) == {"gets": [{"node": "a"}]}
+    assert routed("observe", "west", fetch=[{"node": "a"}], every=1) == {"fetch": [], "every": 1}
+    assert routed("tail", "west", files={"a": "x", "c": "y"}) == {"files": {"c": "y"}}
 
 
 def test_address_shared_by_several_hosts_is_dropped_if_a_node_has_another():
@@ -44,37 +44,37 @@ def test_address_shared_by_several_hosts_is_dropped_if_a_node_has_another():
 
 def test_workload_and_read_back_are_routed_to_the_hosts_of_their_nodes():
     streams, walks = [{"node": "a"}, {"node": "c"}], [{"node": "d"}]
-    east = of("load", "east", load="it", streams=streams, walks=walks)
+    east = routed("load", "east", load="it", streams=streams, walks=walks)
     assert east == {"load": "it", "streams": [{"node": "a"}], "walks": []}
-    assert of("load", "west", load="it", streams=streams[:1], walks=[]) == {
+    assert routed("load", "west", load="it", streams=streams[:1], walks=[]) == {
         "load": "it",
         "streams": [],
         "walks": [],
     }, "it may look for what others sent"
-    assert of("seek", "west", load="it", of={"0": "0-9"}, streams=streams) == {
+    assert routed("seek", "west", load="it", of={"0": "0-9"}, streams=streams) == {
         "load": "it",
         "of": {"0": "0-9"},
         "streams": [{"node": "c"}],
     }
-    assert of("seek", "west", load="it", streams=streams[:1]) is None, "else it would wait for its walks"
-    assert of("seek", "west", load="it", of={}) == {"load": "it", "of": {}}
+    assert routed("seek", "west", load="it", streams=streams[:1]) is None, "else it would wait for its walks"
+    assert routed("seek", "west", load="it", of={}) == {"load": "it", "of": {}}
     for do in ("unload", "drop"):
-        assert of(do, "west", load="it") == {"load": "it"}
+        assert routed(do, "west", load="it") == {"load": "it"}
     sent = {"east": {"sent": {"a": 7}}, "west": {"sent": {"c": 8}}}
     assert merge("unload", sent, NAMES, HOSTS.get) == {"sent": {"a": 7, "c": 8}}
-    sought = {"east": {"nodes": {"a": True}}, "west": {"nodes": {"c": "refused"}}}
-    assert merge("seek", sought, NAMES, HOSTS.get) == {"nodes": {"a": True, "c": "refused"}}
+    replies = {"east": {"nodes": {"a": True}}, "west": {"nodes": {"c": "refused"}}}
+    assert merge("seek", replies, NAMES, HOSTS.get) == {"nodes": {"a": True, "c": "refused"}}
 
 
 def test_pair_is_watched_by_both_hosts_and_measured_by_the_receiving_host():
     pairs = [["a", "b"], ["b", "c"], ["d", "a"]]
-    assert of("watch", "east", pairs=pairs)["pairs"] == pairs
-    assert of("watch", "west", pairs=pairs)["pairs"] == pairs[1:]
-    assert of("measure", "east", pairs=pairs)["pairs"] == [["a", "b"], ["d", "a"]]
-    assert of("measure", "west", pairs=[["a", "b"]]) is None
+    assert routed("watch", "east", pairs=pairs)["pairs"] == pairs
+    assert routed("watch", "west", pairs=pairs)["pairs"] == pairs[1:]
+    assert routed("measure", "east", pairs=pairs)["pairs"] == [["a", "b"], ["d", "a"]]
+    assert routed("measure", "west", pairs=[["a", "b"]]) is None
     ports = [["a", "b", "p2p"], ["b", "c", 7000]]
-    assert of("watch", "west", pairs=[], ports=ports)["ports"] == ports[1:]
-    assert of("watch", "east", pairs=[], ports=ports)["ports"] == ports
+    assert routed("watch", "west", pairs=[], ports=ports)["ports"] == ports[1:]
+    assert routed("watch", "east", pairs=[], ports=ports)["ports"] == ports
 
 
 def test_host_receives_all_link_state_but_only_its_own_node_state():
@@ -91,7 +91,7 @@ def test_host_receives_all_link_state_but_only_its_own_node_state():
         {"do": "reset", "pairs": {}},
     ]
     change = {"at": 1.0, "key": "k", "state": state, "events": events}
-    (west,) = of("reconcile", "west", generation=3, changes=[change])["changes"]
+    (west,) = routed("reconcile", "west", generation=3, changes=[change])["changes"]
     assert west["state"] == {
         "cuts": state["cuts"],
         "links": state["links"],
@@ -203,8 +203,8 @@ def test_merged_graph_is_complete_when_only_one_host_reports_a_change():
 
 def test_samples_of_a_single_host_pass_through_unchanged():
     samples = SampleMerger(["here"], NAMES)
-    told = sample(1.0, {"a": True}, sockets={"edges": []}, stamps={"a": 0.9})
-    assert samples.take("here", told) == [told]
+    merged = sample(1.0, {"a": True}, sockets={"edges": []}, stamps={"a": 0.9})
+    assert samples.take("here", merged) == [merged]
 
 
 def test_a_bridged_container_is_known_by_the_unique_addresses_of_its_host():

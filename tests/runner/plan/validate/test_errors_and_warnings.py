@@ -58,10 +58,10 @@ def test_killing_a_majority_is_rejected_unless_limits_allow_it():
 
 
 def test_kill_that_loses_the_quorum_warns():
-    told = "k: the running nodes have no quorum during this fault (stake: 6 of 9)"
+    message = "k: the running nodes have no quorum during this fault (stake: 6 of 9)"
     kill = step("k", "kill", {"pick": "f+1"}, "10s", "5s")
-    assert told in plan(kill).warnings
-    assert told not in plan(kill, limits=FREE).warnings
+    assert message in plan(kill).warnings
+    assert message not in plan(kill, limits=FREE).warnings
     assert not plan(step("k", "kill", {"pick": "f"}, "10s", "5s")).warnings
     assert not plan(step("k", "kill", {"pick": 3}, "10s", "5s"), quorum=0.5).warnings
 
@@ -96,10 +96,10 @@ def test_step_after_the_run_time_limit_is_rejected():
 
 def test_bandwidth_limit_is_rejected_with_chaos_mesh():
     slow = step("slow", "link", {"of": "n1", "delay": "10ms", "rate": "1mbit"}, "1s", "5s", line=3)
-    made = plan(slow).scenario
-    network = replace(made.network, driver="kubernetes", place={"mechanism": "chaos-mesh"})
+    parsed = plan(slow).scenario
+    network = replace(parsed.network, driver="kubernetes", place={"mechanism": "chaos-mesh"})
     with pytest.raises(PlanError, match="'rate' is not supported with Chaos Mesh"):
-        make(replace(made, network=network), plan(slow).nodes, 1)
+        make(replace(parsed, network=network), plan(slow).nodes, 1)
 
 
 def test_dependency_cycle_between_steps_is_rejected():
@@ -109,7 +109,7 @@ def test_dependency_cycle_between_steps_is_rejected():
 
 
 @pytest.mark.parametrize(
-    ("steps", "said"),
+    ("steps", "message"),
     [
         (
             [step("x", "cut", {"from": "split.a", "to": "split.b"}, "15s", "5s")],
@@ -148,10 +148,10 @@ def test_dependency_cycle_between_steps_is_rejected():
         ([step("x", "kill", "j1", "15s", "5s")], "its targets have not been started"),
     ],
 )
-def test_fault_without_effect_warns(steps, said):
+def test_fault_without_effect_warns(steps, message):
     warnings = plan(SPLIT, *steps, waits=["j1"]).warnings
     assert len(warnings) == 1
-    assert said in warnings[0]
+    assert message in warnings[0]
 
 
 def test_fault_with_an_effect_does_not_warn():
@@ -170,7 +170,7 @@ def test_fault_with_an_effect_does_not_warn():
 
 
 @pytest.mark.parametrize(
-    ("one", "said"),
+    ("one", "message"),
     [
         (
             step("x", "cut", {"from": "n1", "to": "n2"}, "1s", "400ms"),
@@ -185,8 +185,8 @@ def test_fault_with_an_effect_does_not_warn():
         ),
     ],
 )
-def test_fault_too_short_to_verify_warns(one, said):
-    assert [said in w for w in plan(one).warnings] == [True]
+def test_fault_too_short_to_verify_warns(one, message):
+    assert [message in w for w in plan(one).warnings] == [True]
 
 
 def test_fault_long_enough_to_verify_does_not_warn():
@@ -196,7 +196,7 @@ def test_fault_long_enough_to_verify_does_not_warn():
 
 
 @pytest.mark.parametrize(
-    ("expectation", "said"),
+    ("expectation", "message"),
     [
         (expect("during", "split", progress(), "2s"), "no node can reach a quorum from 10s to 30s (split)"),
         (
@@ -217,9 +217,9 @@ def test_fault_long_enough_to_verify_does_not_warn():
         ),
     ],
 )
-def test_unsatisfiable_expectation_warns(expectation, said):
+def test_unsatisfiable_expectation_warns(expectation, message):
     warnings = plan(SPLIT, expectations=[expectation]).warnings
-    assert [said in w for w in warnings] == [True], warnings
+    assert [message in w for w in warnings] == [True], warnings
 
 
 @pytest.mark.parametrize(
@@ -293,11 +293,11 @@ def test_phases_report_components_and_stake_weighted_quorum():
         stakes=[50, 10, 10, 10, 10],
         limits=FREE,
     )
-    told = [
+    summary = [
         (p.start_s, p.end_s, p.active, [len(c) for c in p.components], [len(c) for c in p.quorate])
         for p in phases(one)
     ]
-    assert told == [
+    assert summary == [
         (0, 10, (), [5], [5]),
         (10, 15, ("split",), [3, 2], []),
         (15, 20, ("split", "k"), [3, 1], []),

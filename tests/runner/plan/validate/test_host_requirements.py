@@ -63,9 +63,9 @@ ONE_OF_EACH = [
 def test_each_fault_requires_the_expected_host_capabilities(kind, written, needed):
     momentary = catalogue()[kind].momentary
     lasting = None if momentary else "20s"
-    made = plan(step("x", kind, written, "10s", lasting, line=7), limits=FREE, waits=["j1"])
-    assert required_capabilities(made) == dict.fromkeys(needed, RequiredBy("x", 7))
-    assert not missing_capabilities(required_capabilities(made), ABLE)
+    planned = plan(step("x", kind, written, "10s", lasting, line=7), limits=FREE, waits=["j1"])
+    assert required_capabilities(planned) == dict.fromkeys(needed, RequiredBy("x", 7))
+    assert not missing_capabilities(required_capabilities(planned), ABLE)
 
 
 def test_every_capability_is_required_by_some_fault():
@@ -85,13 +85,13 @@ def test_capability_is_attributed_to_the_first_step_that_requires_it():
 def test_base_link_conditions_require_traffic_shaping():
     item = Links(between=(Targets(), Targets()), delay="100ms", rate="1mbit")
     whole = scenario(step("slow", "link", {"rate": "1mbit"}, "10s", "5s", line=3))
-    made = make(replace(whole, network=replace(whole.network, links=(item,))), nodes(4), 1)
-    assert required_capabilities(made) == {"shape": RequiredBy("links")}
+    planned = make(replace(whole, network=replace(whole.network, links=(item,))), nodes(4), 1)
+    assert required_capabilities(planned) == {"shape": RequiredBy("links")}
 
 
-def said(kind, written, **lacking):
-    made = plan(step("x", kind, written, "10s", None if catalogue()[kind].momentary else "20s", line=7))
-    found = missing_capabilities(required_capabilities(made), {**ABLE, **lacking}, "host2")
+def problem_texts(kind, written, **lacking):
+    planned = plan(step("x", kind, written, "10s", None if catalogue()[kind].momentary else "20s", line=7))
+    found = missing_capabilities(required_capabilities(planned), {**ABLE, **lacking}, "host2")
     assert all((p.step, p.line) == ("x", 7) for p in found)
     return [p.text for p in found]
 
@@ -128,36 +128,36 @@ def said(kind, written, **lacking):
     ids=str,
 )
 def test_missing_capability_error_names_the_host_reason_and_fix(kind, written, lacking, words):
-    [text] = said(kind, written, **lacking)
+    [text] = problem_texts(kind, written, **lacking)
     assert all(word in text for word in words), text
 
 
 def test_either_tc_or_nfqueue_is_sufficient_for_shaping():
     written = {"delay": "40ms"}
-    assert not said("link", written, netem="no sch_netem")
-    assert not said("link", written, nfqueue=False)
-    [text] = said("link", written, netem="no sch_netem", nfqueue=False)
+    assert not problem_texts("link", written, netem="no sch_netem")
+    assert not problem_texts("link", written, nfqueue=False)
+    [text] = problem_texts("link", written, netem="no sch_netem", nfqueue=False)
     assert "netem: no sch_netem; nfqueue: not available; load" in text
-    assert not said("link", {"rate": "1mbit"}, htb=False)
-    assert "htb: not available" in said("link", {"rate": "1mbit"}, htb=False, nfqueue=False)[0]
+    assert not problem_texts("link", {"rate": "1mbit"}, htb=False)
+    assert "htb: not available" in problem_texts("link", {"rate": "1mbit"}, htb=False, nfqueue=False)[0]
 
 
 def test_clock_fault_is_rejected_on_an_unsupported_architecture():
-    [text] = said("clock", {"offset": "+1s"}, machine="riscv64")
+    [text] = problem_texts("clock", {"offset": "+1s"}, machine="riscv64")
     assert "the vDSO clock patch does not support riscv64, only x86_64 and aarch64" in text
-    assert not said("partition", "halves", machine="riscv64")
+    assert not problem_texts("partition", "halves", machine="riscv64")
 
 
 @pytest.mark.parametrize("machine", ARCHITECTURES)
 def test_clock_fault_is_accepted_on_every_architecture_with_a_vdso_patch(machine):
     assert machine in CLOCK_MACHINES
     assert len(ARCHITECTURES) == len(CLOCK_MACHINES)
-    assert not said("clock", {"offset": "+1s"}, machine=machine)
+    assert not problem_texts("clock", {"offset": "+1s"}, machine=machine)
 
 
 def test_capability_not_reported_by_the_agent_counts_as_missing():
-    made = plan(step("x", "starve", {"cpu": "5%"}, "10s", "20s"))
-    [problem] = missing_capabilities(required_capabilities(made), {"nft": True})
+    planned = plan(step("x", "starve", {"cpu": "5%"}, "10s", "20s"))
+    [problem] = missing_capabilities(required_capabilities(planned), {"nft": True})
     assert "this machine cannot limit CPU: cgroup_cpu: not available" in problem.text
 
 

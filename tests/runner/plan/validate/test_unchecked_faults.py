@@ -10,12 +10,12 @@ CRASH = step("crash", "kill", "n1", "40s", "5s")
 
 
 def test_scenario_without_expectations_warns_once():
-    (told,) = all_warnings(plan(SPLIT, CRASH))
-    assert told.startswith("the scenario has no expectations")
+    (warning,) = all_warnings(plan(SPLIT, CRASH))
+    assert warning.startswith("the scenario has no expectations")
 
 
 @pytest.mark.parametrize(
-    ("asked", "mute"),
+    ("expectation", "mute"),
     [
         (expect("always", "", CONNECTED), []),
         (expect("after", "faults", CONNECTED, "5s"), []),
@@ -28,12 +28,16 @@ def test_scenario_without_expectations_warns_once():
     ],
     ids=lambda value: getattr(value, "name", None),
 )
-def test_fault_not_covered_by_any_expectation_warns(asked, mute):
-    told = [w for w in all_warnings(plan(SPLIT, CRASH, expectations=[asked])) if "no expectation" in w]
-    assert [w.partition(":")[0] for w in told] == mute
+def test_fault_not_covered_by_any_expectation_warns(expectation, mute):
+    warnings = [
+        w for w in all_warnings(plan(SPLIT, CRASH, expectations=[expectation])) if "no expectation" in w
+    ]
+    assert [w.partition(":")[0] for w in warnings] == mute
 
 
 def test_activity_without_an_expectation_does_not_warn():
-    beside = step("note", "activity", {"provider": {"type": "process", "path": "true"}}, "60s")
-    asked = expect("after", "split", CONNECTED, "5s")
-    assert not [w for w in all_warnings(plan(SPLIT, beside, expectations=[asked])) if "no expectation" in w]
+    activity = step("note", "activity", {"provider": {"type": "process", "path": "true"}}, "60s")
+    expectation = expect("after", "split", CONNECTED, "5s")
+    assert not [
+        w for w in all_warnings(plan(SPLIT, activity, expectations=[expectation])) if "no expectation" in w
+    ]
