@@ -22,7 +22,7 @@ Callback = Callable[[Reply], None]
 class _Undo:
     """A step that has yet to be undone. ``due`` is on the run clock, and infinite while a request is out."""
 
-    trial: str
+    occurrence: str
     request: Request
     nodes: tuple[str, ...]
     after_s: float

@@ -52,7 +52,7 @@ class ProgressLine:
 class _PendingEvidence:
     """The watched pairs or nodes that have yet to confirm that a fault is active, or healed."""
 
-    trial: str
+    occurrence: str
     claim: str
     of: int
     waits: set[Any]

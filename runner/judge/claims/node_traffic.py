@@ -20,7 +20,7 @@ POLL_S = 0.5
 class _Search:
     """The search for the traffic of one fault occurrence."""
 
-    trial: str
+    occurrence: str
     links: Mapping[str, Any]
     """The links, in the format of the agent's ``cuts`` or ``port_cuts``."""
     required: frozenset[str]

@@ -30,7 +30,7 @@ LATE_SAMPLE_S = 0.4
 class _Cut:
     """One shape of a fault occurrence's cut."""
 
-    trial: str
+    occurrence: str
     state: Mapping[str, Any]
     needs_nat_check: bool
     has_late_samples: bool = False
