@@ -186,6 +186,9 @@ def test_in_cluster_trials_install_an_uploaded_chart(chart: Project) -> None:
     load_image(archive.getvalue())
     shutil.copytree(CHART, chart.folder / "chart")
     chart.call(*RUN, "--set", "network.deploy.helm=./chart", "--in-cluster", "--image", name)
+    deadline = time.monotonic() + 60
+    while chart.remaining() and time.monotonic() < deadline:  # the runner's Job deletes itself
+        time.sleep(0.5)
 
 
 @pytest.mark.parametrize(("code", "exit_code"), [(0, 0), (3, 4)])
