@@ -39,7 +39,7 @@ class EventConsumers(EventLoop, Protocol):
     observation: Observation
     readiness: Readiness
     scheduler: Scheduler
-    witness: ReachabilityMonitor
+    reachability: ReachabilityMonitor
 
     @property
     def is_abandoned(self) -> bool:

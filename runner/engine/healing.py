@@ -25,7 +25,7 @@ class HealContext(EventLoop, Protocol):
     activities: Activities
     agent_events: AgentEvents
     scheduler: Scheduler
-    witness: ReachabilityMonitor
+    reachability: ReachabilityMonitor
 
 
 def heal(live: HealContext) -> list[str]:

@@ -39,7 +39,7 @@ class TimelineContext(Timeline, Protocol):
     run_control: RunControl
     triggers: Triggers
     watch: LiveJudge
-    witness: ReachabilityMonitor
+    reachability: ReachabilityMonitor
     followed: Plan | None
     judged: Scenario
 
