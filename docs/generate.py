@@ -7,10 +7,11 @@ import json
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import is_dataclass
 from importlib import import_module
 from itertools import starmap
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal, get_args, get_origin, get_type_hints, is_typeddict
 
 import generate_interfaces
 
@@ -201,6 +202,56 @@ def events() -> str:
     return "\n\n".join(["# Journal events", NOTE, about, table(["event", "meaning", "fields"], rows)]) + "\n"
 
 
+def _records(record: Any, path: str) -> Iterator[tuple[str, Any]]:
+    """Yield a record type with its JSON path, and then the record types inside it."""
+    if is_dataclass(record) or is_typeddict(record):
+        yield path, record
+        for key, hint in get_type_hints(record).items():
+            yield from _records(hint, f"{path}.{key}".lstrip("."))
+        return
+    suffix = {tuple: "[]", Sequence: "[]", Mapping: ".NAME", dict: ".NAME"}.get(get_origin(record), "")
+    for argument in get_args(record):
+        yield from _records(argument, path + suffix)
+
+
+def _keys(title: str, record: Any, renamed: Mapping[str, str]) -> str:
+    """Format a record type as a section. Keys that need no description are listed below the table."""
+    from runner.scenario.docstrings import attribute_docstrings, docstring
+
+    meanings = dict(attribute_docstrings(record.__module__).get(record.__name__, {}))
+    hints = get_type_hints(record)
+    for key, hint in hints.items():
+        if get_origin(hint) is Literal and isinstance(get_args(hint)[0], str):
+            values = ", ".join(f"`{value}`" for value in get_args(hint) if value)
+            meanings[key] = f"{meanings.get(key, '')} Values: {values}.".strip()
+    rows = [[f"`{renamed.get(key, key)}`", meanings[key]] for key in hints if key in meanings]
+    others = ", ".join(f"`{renamed.get(key, key)}`" for key in hints if key not in meanings)
+    parts = [
+        f"## {title}",
+        docstring(record),
+        table(["key", "meaning"], rows) if rows else "",
+        others and f"{'Other keys' if rows else 'Keys'}: {others}.",
+    ]
+    return re.sub(r"\bNone\b", "null", "\n\n".join(filter(None, parts)).replace("``", "`"))
+
+
+def verdict() -> str:
+    """Build the page of the keys of ``verdict.json`` from its record types."""
+    from runner.records.verdict import WORKLOAD_KEYS, Verdict
+
+    about = (
+        "`verdict.json` has the [result of a run](../verdicts.md). Keys that end in `_s` are in seconds, and "
+        "timestamps count from the steady state."
+    )
+    paths: dict[Any, list[str]] = {}
+    renamed = {older: key for key, older in WORKLOAD_KEYS.items()}
+    for path, record in _records(Verdict, ""):
+        path = re.sub(r"\w+", lambda word: renamed.get(word[0], word[0]), path)
+        paths.setdefault(record, []).append(f"`{path}`" if path else "Top level")
+    sections = (_keys(", ".join(titles), record, renamed) for record, titles in paths.items())
+    return "\n\n".join(["# verdict.json", NOTE, about, *sections]) + "\n"
+
+
 def public_api() -> str:
     """Build the page that states the public API. A listed name that does not exist is an error."""
     import seatrial
@@ -297,6 +348,7 @@ PAGES: dict[str, Callable[[], str]] = {
     "reference/events.md": events,
     "reference/python-api.md": lambda: generate_interfaces.python_api(NOTE),
     "reference/exporters.md": lambda: generate_interfaces.exporters(NOTE),
+    "reference/verdict.md": verdict,
     "reference/public-api.md": public_api,
     "reference/command-line.md": command_line,
 }

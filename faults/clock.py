@@ -22,6 +22,9 @@ class Clock(Fault, Targets, kind="clock"):
     Relative sleeps are not affected. Waits for an absolute wall-clock time (``sem_timedwait``, ``wait_until``
     with ``system_clock``) use the kernel's clock, which is not skewed. A process that is 30 s ahead therefore
     waits 30 s too long, even after the fault heals, and a process that is behind wakes early.
+
+    The skew is injected through the vDSO, on x86-64 and aarch64 only. On aarch64, a system call with a
+    timeout can rarely fail with EINTR if it blocks just as the clock changes.
     """
 
     offset: OffsetField | None = None

@@ -111,6 +111,12 @@ class Run:
         """Return one row per message of a ``propagates`` pattern and node that had to receive it.
 
         A message that never arrived has a row too: its delay is censored at ``observed_ms``.
+
+        ``pattern``, ``message`` and ``phase`` identify the message. ``origin`` is the first node that logged
+        it, at ``time_s`` since the steady state. ``node`` is the receiver; the origin has a row too.
+        ``delivered`` says whether the receiver logged the message, and ``delay_ms`` how much later (NaN if
+        never). ``observed_ms`` is how long the logs were read after ``time_s``. ``timestamped`` says whether
+        both lines were timed by their timestamps.
         """
         from runner.api.frames import frame
 

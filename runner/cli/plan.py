@@ -35,7 +35,11 @@ def plan(
     ] = None,
     json: JsonFlag = False,
 ) -> None:
-    """Show each fault's time, targets and predicted effects, without running the scenario."""
+    """Show each fault's time, targets and predicted effects, without running the scenario.
+
+    The times of steps that start at run time are estimates, marked with '~' or 'estimated' (see 'seatrial
+    explain moment').
+    """
     scenario = inputs.load([file], network=network, params=param, sets=sets)[0]
     planned = make_plan(file, scenario, seed)
     from runner.plan.render import formats

@@ -61,6 +61,12 @@ def probe(
 
     No fault is injected. Each workload sends one write and reads it back. For a missing fact, the nearest
     path in the response is suggested. Credentials are redacted.
+
+    A write is tried up to three times per node, and a key that was never sent must not be found. For a client
+    program, only the outcome is shown. Groups with 'waits' are not probed by default.
+
+    With --json, the output is {ok, requests, problems}. Each request has node, role, request, status,
+    response, facts, missing (a reason and a suggestion for each fact), outcome, error and ok.
     """
     from runner.engine.probe import session
     from runner.reports.probe_report import format_probe

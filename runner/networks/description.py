@@ -257,15 +257,24 @@ class Links(Shape):
 
 
 class UdpPeering(Values):
-    """Declares that the nodes peer over UDP or QUIC, so that this traffic forms edges of the peer graph."""
+    """Declares that the nodes peer over UDP or QUIC, so that this traffic forms edges of the peer graph.
+
+    Without this key, UDP is ignored once nodes have had TCP connections for 2 s. UDP traffic on several
+    ports, or on a port that also listens on TCP, may be discovery, and makes the graph unknown.
+
+    An edge ends at once if one of its nodes stops or restarts, and then needs new traffic. Recovery times
+    include the 0.75 s that an edge takes to begin. On a quiet connection, an edge can appear up to two
+    keep-alive intervals late.
+    """
 
     ports: list[PortField | str] | None = None
-    """Names or numbers of the peering ports. Use it to exclude discovery traffic. Default: all ports. An
-    empty list turns UDP counting off.
+    """Names or numbers of the peering ports. Use it to exclude discovery traffic. A packet counts if its
+    source or destination port matches. Default: all ports. An empty list turns UDP counting off.
     """
     idle: DurationField | None = None
-    """Time without traffic after which an edge ends; set it above the keep-alive interval. If it is unset, an
-    edge that falls silent for 3 s without a fault makes the graph unknown.
+    """Time without traffic in one direction after which an edge ends; set it above the keep-alive interval.
+    If it is unset, an edge that falls silent for 3 s without a fault makes the graph unknown, until its
+    traffic resumes or 30 s have passed.
     """
 
 

@@ -39,6 +39,9 @@ class TlsFields(Values):
 
     ``ca``, ``cert`` and ``key`` are paths of PEM files on the runner, or ``{env: NAME}``. Paths and
     ``server_name`` can use node variables: ``cert: certs/$name.pem``.
+
+    The minimum version is TLS 1.2. PEM text in the scenario is rejected. After a failed handshake, queries
+    read the files again.
     """
 
     ca: PemField | None = None
@@ -48,7 +51,9 @@ class TlsFields(Values):
     key: PemField | None = None
     """Unencrypted private key of ``cert``. Default: the key in the ``cert`` file."""
     server_name: Annotated[str, Field(pattern=r"^[A-Za-z0-9_$:.-]+$")] | None = None
-    """Name that the node's certificate must have, also sent by SNI. Default: the IP address queried."""
+    """Name that the node's certificate must have, also sent by SNI and as ``Host``. Default: the IP address
+    queried.
+    """
     verify: bool = True
     """Whether to verify the node's certificate."""
 

@@ -1,4 +1,9 @@
-"""gRPC observers. Responses arrive as JSON: a message, or the list of a stream's messages."""
+"""gRPC observers. Responses arrive as JSON: a message, or the list of a stream's messages.
+
+The agent makes the calls on its own schedule, so a busy runner delays samples but loses none. The runner only
+serializes requests and converts responses. It loads the types when a node first accepts a connection, after
+each restart, and when an ``Any`` field has a new type; the samples in between are unobserved.
+"""
 
 from __future__ import annotations
 

@@ -64,8 +64,11 @@ class Agree(NodePredicate, name="agree", short="fact"):
     """Checks agreement: the targets report the same value of ``fact``.
 
     Blocks (``[height, hash]``) agree if no target is more than ``lag`` heights behind the highest, and no two
-    targets have different hashes at the same height. A node on another chain does not count as the highest.
-    A single target is compared with the other running nodes.
+    targets have different hashes at the same height. A node on another chain does not count as the highest. A
+    single target is compared with the other running nodes.
+
+    Hexadecimal hashes are compared without regard to case and ``0x``. If the nodes split without a majority,
+    every node fails.
     """
 
     per_layer: ClassVar[bool] = True
@@ -176,6 +179,8 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
 
     ``share`` has no effect; exclude nodes with ``but``. A single target is compared with the other nodes. The
     result is unknown if the chain stayed at height 0.
+
+    It can miss a conflict within five consecutive blocks at heights that no other target reported.
     """
 
     also_in_own_unit = True  # forks that fill different slots have checkpoints with the same number

@@ -299,6 +299,8 @@ class DegreeRecovers(GraphPredicate, name="degree_recovers"):
     """Checks that each target's peer count has recovered, compared with its count just before the fault.
 
     The result is unknown for a target that had no peer before the fault.
+
+    In ``always``, the count is compared with that of the steady state.
     """
 
     local = True

@@ -27,6 +27,9 @@ class LayersAgree(NodePredicate, name="layers_agree"):
     The fact ``beacon_parent`` of the execution client (since Deneb) is compared with the ``parent`` of the
     beacon blocks. One client stands for its whole participant. A participant is exempt while a fault has
     stopped one of the two. ``share`` counts participants.
+
+    It needs declared ``participants``. Two heads with the same parent are told apart one block later. Clients
+    that have both halted agree, so combine this check with ``progress``.
     """
 
     exempts_layers = True

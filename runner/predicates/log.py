@@ -60,11 +60,13 @@ class Log(NodePredicate, name="log", short="text"):
     report_chart = "log"
     cumulative: ClassVar[bool] = True
     text: Annotated[str, Field(min_length=1, max_length=500)] | None = None
-    """Literal text to search for. Set either ``text`` or ``match``."""
+    """Literal text to search for. Set either ``text`` or ``match``. It is found in lines of any length."""
     match: Annotated[str, BeforeValidator(regular_expression), Field(min_length=1, max_length=500)] | None = (
         None
     )
-    """Regular expression to search for, in Python syntax."""
+    """Regular expression to search for, in Python syntax. A line over 4 MiB, or over 0.5 s of CPU for a
+    search, is a coverage gap.
+    """
     share: ShareField = "any"
     """How many targets must log a matching line."""
 

@@ -122,12 +122,18 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
 
     That time is longer on irregular chains. In ``after``, the hold is extended until the fact has increased
     again inside it.
+
+    If ``head`` counts slots, ``during`` allows for the slots of stopped or unreachable stake. A gap between
+    blocks is then a halt only once its probability is below 1 in 10,000. That allows a gap of 8 slots without
+    a quarter of the stake, and of 15 without half. ``random: false`` turns this off.
     """
 
     awaits_witness = True
     requires_activity = True
     rate: PercentField | None = None
-    """Minimum growth rate, as a percentage of the pre-fault rate. Cannot be combined with ``gain``."""
+    """Minimum growth rate, as a percentage of the median node's rate before the first fault. Zero blocks
+    never meet a rate. Cannot be combined with ``gain``.
+    """
     gain: Annotated[int, Field(ge=1)] | None = None
     """Minimum increase since the window opened or, in ``during``, since the fault took effect."""
 

@@ -29,6 +29,21 @@ class Propagates(NodePredicate, name="propagates", short="match"):
 
     A node has received a message when it logs a line that matches ``match``. The verdict also reports the
     delivery rate and the propagation times before, during and after the faults.
+
+    Messages from every node count, also from across a partition; the targets are the receivers. Messages from
+    the last ``latency`` of a window are not checked, and recovery times include ``latency``. A node need not
+    receive a message if a fault stopped it meanwhile, or during its start-up grace. In ``after``, a restarted
+    node must receive every message.
+
+    A line is timed by its timestamp: a time of day (``10:15:02.347``, with any date and time zone) or a Unix
+    time in s, ms, µs or ns. The timestamp must precede the ID, or be in a top-level JSON or logfmt field
+    named ``ts``, ``t``, ``time``, ``@timestamp``, ``timestamp`` or ``asctime``. It is ignored if it lies in
+    the future or more than 0.25 s before the line appeared, or if the node's clock is frozen, is strobing or
+    has just changed. A timestamp only narrows the interval in which a line appeared, so a wrong clock cannot
+    make a late message pass.
+
+    An unreadable log is a coverage gap. So are more than 1,000 IDs per second and node, and IDs over 256
+    characters.
     """
 
     requires_activity = True

@@ -81,6 +81,10 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
 
     Only slots inside the window count, so the window must be longer than ``over``. A block that was
     reorganized away counts as missed. This needs the facts ``head`` and ``parent``, and the unit ``slot``.
+
+    The slots since the head arrived count as missed too. A slot whose block no node reported as its head is
+    counted both ways, so poll at least twice per slot. In ``after``, a failure is always long enough to be a
+    relapse.
     """
 
     exempts_layers = True
@@ -153,9 +157,13 @@ class Proposed(SlotPredicate, name="proposed"):
     """Checks that the validators of each target have proposed a block since the window opened, and that most
     running beacon nodes have that block on their chain.
 
-    Validator indices belong to the participants in consecutive ranges. The result is unknown if the ranges
-    do not add up to the fact ``validators``, or if no slot was missed, so that a target cannot have had a
-    turn. This also needs the facts ``head``, ``parent`` and ``proposer``, and the unit ``slot``.
+    Validator indices belong to the participants in consecutive ranges. The result is unknown if the ranges do
+    not add up to the fact ``validators``, or if no slot was missed, so that a target cannot have had a turn.
+    This also needs the facts ``head``, ``parent`` and ``proposer``, and the unit ``slot``.
+
+    Seatrial cannot check the order or the single sizes of the ranges. Proposers are drawn at random, so allow
+    enough slots. With four equal participants, the probability that at least one has no turn in 32 slots is 1
+    in 2,500.
     """
 
     awaits_witness = True

@@ -42,7 +42,10 @@ class CaughtDefect:
 
 @dataclass(frozen=True)
 class Incident:
-    """A crash, a finality conflict or an excused container failure. ``at_s`` counts from the steady state."""
+    """A crash, a finality conflict or an excused container failure. ``at_s`` counts from the steady state.
+
+    A verdict lists the lowest conflict and each node's first crash.
+    """
 
     kind: Literal["crash", "conflict", "container"]
     at_s: float

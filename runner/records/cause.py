@@ -1,4 +1,7 @@
-"""The typed cause of a violation, which reports and searches use instead of its reason's wording."""
+"""The typed cause of a violation, which reports and searches use instead of its reason's wording.
+
+A predicate sets only the fields from ``kind`` on.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ BOUND = "bound"
 
 @dataclass(frozen=True)
 class Cause:
-    """A condition that failed, and how. A predicate sets only the fields from ``kind`` on."""
+    """A condition that failed, and how."""
 
     condition: str = ""
     """The predicate's name, or ``bound``."""

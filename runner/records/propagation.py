@@ -1,4 +1,4 @@
-"""The ``propagation`` section of a verdict. ``docs/propagation.md`` defines its figures."""
+"""The ``propagation`` section of a verdict."""
 
 from __future__ import annotations
 
@@ -6,11 +6,17 @@ from typing import NotRequired, TypedDict
 
 
 class PhasePropagation(TypedDict):
-    """The messages that were first seen in one phase. Times are medians; None means "never"."""
+    """The messages that were first seen in one phase: ``before``, ``during`` or ``after`` a fault.
+
+    Each ``reach`` time is the median time for a message to reach that percentage of the nodes. It is null if
+    the median message never did.
+    """
 
     messages: int
     deliveries: int
+    """First receipts, including the origin's and those that missed ``latency``."""
     expected_deliveries: int
+    """The number of receipts that full delivery would give."""
     reach_50_s: float | None
     reach_90_s: float | None
     reach_100_s: float | None
@@ -19,10 +25,14 @@ class PhasePropagation(TypedDict):
 
 
 class Propagation(TypedDict):
-    """The propagation of the messages that match one pattern."""
+    """The propagation of the messages that match one pattern.
+
+    It covers all nodes except helpers, from the steady state until ``latency`` before the end.
+    """
 
     phases: dict[str, PhasePropagation]
     resolution_s: float
+    """The median uncertainty of a line's time, including that of the offsets between hosts."""
     incomplete_logs: list[str]
     """Nodes that the figures leave out, because their logs were not read completely."""
     timestamped: NotRequired[float]

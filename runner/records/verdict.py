@@ -19,7 +19,7 @@ SCHEMA = 0
 
 Outcome = Literal["held", "violated", "inconclusive"]
 ExpectationResult = Literal["held", "violated", "unknown"]
-_WORKLOAD_KEYS = {"failure_reasons": "whys", "duplicated": "doubled", "anomalies": "astray"}
+WORKLOAD_KEYS = {"failure_reasons": "whys", "duplicated": "doubled", "anomalies": "astray"}
 """Documented key of a workload's results → its older name. Both are written."""
 
 _RECORDS = {
@@ -62,27 +62,33 @@ class CoverageCount:
 
 @dataclass(frozen=True)
 class ExpectationVerdict:
-    """An expectation's result, one per occurrence of a repeated step.
-
-    Times in seconds count from the end of the fault.
-    """
+    """An expectation's result, one per occurrence of a repeated step."""
 
     name: str
     phase: Literal["before", "during", "after", "always"]
     verdict: ExpectationResult
     reason: str
+    """The explanation for people. Programs should match ``causes`` instead."""
     within_s: float | None = None
+    """The deadline or grace period."""
     recovery_s: float | None = None
+    """The recovery time, from the fault's verified end."""
     flow_s: float | None = None
+    """The time from the fault's verified end until packets passed again."""
     bound_distance: BoundDistance | None = None
+    """How far the worst observed value was from the threshold."""
     nodes: Mapping[str, NodeVerdict] = field(default_factory=dict)
+    """The result for each node."""
     of: str = ""
-    """The trial that the expectation refers to, or ``faults``."""
+    """The occurrence of a step that the expectation refers to, or ``faults``."""
     stages: Mapping[str, float | None] = field(default_factory=dict)
-    """The recovery time by stage: flow_s, peers_s, heads_s, progress_s."""
+    """The time until traffic resumed (``flow_s``), peers reconnected (``peers_s``), heads agreed
+    (``heads_s``) and the chain advanced (``progress_s``).
+    """
     since_planned_s: float | None = None
-    """The recovery time measured from the fault's planned end instead of its verified end."""
+    """The recovery time from the fault's planned end, as in the live display."""
     coverage: tuple[CoverageCount, ...] = ()
+    """How much evidence was examined."""
     caveats: tuple[str, ...] = ()
     """Limits of the evidence that did not prevent the result."""
     remedy: str = ""
@@ -101,45 +107,49 @@ class ExpectationVerdict:
 
 @dataclass(frozen=True)
 class Interval:
-    """One period in which a fault was active.
-
-    Times count from the steady state. ``leaked_s`` is the delay until the fault took effect.
-    """
+    """One period in which a fault was active."""
 
     started_s: float | None = None
+    """When the fault was commanded."""
     effective_s: float | None = None
+    """When it was verified as active."""
     ended_s: float | None = None
+    """When it was ended."""
     healed_s: float | None = None
+    """When it was verified as healed."""
     leaked_s: float | None = None
+    """The injection lag: how long the fault should have been active but was not."""
 
 
 @dataclass(frozen=True)
 class Evidence:
-    """One measurement of a fault's effect. ``agrees`` is None if it could not be taken."""
+    """One measurement of a fault: ``what`` was measured, and its ``expected`` and ``seen`` values."""
 
     what: str
     expected: str
     seen: str
     at_s: float | None = None
     agrees: bool | None = None
+    """Whether it confirms the fault; null if it could not be taken."""
 
 
 @dataclass(frozen=True)
 class FaultVerdict:
-    """Whether one occurrence of a fault took effect and was healed.
-
-    ``healed`` is None if healing was not measured or the fault is permanent.
-    """
+    """Whether one occurrence of a fault took effect and was healed."""
 
     name: str
     kind: str
     targets: tuple[str, ...]
     intervals: tuple[Interval, ...] = ()
     ended_by: Literal["plan", "abort", "lease", "run_end"] = "plan"
+    """What ended the fault."""
     effective: bool | None = None
+    """Whether the fault took effect; null without evidence."""
     healed: bool | None = None
+    """Whether the fault was healed; null without evidence, or if it is permanent."""
     evidence: tuple[Evidence, ...] = ()
     permanent: bool = False
+    """Whether the fault is not meant to be healed."""
     reason: str = ""
     """The reason why the fault is unverified; empty if it is verified."""
     remedy: str = ""
@@ -209,21 +219,35 @@ class Verdict:
     """The verdict on a run."""
 
     seatrial: str
+    """The Seatrial version."""
     run: str
+    """The name of the run directory."""
     scenario: Mapping[str, Any]
+    """The scenario's ``name`` and ``sha256``."""
     seed: int | None
+    """The random seed."""
     verdict: Outcome
+    """The overall result."""
     exit_code: int
+    """The exit code of the run."""
     reasons: tuple[str, ...] = ()
+    """The reasons for the result, the most important first."""
     expectations: tuple[ExpectationVerdict, ...] = ()
+    """The result of each expectation."""
     faults: tuple[FaultVerdict, ...] = ()
+    """The verification of each fault."""
     recovery: Mapping[str, Any] = field(default_factory=dict)
+    """``median_s`` and ``max_s`` of the ``faulted`` nodes and of all others (``bystanders``).
+    ``not_recovered`` lists the nodes that were not seen to recover; a figure that depends on them is null.
+    """
     versions: Mapping[str, Any] = field(default_factory=dict)
+    """The software versions from the journal's header."""
     sampled_s: float | None = None
     """The sampling interval, which limits the precision of recovery times."""
     undisturbed: bool = False
     """Whether this was a control run without faults; only written if true."""
     schema: int = SCHEMA
+    """The version of this format."""
     workload: Mapping[str, WorkloadVerdict] = field(default_factory=dict)
     """The outcome of each workload; only written if the run had a workload."""
     remedies: tuple[str, ...] = ()
@@ -237,12 +261,15 @@ class Verdict:
     incidents: tuple[Incident, ...] = ()
     """The crashes and the finality conflict that happened; only written if there are any."""
     blind_spot_analysis: AnalysisStatus = ""
-    """Whether defects were planted into a held run; only written for such a run."""
+    """Whether the analysis finished, was skipped for a large run, or had an internal error; only if held."""
     blind_spots: tuple[BlindSpot, ...] = ()
-    """Only written if the analysis is complete, like ``would_have_caught``."""
+    """The defects that the run would have missed; only written if the analysis is complete."""
     would_have_caught: tuple[CaughtDefect, ...] = ()
+    """The defects that the run would have caught; only written if the analysis is complete."""
     gaps: tuple[str, ...] = ()
-    """The kinds of gap of an inconclusive run; only written for such a run."""
+    """The kinds of gap of an inconclusive run: ``heal``, ``early_end``, ``host``, ``command``, ``container``,
+    ``fault``, ``expectation`` or ``stop_condition``. Only written for such a run.
+    """
     containers: tuple[ContainerFailure, ...] = ()
     """The failures of a deployment's containers that are not nodes; only written if there are any."""
 
@@ -250,7 +277,7 @@ class Verdict:
         """Return the verdict as plain data, with keys in the documented order."""
         plain = _rounded(asdict(self))
         for load in plain["workload"].values():
-            load.update({key: load[older] for key, older in _WORKLOAD_KEYS.items()})
+            load.update({key: load[older] for key, older in WORKLOAD_KEYS.items()})
             for part, key in (
                 (load, "unserved"),
                 (load["outage"], "ongoing"),
@@ -335,7 +362,7 @@ def _fault(data: Mapping[str, Any]) -> FaultVerdict:
 def _load(data: Mapping[str, Any]) -> WorkloadVerdict:
     fields = _known(WorkloadVerdict, data)
     fields |= {
-        old_key: data[key] for key, old_key in _WORKLOAD_KEYS.items() if key in data and old_key not in data
+        old_key: data[key] for key, old_key in WORKLOAD_KEYS.items() if key in data and old_key not in data
     }
     for key in ("outage", "node_outage"):
         if fields.get(key):

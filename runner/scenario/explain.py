@@ -20,7 +20,7 @@ from faults.plugins import source_of
 from faults.registry import Registry
 from runner.networks.config import Agent, DiscoveredNode, MetadataSource, SecretFields
 from runner.networks.deploy.config import Deploy
-from runner.networks.description import NodeList, Version
+from runner.networks.description import NodeList, UdpPeering, Version
 from runner.networks.docker.config import ContainerFind
 from runner.networks.inventory.config import ConsulService, TerraformState
 from runner.networks.inventory.host import Host
@@ -100,6 +100,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "step": StepFields,
     "targets": Targets,
     "terraform": TerraformState,
+    "udp": UdpPeering,
     "versions": Version,
     "workload": WorkloadFields,
     # Mappings that occur only inside another section.

@@ -14,7 +14,12 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     ),
     "moment": (
         "A start time on the timeline: a duration since the steady state, the start or end of a step, or "
-        "the boundary of a protocol time unit.",
+        "the boundary of a protocol time unit. Protocol times need ``network.genesis``, except on the "
+        "built-in network.\n\nFor a step whose start is known only at run time, ``seatrial plan`` shows an "
+        "estimate. It assumes that unit 0 begins at the steady state, that a ``when`` condition holds at "
+        "once, that ``after_recovery`` waits for the whole deadline, and that an activity or request takes "
+        "until its timeout. With the same seed, the run chooses the same targets, unless its faults overlap "
+        "differently. Targets that depend on facts or the peer graph are not predicted.",
         ("10s", "split + 5s", "end of split + 10s", "next epoch - 2 layers", "epoch 3"),
     ),
     "amount": (
@@ -79,6 +84,76 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "``during`` expectation. UDP traffic adds edges to the first two (see ``udp``), and ``observe`` "
         "can add graphs from the nodes' own peer lists.",
         ("height >= 100", "degree >= 2", "components == 2", "{connected: {graph: reach}}"),
+    ),
+    "expression": (
+        "The definition of a fact under ``observe``: a dotted path, a JMESPath expression, or arithmetic. "
+        "The path ``.`` is the whole response. ``base64_to_hex(PATH)`` converts protobuf bytes, and keeps "
+        'text that is not base64.\n\n``"41"``, ``0x29`` and ``41.0`` become numbers, and ``"true"`` a '
+        "boolean. Numbers of 2⁶⁴ or more stay strings. Timestamps are in RFC 3339 or Unix time; "
+        "``clock_error`` has a resolution of 5 ms.\n\nArithmetic has ``+``, ``-``, ``*``, ``/``, ``%``, "
+        "parentheses and one comparison. Put a space on each side of an operator, because ``a-b`` is a "
+        "valid key. Operands are numbers, paths and JMESPath calls; a point counts as its height. "
+        "Arithmetic inside a JMESPath call, or beside ``&&`` and ``||``, needs a derived fact of its own. A "
+        "missing operand or a zero divisor makes the fact unknown.\n\nIf the field ``state`` is missing or "
+        "``null``, then ``state != 'syncing'``, ``!state`` and ``length(state)`` are unknown. ``state == "
+        "'a' && ready`` is false if ``ready`` is false, and otherwise unknown; ``||`` works likewise. A "
+        "filter such as ``peers[?state == 'up']`` is unknown if any peer lacks ``state``. Test for presence "
+        "with ``state != null`` or ``[?state]``. Where protobuf JSON omits zero values, give a default: "
+        "``state || 'idle'``. With ``state || null``, the fact is unknown, but ``seatrial probe`` does not "
+        "report it as missing.\n\nA JSON-RPC error yields no facts. If a response has an ``error`` or "
+        "``errors`` field, or a gRPC ``code`` and ``message``, only facts that refer to a field of that "
+        "response are read.",
+        (
+            "result.peers.0.id",
+            "length(peers[?inbound])",
+            "layer - height <= 2",
+            "(state || 'idle') == 'idle'",
+        ),
+    ),
+    "fact parameter": (
+        "``$fact.NAME`` in a query's ``http``, ``prometheus``, ``post``, ``params`` or ``command`` is the "
+        "same node's latest value of a fact from an earlier item. A changed value is used from the query's "
+        "next poll. While the value is unknown, the query is not sent and its facts are unknown.\n\nAs a "
+        "whole string in ``post`` or ``params``, the value keeps its type; a point counts as its height. "
+        "``0x$fact.NAME`` writes an integer in hexadecimal. In a path, the value is percent-encoded. In a "
+        "``command``, it must be one plain word that does not start with ``-``; otherwise the query is not "
+        "sent.",
+        ("http: /epochs/$fact.epoch", "params: [0x$fact.height]"),
+    ),
+    "absent": (
+        "A Prometheus fact that is true if no series matches a selector. A series with the value 0 is "
+        "present. The fact is unknown if the scrape fails, or if its response has neither a ``# TYPE`` line "
+        "nor a series that the query selects.\n\nExporters omit a labelled metric until its first use, so "
+        "Seatrial cannot validate the name. Instead, the fact is unknown while the response has a series "
+        "that nearly matches. A name that the response does not declare nearly matches if it differs by one "
+        "typing error, its case, its suffix, the order of its words or a missing namespace. A label nearly "
+        "matches if its value has one typing error, or appears under another label name. Different "
+        "numbers, and words under five letters, are not typing errors. If the similar series really is a "
+        "different one, select it in another fact of the same query.\n\nAn entirely wrong name is always "
+        "absent, and so is a misspelt one if the exporter writes no ``# TYPE`` lines. To be sure, provoke "
+        "the metric once and see the expectation fail. Quote a name with special characters inside the "
+        "braces; it also matches the escaped spelling, such as ``p2p_rejects``.",
+        ('absent(rejects_total{kind="block"})', 'absent({"p2p.rejects", kind="block"})'),
+    ),
+    "peer list": (
+        "The value at a path in ``observe.graphs``: a list, a mapping with the entries as keys, or text "
+        "separated by commas or spaces.\n\nAn entry is matched to a node by its ``id``, and otherwise by "
+        "its IP address or name. Ports, relays in a multiaddr, and the case and ``0x`` of hexadecimal IDs "
+        "are ignored. So are peers outside the network under test. The ``id`` and the list may come from "
+        "different queries.\n\nA list is unknown if its query fails, its response is overdue or predates "
+        "the window, or its path is missing or ``null``. For an API that omits empty lists, give a default "
+        "as in the last example. A list is also unknown if an entry matches several nodes or is only a "
+        "loopback address, or if an ID matches no node while a running node has not reported its own ID. If "
+        "no entry of a graph has ever matched a node, all its lists are unknown: check the path and the "
+        "encoding.",
+        (
+            "12D3KooW…",
+            "10.0.0.2:8333",
+            "/ip4/10.0.0.2/udp/4001/quic-v1/p2p/12D3KooW…",
+            "enode://ab12@10.0.0.2:30303",
+            "n2.chain.svc:26656",
+            'graphs: {peers: "peers || `[]`"}',
+        ),
     ),
     "timeline": (
         "The list of steps, in any order; each step injects one fault. See ``step`` and ``moment``.",

@@ -84,7 +84,8 @@ class GroupFields(Values):
     """Other versions of the program, by name, for the ``upgrade`` fault."""
     helper: bool = False
     """Marks a supporting service, such as a proxy or database. Helpers are not in the graph, the quorum or
-    ``nodes``, and ``network.observe`` does not apply to them. Select them by node or group name.
+    ``nodes``, and ``network.observe`` does not apply to them. Select them by node or group name. They do not
+    count towards the blast radius, and ``isolate`` and ``eclipse`` cut them off like any other node.
     """
     waits: bool = False
     """Whether the nodes stay stopped until a ``start`` or ``churn`` step starts them."""

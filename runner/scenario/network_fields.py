@@ -72,7 +72,9 @@ class _Common(Values):
     """UDP traffic that counts as peering. Default: all of it, unless the nodes have TCP connections."""
     genesis: str | float | None = None
     """Start of unit 0, for ``at: next epoch`` and ``at: epoch 3``: a timestamp (RFC 3339 or Unix time), the
-    name of a fact, a ``$variable`` saved in ``setup``, or ``start`` for the start of the run.
+    name of a fact, a ``$variable`` saved in ``setup``, or ``start`` for the start of the run. It is compared
+    with the runner's clock. For a fact, the median of the nodes' values counts. The run ends if there is no
+    timestamp 10 s after the steady state.
     """
     quorum: Literal["2/3", "1/2"] = "2/3"
     """Fraction of the stake that a decision must exceed. It determines the amount ``f``."""

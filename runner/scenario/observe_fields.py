@@ -69,7 +69,10 @@ class FactFields(Values):
     not_: JsonPath | None = Field(default=None, alias="not")
     """JSON path of the boolean to negate."""
     set_: JsonPath | None = Field(default=None, alias="set")
-    """JSON path of a list, or of a mapping for its keys. Order and duplicates are ignored."""
+    """JSON path of a list, or of a mapping for its keys. Order and duplicates are ignored. ``agree`` compares
+    the members as JSON values, and a bound compares their number. Derived facts see a sorted list. A set over
+    500,000 characters is unknown.
+    """
     each: JsonPath | None = None
     """JSON path of a list of blocks."""
     point: Point | None = None
@@ -151,12 +154,20 @@ class ObserveFields(Values):
     """Parameters of the JSON-RPC call, or the gRPC request message as JSON."""
     grpc: str | None = None
     """Unary or server-streaming gRPC method: ``package.Service/Method``. Fact paths use the field names of
-    the ``.proto`` file; a stream is a list of messages. Requires the ``grpc`` extra.
+    the ``.proto`` file; a stream is a list of messages. Requires the ``grpc`` extra. Enums are given by name
+    and bytes in base64, and zero values are included. A field of an unknown type is left out, and an unknown
+    ``Any`` has only its ``@type``. Credentials and ``headers`` are sent as metadata. The status ``NOT_FOUND``
+    counts as HTTP status 404, and other errors count as HTTP errors. The node counts as unobserved after
+    ``RESOURCE_EXHAUSTED``, an unknown method, invalid ``params``, or a stream that does not end in time.
     """
     descriptors: Annotated[str, Field(min_length=1)] | None = None
-    """Path of a protobuf descriptor set for ``grpc``. Default: server reflection."""
+    """Path of a protobuf descriptor set for ``grpc``, from ``protoc --include_imports
+    --descriptor_set_out=FILE``. Default: server reflection.
+    """
     messages: Annotated[int, Field(ge=1, le=100_000)] | None = None
-    """Number of messages after which a gRPC stream is cancelled. Default: read until the stream ends."""
+    """Number of messages after which a gRPC stream is cancelled. Each poll opens the stream again. Default:
+    read until the stream ends.
+    """
     prometheus: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
     """Path of a Prometheus metrics endpoint. Each fact is a series (``bytes{dir="out"}``), a label's value
     (``build_info.version``), or ``absent(SERIES)``, which is true if a valid response has no such series.
@@ -166,14 +177,17 @@ class ObserveFields(Values):
     ``--allow-exec``.
     """
     log: Annotated[str, Field(min_length=1)] | None = None
-    """Regular expression for the node's log. Named groups become facts: ``height=(?P<height>[0-9]+)``."""
+    """Regular expression for the node's log. Named groups become facts: ``height=(?P<height>[0-9]+)``. More
+    than 500 matching lines per second and node make claims about a whole window unknown.
+    """
     ports: dict[str, PortField] | None = None
     """Ports by name; requests go to the first. Default: the preset's or the group's ports."""
     facts: dict[FactName, FactField] | None = None
     """Fact names, each with its path in the response."""
     graphs: dict[FactName, JsonPath] | None = None
     """Reported graphs by name, each with the path of the node's peer list: ``{mesh: "peers[].id"}``. Entries
-    are IDs, addresses, multiaddrs or node names. Predicates select a graph with ``graph: mesh``.
+    are IDs, addresses, multiaddrs or node names. Predicates select a graph with ``graph: mesh``. See the
+    topic ``peer list``.
     """
     id: JsonPath | None = None
     """Path of the node's own ID, as it appears in the peer lists of other nodes."""
@@ -189,11 +203,14 @@ class ObserveFields(Values):
     """
     layer: FactName | None = None
     """Layer of the nodes, such as ``execution``. Facts and peers are compared only within a layer. It applies
-    to all items of the list. Default: the preset's layer, for the preset's facts.
+    to all items of the list. A node has one layer. Beside ``use``, it replaces the preset's layer. Default:
+    the preset's layer, for the preset's facts.
     """
     units: dict[FactName, FactName] | None = None
     """Units of the query's facts, such as ``{height: slot, finalized: epoch}``. Values in different units are
-    never compared.
+    never compared. All groups of a layer must use the same unit for a fact. If ``finalized`` has another unit
+    than ``head``, checks on finality read the fact ``finalized_UNIT`` in the unit of ``head``; without that
+    fact, ``fresh_final`` finds the block among the heads by its hash.
     """
     on: Literal["address"] | None = None
     """Sends requests to the node's IP address instead of 127.0.0.1."""

@@ -80,17 +80,27 @@ class GateFile(_Part):
 
 
 class Manifest(_Part):
-    """The content of ``evidence.json``. ``files``: path in the folder → SHA-256."""
+    """The content of ``evidence.json``."""
 
     schema_: Literal[0, 1] = Field(0, alias="schema")
     seatrial: str
+    """The Seatrial version."""
     made: str
+    """The creation time."""
     answer: str | None
+    """The gate's decision, or the run's verdict."""
     gate: GateFile | None
+    """The gate file, with its hash as ``sha256sum`` prints it."""
     scenarios: list[InputUsage]
+    """The scenario files, with their hashes."""
     programs: list[InputUsage]
+    """The node programs, including each of ``versions``. The built-in network is identified by Seatrial's
+    version.
+    """
     machines: list[Machine]
+    """The machines that Seatrial ran on."""
     files: dict[str, Sha256]
+    """The hash of every covered file, by its path in the folder."""
 
 
 @dataclass

@@ -1,6 +1,6 @@
 """Derives the peer graph's UDP edges from the traffic in each sample. Pure.
 
-``docs/peer-graph.md`` states the rules.
+``docs/peer-graph.md`` and the docstring of ``UdpPeering`` state the rules.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Dates the lines of a node's log on the run's clock."""
+"""Dates the lines of a node's log on the run's clock.
+
+The growth of each log is stored in ``logs/times.json``. A line's own timestamp refines its time if the two
+agree. Without that file, times are estimated from the timestamps, corrected for injected skew.
+"""
 
 from __future__ import annotations
 

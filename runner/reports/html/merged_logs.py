@@ -1,4 +1,10 @@
-"""Merges the nodes' logs by time, and ranks the kinds of line that first appeared after a fault."""
+"""Merges the nodes' logs by time, and ranks the kinds of line that first appeared after a fault.
+
+Lines are of one kind if they differ only in numbers, hashes and addresses. Forbidden lines and panics rank
+first, then errors and the lines of failing nodes, and last the recurring warnings ("also before"). All nodes
+share ``READ_BYTES`` of log text, and the failing nodes get as much again. Of a longer log, the report has its
+start and the parts around the first fault, the last heal and the violation.
+"""
 
 from __future__ import annotations
 

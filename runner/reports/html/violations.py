@@ -1,4 +1,11 @@
-"""Explains each violated expectation: when it failed, on which nodes, and which charts show it."""
+"""Explains each violated expectation: when it failed, on which nodes, and which charts show it.
+
+A bound or a predicate on a fact plots that fact; text and boolean facts are labelled bars. ``agree`` and
+``no_conflict`` show each node's hash at the fork, or its height against the allowed lag. Graph predicates
+plot peer counts, ``up`` and ``no_crash`` node states, ``log`` the matching journal entries, and workload
+predicates the affected or acknowledged requests per node. A lost or duplicated write is dated to the first
+such write, or to the first fault if that is later.
+"""
 
 from __future__ import annotations
 

@@ -132,14 +132,23 @@ def test_block_queried_by_height_is_recognised_as_a_block_fact():
     assert observe.points_in([ask]) == {"head"}
 
 
-PAGE = Path(__file__).resolve().parents[3] / "docs" / "observing.md"
+DOCS = Path(__file__).resolve().parents[3] / "docs"
 
 
-@pytest.mark.parametrize("example", re.findall(r"```yaml\n(.+?)```", PAGE.read_text(), re.S))
-def test_documented_examples_load_without_errors(example):
-    if not example.startswith("seatrial"):
-        nodes = "  driver: local\n  nodes: {run: [x]}\n"
-        example = "seatrial: 1\nnetwork:\n" + nodes + textwrap.indent(example, "  ")
+def documented_fragments():
+    """Yield the partial scenarios of the pages on observing and checking nodes."""
+    for page in ("observing", "layers", "peer-graph", "logs", "propagation"):
+        blocks = re.findall(r"```yaml\n(.+?)```", (DOCS / f"{page}.md").read_text(), re.S)
+        for number, block in enumerate(blocks):
+            if not block.startswith("network"):
+                yield pytest.param(block, id=f"{page}-{number}")
+
+
+@pytest.mark.parametrize("fragment", [*documented_fragments()])
+def test_documented_examples_load_without_errors(fragment):
+    head = "seatrial: 1\ntimeline: [{at: 1s, for: 1s, kill: n1}]\n"
+    network = "network:\n  driver: local\n  nodes: {count: 3, run: [x]}\n"
+    example = head + network + textwrap.indent(fragment, "" if fragment.startswith("expect") else "  ")
     assert load(example).problems == []
 
 

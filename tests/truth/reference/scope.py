@@ -1,6 +1,7 @@
 """The window and the resolution with which the reference evaluates one expectation.
 
-The constants restate docs/soundness.md in ticks. They are deliberately not imported from the product.
+The constants restate docs/soundness.md and docs/contributing/judging.md in ticks. They are deliberately not
+imported from the product.
 """
 
 from __future__ import annotations
