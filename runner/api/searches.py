@@ -26,7 +26,10 @@ PER_NETWORK = 10
 
 
 class SearchResult(CampaignResult):
-    """The trials and findings of a search. ``data`` is the output of ``seatrial explore --json``."""
+    """The trials and findings of a search. ``data`` is the output of ``seatrial explore --json``.
+
+    Each of its ``findings`` has a ``timeline``, a ``reason`` and a ``file``.
+    """
 
     def __init__(self, search: Search, ended_by: str = "") -> None:
         tally = read_tally(search.folder, search.evidence_gap(), search.speculative_kinds())

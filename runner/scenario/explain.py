@@ -153,7 +153,7 @@ def topics() -> dict[str, dict[str, str]]:
             k: f"{first_sentence(p.about)} ({TEST_LEVELS[p.tried]})" for k, p in all_presets().items()
         }
         | {k: f"Installed with {source_of('preset', k)}." for k in INSTALLED if k not in presets()},
-        "networks": {"devnet": "The built-in network: a small real chain with switchable known bugs."},
+        "networks": {"devnet": "The built-in network: a small real chain with switchable planted bugs."},
     }
 
 
