@@ -11,6 +11,7 @@ from pydantic import BeforeValidator, Field, model_validator
 
 from faults.fields import Values
 from runner import input_files
+from runner.networks.node_files import readable_path
 from runner.networks.secret_fields import SecretFields
 from runner.redaction import register
 
@@ -103,6 +104,6 @@ def _read(name: str, source: SecretFields, folder: Path, put: Callable[[str], st
         return os.environ[source.env]
     path = folder / put(source.file or "")
     try:
-        return input_files.read_text(path, _MAX_PEM_BYTES)
+        return input_files.read_text(readable_path(path, put), _MAX_PEM_BYTES)
     except OSError as error:
         raise TlsUnavailable(f"'tls.{name}': {path} cannot be read: {error.strerror}") from error
