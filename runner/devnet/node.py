@@ -93,10 +93,10 @@ class Node:
         config, final = self.config, self.core.ledger.finalized
         count = len(config.names)
         self._log(f"{config.name} of {count} at {config.address}:{config.port}, finalized {final.height}")
-        ran = 0.0
+        last_tick = 0.0
         due = time.monotonic()
         while True:
-            self._serve_status_until(ran + self._tick_s)
+            self._serve_status_until(last_tick + self._tick_s)
             ready = self._wait(due)
             if not ready and time.monotonic() < due:
                 continue
@@ -104,8 +104,8 @@ class Node:
                 self._receive()
             self._execute(self.core.handle(read_clocks(), Tick()))
             self._write_out()
-            ran = time.monotonic()
-            due = ran + self.core.due_s(read_clocks())
+            last_tick = time.monotonic()
+            due = last_tick + self.core.due_s(read_clocks())
 
     def _serve_status_until(self, end: float) -> None:
         """Serve only the status API until the monotonic time ``end``."""

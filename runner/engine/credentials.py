@@ -99,10 +99,10 @@ def credential_fields(ask: Observe, folder: Path, put: Substitute) -> dict[str, 
 
 def headers_of(ask: Observe, folder: Path, put: Substitute) -> dict[str, str]:
     """Return a query's HTTP headers, including authorization. Raises CredentialUnavailable."""
-    out = {name: resolve_credential(value, folder, put) for name, value in ask.headers.items()}
+    headers = {name: resolve_credential(value, folder, put) for name, value in ask.headers.items()}
     if ask.login is not None:
-        whole = base64.b64encode(resolve_credential(ask.login, folder, put).encode()).decode()
-        out["Authorization"] = f"Basic {whole}"
+        encoded = base64.b64encode(resolve_credential(ask.login, folder, put).encode()).decode()
+        headers["Authorization"] = f"Basic {encoded}"
     if ask.token is not None:
-        out["Authorization"] = f"Bearer {resolve_credential(ask.token, folder, put)}"
-    return out
+        headers["Authorization"] = f"Bearer {resolve_credential(ask.token, folder, put)}"
+    return headers

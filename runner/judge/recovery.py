@@ -106,7 +106,7 @@ def _recovery(window: Window, node: str, marks: NodeResults, result: Resolution)
         hold.feed(start, _RESULTS[answer])
         hold.feed(end, _RESULTS[answer])
     is_refuted = marks.answer is Answer.VIOLATED and any(
-        track.is_irreversible and track.last and _answer_of(track.last, node) is Answer.VIOLATED
+        track.is_irreversible and track.last and _node_result(track.last, node) is Answer.VIOLATED
         for track in window.members
     )
     if hold.start is not None and not is_refuted and (hold.complete or result.start is not None):
@@ -118,7 +118,7 @@ def _recovery(window: Window, node: str, marks: NodeResults, result: Resolution)
     return NodeVerdict("unknown", marks.last.get(Answer.UNKNOWN, marks.reason))
 
 
-def _answer_of(finding: Finding, node: str) -> Answer:
+def _node_result(finding: Finding, node: str) -> Answer:
     """Return a node's part in a violation; all nodes share one that lists none."""
     if finding.answer is not Answer.VIOLATED or not finding.nodes:
         return finding.answer

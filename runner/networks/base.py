@@ -151,14 +151,14 @@ class Driver(Protocol):
 
 def describe_nodes(network: Network) -> tuple[NodeInfo, ...]:
     """Return the nodes of a network description in order, without addresses."""
-    out: list[NodeInfo] = []
+    nodes: list[NodeInfo] = []
     partners = _partners(network)
     for group in network.groups:
         for i, name in enumerate(group.members):
             one = NodeInfo(
                 name,
                 group.name,
-                len(out) + 1,
+                len(nodes) + 1,
                 zone=group.zones[i] if group.zones else "",
                 host=group.hosts[i] if group.hosts else "",
                 stake=0.0 if group.helper else group.stakes[i] if group.stakes else 1.0,
@@ -169,18 +169,18 @@ def describe_nodes(network: Network) -> tuple[NodeInfo, ...]:
                 consensus=group.consensus,
                 partners=partners[group.participants[i]] if group.participants else {},
             )
-            out.append(one)
-    return tuple(out)
+            nodes.append(one)
+    return tuple(nodes)
 
 
 def _partners(network: Network) -> dict[str, dict[str, str]]:
     """Return each participant's node in every group in which it has exactly one."""
-    found: dict[str, dict[str, str]] = {}
+    partners: dict[str, dict[str, str]] = {}
     for group in network.groups:
         sizes = Counter(group.participants)
         for number, name in zip(group.participants, group.members, strict=False):
-            found.setdefault(number, {}).update({group.name: name} if sizes[number] == 1 else {})
-    return found
+            partners.setdefault(number, {}).update({group.name: name} if sizes[number] == 1 else {})
+    return partners
 
 
 def group_of(network: Network, name: str) -> Group:

@@ -86,8 +86,8 @@ def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path)
         try:
             if url.scheme == "https":
                 data = getattr(driver, "data_of", lambda _: None)(name)
-                own = node_variables(nodes[name], run="", data=str(data or ""), ports={}, saved={})
-                put = NodeSubstitution(driver, partial(substitute, values=own, others={}))
+                variables = node_variables(nodes[name], run="", data=str(data or ""), ports={}, saved={})
+                put = NodeSubstitution(driver, partial(substitute, values=variables, others={}))
                 get["tls"] = resolve_tls(ready.tls or TlsFields(), folder, put)
             gets.append(get)
         except (TlsUnavailable, UnknownVariable) as error:  # the node may still write its certificate

@@ -39,19 +39,23 @@ def examine_bound(
     view: View, bound: Bound, targets: Targets, share: str, graph: str | None = None
 ) -> Evidence:
     """Compare each target with the bound; a bound on the whole graph applies to the targets' subgraph."""
-    graph = graph or _usual(view, bound.fact)
+    graph = graph or _default_graph(view, bound.fact)
     if bound.fact not in (*GRAPH_FACTS, "degree"):
-        return _each(view, bound, view.judged(targets), share, graph)
+        return _examine_each_node(view, bound, view.judged(targets), share, graph)
     return at_both_ends(view, graph, lambda one: _on_graph(one, bound, targets, share, graph))
 
 
 def _on_graph(view: View, bound: Bound, targets: Targets, share: str, graph: str) -> Evidence:
     chosen, local = vertices(view, targets), bound.fact == "degree"
-    results = _each(view, bound, chosen, share, graph) if local else _whole(view, bound, chosen, graph)
+    results = (
+        _examine_each_node(view, bound, chosen, share, graph)
+        if local
+        else _examine_whole_graph(view, bound, chosen, graph)
+    )
     return within_coverage(view, graph, chosen, with_udp_notes(view, graph, results), local=local)
 
 
-def _each(view: View, bound: Bound, chosen: tuple[str, ...], share: str, graph: str) -> Evidence:
+def _examine_each_node(view: View, bound: Bound, chosen: tuple[str, ...], share: str, graph: str) -> Evidence:
     if bound.fact != "degree":
         results = {node: examine_fact(view, node, bound) for node in chosen}
         if view.memory.logged and not parse_share(share).is_capped:
@@ -87,11 +91,11 @@ def _between_samples(
     return results
 
 
-def _usual(view: View, fact: str) -> str:
+def _default_graph(view: View, fact: str) -> str:
     return "reach" if fact == "components" and view.phase == "during" else "overlay"
 
 
-def _whole(view: View, bound: Bound, targets: tuple[str, ...], graph: str) -> Evidence:
+def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], graph: str) -> Evidence:
     if not targets:
         return Evidence(nodes={})
     edges, parts = (

@@ -50,7 +50,7 @@ def _names(value: Any) -> Iterator[str]:
 
 def names_in_step(written: Mapping[str, Any]) -> frozenset[str]:
     """Return the names that a raw step references, or an empty set if it is invalid."""
-    read = read_step(written, (), "", 0, _alone(), 0)
+    read = read_step(written, (), "", 0, _fragment_context(), 0)
     return names_in(read and read.step)
 
 
@@ -59,11 +59,11 @@ def names_in_expectation(written: Mapping[str, Any], defined: Mapping[str, Any])
 
     The set is empty if the expectation is invalid.
     """
-    read = read_expectation(written, (), _alone(defined), 0)
+    read = read_expectation(written, (), _fragment_context(defined), 0)
     return names_in(read and read.made)
 
 
-def _alone(defined: Mapping[str, Any] | None = None) -> Context:
+def _fragment_context(defined: Mapping[str, Any] | None = None) -> Context:
     """Create a context for parsing a fragment. Problems are discarded; a full load reports them."""
     nowhere = Report(lambda loc, key: Position("", 1, 1))
     return Context(

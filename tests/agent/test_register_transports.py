@@ -31,6 +31,6 @@ def test_a_request_has_its_arguments_and_their_length():
         ({"coded": "hex"}, b"0x73306e33", (ACKED, "s0n3", "")),
     ],
 )
-def test_the_value_and_revision_of_a_read(request_, body, expected):
+def test_the_value_and_revision_of_a_read_are_extracted(request_, body, expected):
     response = read_response(request_, body)
     assert (response.outcome[0], response.value, response.revision) == expected

@@ -61,7 +61,7 @@ def project(etcd_images: None, cluster: Cluster, tmp_path: Path) -> Iterator[Pro
         assert made.remaining() == []
 
 
-def test_one_trial(project: Project) -> None:
+def test_one_trial_records_the_deployed_program_and_its_logs(project: Project) -> None:
     timeline = [{"at": "1s", "for": "4s", "isolate": "etcd-0"}]
     expect = [{"after": "faults", "within": "60s", "that": "connected"}]
     project.edit("leader.yaml", timeline=timeline, expect=expect, workload=None)

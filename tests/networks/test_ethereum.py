@@ -73,7 +73,7 @@ def test_a_recorded_run_holds_and_agrees_with_the_poller(name, tmp_path, capsys)
 
 
 @pytest.mark.timeout(300)
-def test_the_rollback_of_a_killed_geth_is_seen_as_the_poller_saw_it(tmp_path, capsys):
+def test_the_rollback_of_a_killed_geth_matches_an_independent_poller(tmp_path, capsys):
     scenario = yaml.safe_load((EXAMPLE / "third-offline.yaml").read_text())
     del scenario["define"]
     scenario["network"] = str(EXAMPLE / "network.yaml")

@@ -42,7 +42,7 @@ def test_facts_requests_and_graph(stored, release, name):  # noqa: F811
         )
 
 
-def test_gates_and_sweeps(tmp_path):
+def test_gates_and_sweeps_of_earlier_releases_open_as_tables(tmp_path):
     with tarfile.open(HERE / "655a1e8/campaigns.tar.xz") as archive:
         archive.extractall(tmp_path, filter="data")
     (folder,) = tmp_path.glob("campaigns/gate/*")

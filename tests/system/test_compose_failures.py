@@ -99,7 +99,7 @@ def gate(folder: Path, victim: str, phase: str, **deploy):
     return result, json.loads(verdict.read_text()), verdict.with_name("journal.jsonl")
 
 
-def test_the_control_launches(docker, tmp_path):
+def test_the_control_launches_when_no_container_fails(docker, tmp_path):
     result, verdict, _ = gate(tmp_path, "", "fault")
     assert result.code == 0, result
     assert not verdict.get("containers")

@@ -91,7 +91,7 @@ expect:
 """
 
 
-def test_a_trial_uses_them(tmp_path):
+def test_a_trial_uses_plug_ins_written_for_an_earlier_release(tmp_path):
     (tmp_path / "main.py").write_text(PROGRAM)
     (tmp_path / "old.yaml").write_text(SCENARIO)
     arguments = [tmp_path / "main.py", "run", tmp_path / "old.yaml", "--out", tmp_path / "runs", "--json"]

@@ -161,30 +161,39 @@ def _resources(root: Mapping[str, Any]) -> Iterator[_Resource]:
         left += reversed(module.get("child_modules") or [])
 
 
-def _machine(one: _Resource, known: Mapping[str, Any], source: TerraformState) -> Machine:
-    places = [source.address] if source.address else known.get("address", ())
+def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: TerraformState) -> Machine:
+    places = [source.address] if source.address else type_schema.get("address", ())
     if not places:
-        raise InventoryError(f"the address attribute of {one.address} is unknown: set 'address'")
-    default_name = _name(one, known.get("name", ()))
-    name = _name(one, [source.name]) if source.name else default_name
+        raise InventoryError(f"the address attribute of {resource.address} is unknown: set 'address'")
+    default_name = _name(resource, type_schema.get("name", ()))
+    name = _name(resource, [source.name]) if source.name else default_name
     if source.name and not name:
-        raise InventoryError(f"{one.address} has no attribute '{source.name}' to read its name from")
-    addresses = (_bare_address(text) for path in places for text in _strings_at(one.values, path))
+        raise InventoryError(f"{resource.address} has no attribute '{source.name}' to read its name from")
+    addresses = (_bare_address(text) for path in places for text in _strings_at(resource.values, path))
     usable = (text for text in addresses if source.address or _is_routable(text))
-    hidden = {key for key, value in one.hidden.items() if _is_sensitive(value)}
-    labels = known.get("labels", "")
-    given = one.values.get(labels) if labels not in hidden else None
-    tags = _strings_at(one.values, known["tags"]) if "tags" in known and known["tags"] not in hidden else ()
-    paths = (one.module, one.of, _INSTANCE_KEY.sub("", one.module), _INSTANCE_KEY.sub("", one.of))
+    hidden = {key for key, value in resource.hidden.items() if _is_sensitive(value)}
+    labels = type_schema.get("labels", "")
+    label_values = resource.values.get(labels) if labels not in hidden else None
+    tags = (
+        _strings_at(resource.values, type_schema["tags"])
+        if "tags" in type_schema and type_schema["tags"] not in hidden
+        else ()
+    )
+    paths = (
+        resource.module,
+        resource.of,
+        _INSTANCE_KEY.sub("", resource.module),
+        _INSTANCE_KEY.sub("", resource.of),
+    )
     return Machine(
-        name=name or to_host_name(one.address),
-        source=one.address,
+        name=name or to_host_name(resource.address),
+        source=resource.address,
         address=next(usable, ""),
         lacks=f"no usable value in {', '.join(places)}; set 'address' to another attribute",
-        user=source.user or next(iter(_strings_at(one.values, known.get("user", ""))), None),
-        zone=next(iter(_strings_at(one.values, source.zone or known.get("zone", ""))), ""),
+        user=source.user or next(iter(_strings_at(resource.values, type_schema.get("user", ""))), None),
+        zone=next(iter(_strings_at(resource.values, source.zone or type_schema.get("zone", ""))), ""),
         groups=tuple(dict.fromkeys(group for group in (*paths, *tags) if group)),
-        labels={str(k): str(v) for k, v in given.items()} if isinstance(given, dict) else {},
+        labels={str(k): str(v) for k, v in label_values.items()} if isinstance(label_values, dict) else {},
         default_name=default_name,
     )
 

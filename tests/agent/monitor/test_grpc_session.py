@@ -130,7 +130,7 @@ def test_a_query_without_a_message_calls_nothing():
     assert h2.HEADERS not in dict(sent(session))
 
 
-def test_an_http_server_is_no_grpc_server():
+def test_a_plain_http_server_is_not_taken_for_a_grpc_server():
     with pytest.raises(MalformedResponse):
         started().feed(b"HTTP/1.1 400 Bad Request\r\n\r\n")
 

@@ -35,7 +35,7 @@ UNIX = 1772360222  # 10:17:02 UTC, which is 122 s into a quarter of an hour
         'level=info msg="got ID, time=10:00:00.5" t=3ms time="2026-03-01 10:17:02.347"',
     ],
 )
-def test_formats(line):
+def test_timestamp_is_parsed_in_each_supported_format(line):
     assert timestamp_of(line, line.index("ID")) == (pytest.approx(122.347), 3)
 
 

@@ -88,7 +88,7 @@ def test_the_kernel_removes_the_table_of_a_killed_monitor(lab):
     assert tables(lab) == ""
 
 
-def test_ipv6(lab, monitor):
+def test_udp_traffic_is_detected_over_ipv6(lab, monitor):
     for host in (1, 2):
         command = f"sysctl -qw net.ipv6.conf.lo.disable_ipv6=0 && ip address add fd00::{host} dev lo nodad"
         lab.inside(0, lambda command=command: subprocess.run(command, shell=True, check=True))

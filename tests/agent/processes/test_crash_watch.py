@@ -32,11 +32,11 @@ from tests.builders.agent_client import node
         pytest.param(Exit(1, 30, early=False, alone=False), HELPER, id="a CLI call times out"),
     ],
 )
-def test_classification(ended, kind):
+def test_each_process_exit_is_classified(ended, kind):
     assert classify(ended) == kind
 
 
-def test_the_exit_code_of_an_unreaped_process():
+def test_the_exit_code_of_an_unreaped_process_can_be_read():
     with subprocess.Popen(["sh", "-c", "exit 7"]) as process:
         pidfd = syscalls.pidfd_open(process.pid)
         os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT)

@@ -46,7 +46,7 @@ expect: [{expect}]
         ({"workload": "{send: etcd, to: n1}"}, None),
     ],
 )
-def test_the_availability_that_a_search_requires(change, expected):
+def test_a_search_requires_the_expected_availability(change, expected):
     scenario = store(**change)
     assert availability_of(scenario) == expected
     assert str(with_timeline(scenario, [])["expect"]).count("'available'") == bool(expected)

@@ -59,7 +59,7 @@ def loaded(request):
         ({"command": ["x"]}, {"status": 0, "why": "reworded", "code": 1}, "failed", "succeeded"),
     ],
 )
-def test_result(fields, response, strict, lenient):
+def test_result_status_depends_on_the_response_and_may_fail(fields, response, strict, lenient):
     assert result_of(Request(**fields), {"n1": response})["status"] == strict
     assert result_of(Request(**fields, may_fail=True), {"n1": response})["status"] == lenient
 
@@ -96,7 +96,7 @@ def test_only_a_crash_point_during_the_request_excuses_a_missing_response(may_fa
         ("{command: [x], post: 1}", "'post' cannot be used with 'command'"),
     ],
 )
-def test_invalid_request(written, message):
+def test_invalid_request_is_rejected(written, message):
     (problem,) = loaded(written).problems
     assert message in str(problem)
 

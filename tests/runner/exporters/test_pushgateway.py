@@ -16,7 +16,7 @@ PROGRAM = shutil.which("prometheus-pushgateway")
 
 @pytest.mark.skipif(PROGRAM is None, reason="prometheus-pushgateway is not installed")
 @pytest.mark.parametrize(("path", "job"), [("", "seatrial"), ("/metrics/job/nightly/instance/a", "nightly")])
-def test_the_verdict_remains_after_the_command(path, job):
+def test_the_verdict_stays_in_the_pushgateway_after_the_command_exits(path, job):
     address = f"127.0.0.1:{free_port()}"
     with subprocess.Popen([PROGRAM, f"--web.listen-address={address}", "--persistence.file="]) as server:
         try:

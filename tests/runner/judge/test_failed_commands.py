@@ -75,7 +75,7 @@ def test_a_node_that_crashes_at_its_start_is_violated_all_the_same(crash, proble
     assert {e.verdict for e in verdict_of(journal, RECOVERS, UP, NO_CRASH).expectations} == {"violated"}
 
 
-def test_the_crash_of_another_node_stands():
+def test_a_failed_command_does_not_excuse_the_crash_of_another_node():
     journal = exits(killed(back=DUE), node="n2").add("problem", 12.0, **STOP)
     assert verdict_of(journal, NO_CRASH).verdict == "violated"
 

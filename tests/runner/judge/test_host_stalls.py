@@ -111,7 +111,7 @@ def test_a_deadline_whose_extension_was_not_observed_is_unknown():
     assert result(run, expect("after", "synced", of="split", within="12s", hold="1s")).verdict == "unknown"
 
 
-def test_a_lasting_relapse_stands_despite_a_short_stall():
+def test_a_short_stall_does_not_excuse_a_lasting_relapse():
     run = starve(journal(flag(25, NEVER)).split(10, 20, SIDES), 39, 40)
     assert result(run, expect("after", "synced", of="split", within="20s", hold="2s")).verdict == "violated"
 
@@ -144,14 +144,14 @@ def test_a_list_of_explained_failures_is_unknown():
 
 
 @pytest.mark.parametrize("forbidden", ["no_crash", "up"])
-def test_a_crash_stands_but_silence_does_not(forbidden):
+def test_a_stall_excuses_an_unresponsive_node_but_not_a_crash(forbidden):
     run = starve(journal(lambda t, node: "refused" if node == "n1" and t > 20 else chain(t)), 5, 60)
     assert result(run, expect("always", forbidden)).verdict != "violated"
     run.add("exited", 20.0, node="n1", pid=7, code=1, expected=False)
     assert result(run, expect("always", forbidden)).verdict == "violated"
 
 
-def test_a_rollback_stands():
+def test_a_stall_does_not_excuse_a_rollback():
     run = starve(journal(lambda t, node: chain(t - 10 if t > 22 else t)), 20, 26)
     assert result(run, expect("always", {"never_back": "height"})).verdict == "violated"
 
@@ -186,7 +186,7 @@ def test_silence_that_is_expected_must_be_seen_on_a_running_host():
     assert result(starve(run, 10, 20), silent).verdict == "unknown"
 
 
-def test_a_rise_during_a_required_standstill_stands():
+def test_a_stall_does_not_excuse_a_rise_during_a_required_standstill():
     run = starve(journal(halt(10, 25)).split(10, 30, SIDES), 22, 30)
     assert result(run, expect("during", STALLED, of="split", within="3s")).verdict == "violated"
 

@@ -69,7 +69,7 @@ def test_safety_violation_counts_despite_a_lost_host():
         SAFE,
     )
     assert (forked.verdict, forked.exit_code) == ("violated", 1)
-    assert "conflict in finalized" in forked.reasons[0]
+    assert [(c.kind, c.fact) for e in forked.expectations for c in e.causes] == [("fork", "finalized")]
 
 
 def test_violation_before_the_host_was_lost_still_counts():

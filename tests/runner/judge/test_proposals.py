@@ -113,7 +113,7 @@ def test_the_execution_client_may_lag(lag, result):
 
 
 @pytest.mark.parametrize("node", ["el2", "cl2"])
-def test_a_client_that_never_responds_after_its_restart_does_not_agree(node):
+def test_a_client_that_never_responds_after_its_restart_does_not_count_as_agreeing(node):
     devnet = Devnet(
         fault=lambda journal: journal.kill(START, END, [node], "fault"),
         silent=lambda n, t: n == node and t > START,

@@ -107,7 +107,7 @@ def problems(check, helper=None, **query):
     return "\n".join(map(str, loaded.problems))
 
 
-def test_scenario_errors():
+def test_invalid_peer_graph_settings_are_scenario_errors():
     assert not problems(CONNECTED)
     assert "did you mean 'mesh'" in problems({"connected": {"graph": "mehs"}})
     assert "not a known graph" in problems({"is": "degree > 1", "graph": "dht"})

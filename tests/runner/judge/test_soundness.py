@@ -353,7 +353,7 @@ def test_a_slow_response_is_compared_with_the_heights_of_its_own_time(that):
     assert result(behind, expect("always", that)).verdict == "violated"
 
 
-def test_a_slow_response_is_no_split_brain():
+def test_a_slow_response_is_not_taken_for_a_split_brain():
     handover = slow_responder(lambda t, n: {"leader": n == ("n1" if t < 15 else "n2")})
     both = slow_responder(lambda t, n: {"leader": n == "n1" or (n == "n2" and t >= 15)})
     assert result(handover, leaders("always", "at most 1")).verdict == "held"

@@ -77,7 +77,7 @@ def test_silence_beyond_the_grace_counts(journal):
     assert result(journal, NO_CONFLICT).verdict == "unknown"
 
 
-def test_the_grace_is_no_recovery_deadline():
+def test_the_grace_is_not_used_as_a_recovery_deadline():
     assert result(restart(), "up", "after", of="crash", within="30s", hold="1s").verdict == "violated"
 
 

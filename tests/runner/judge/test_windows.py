@@ -104,7 +104,7 @@ def test_a_network_that_hangs_after_the_heal_is_violated_not_inconclusive():
     journal = Journal(world, until=40).split(10, 20, SIDES)
     verdict, by = run(journal, expect("after", {"agree": "head"}, of="split", within="5s", hold="3s"))
     assert (verdict.verdict, verdict.exit_code) == ("violated", 1)
-    assert "does not respond (timeout)" in by["after split"].reason
+    assert [cause.kind for cause in by["after split"].causes] == ["unresponsive"]
 
 
 def test_chain_that_stalls_after_the_heal_violates_progress():

@@ -43,7 +43,7 @@ class Audited:
         (ContainerExit(2, is_requested=True), [(2, False)]),
     ],
 )
-def test_an_unreported_exit(ended, crashes):
+def test_an_unreported_exit_is_classified_as_a_crash_or_not(ended, crashes):
     run = Audited()
     run.audit.check("n", ended)
     assert run.crashes() == crashes

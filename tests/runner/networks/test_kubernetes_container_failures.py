@@ -171,7 +171,7 @@ HISTORIES = {
 
 
 @pytest.mark.parametrize(("history", "expected"), HISTORIES.values(), ids=HISTORIES)
-def test_status_histories(history, expected):
+def test_status_histories_yield_the_expected_failures(history, expected):
     ledger, late = ContainerLedger(), []
 
     def flush():  # a fault's report arrives only now
@@ -209,7 +209,7 @@ def test_a_job_with_the_labels_of_the_nodes_is_no_node():
 
 
 @pytest.mark.parametrize(("created", "names"), [(None, ["db"]), ("00:01", ["db"]), ("00:02", [])])
-def test_a_controller_that_cannot_create_its_pod(created, names):
+def test_a_controller_that_cannot_create_its_pod_is_reported_as_unstarted(created, names):
     failures = ContainerFailures(ContainerLedger(), [GROUP], flush=list, output=lambda *_: "")
     if created:
         failures.update_pod(pod("ReplicaSet/db-5f7", running(), meta={"creationTimestamp": created}), False)
@@ -390,7 +390,7 @@ def test_without_the_permission_for_jobs_their_pods_decide():
         ("net", {"labels": {"app.kubernetes.io/name": "geth", "app": "metrics"}}, {}, None),
     ],
 )
-def test_the_container_of_a_node(owner, metadata, fields, expected):
+def test_the_container_of_a_node_is_identified(owner, metadata, fields, expected):
     item = pod(f"StatefulSet/{owner}", running(), meta=metadata)
     images = {"metrics": "registry:5000/metrics", "geth": "registry:5000/geth:1"}
     item["spec"]["containers"] = [{"name": name, "image": image} for name, image in images.items()]

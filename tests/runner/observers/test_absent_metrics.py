@@ -121,6 +121,6 @@ def test_a_quoted_name_has_a_value_too():
 @pytest.mark.parametrize(
     "selector", ["absent()", "absent(a.b)", 'absent({a="b"})', 'a{"b"}', 'absent(a{b=~"c"})']
 )
-def test_invalid_selectors(selector):
+def test_invalid_selectors_are_rejected(selector):
     with pytest.raises(InvalidSelector):
         parse_selector(selector)

@@ -55,7 +55,7 @@ def warnings(observe):
         ("base64_to_hex('rxNJ+/8=')", "af1349fbff"),
     ],
 )
-def test_expression_value(expression, value):
+def test_expression_evaluates_to_the_expected_value(expression, value):
     assert repr(fact(expression, RESPONSE)) == repr(value)
 
 

@@ -46,7 +46,7 @@ def test_a_query_waits_for_a_usable_value(query):
     assert bound["pending"]
 
 
-def test_an_escaped_reference_is_no_parameter():
+def test_an_escaped_reference_is_not_treated_as_a_parameter():
     assert facts_in(["$$fact.a", "$fact.b/$fact.b"]) == ["b"]
 
 

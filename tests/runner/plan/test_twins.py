@@ -59,6 +59,6 @@ def test_the_plan_compares_twins_with_f(old, new, quorums, bound):
         ("9s", "rest", "fixed duration"),
     ],
 )
-def test_invalid_twins(old, new, message):
+def test_invalid_twins_are_rejected(old, new, message):
     (problem,) = load(TEXT.replace(old, new), file="x.yaml").problems
     assert message in str(problem)

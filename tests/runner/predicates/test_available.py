@@ -50,11 +50,11 @@ def quorum(*states, quorum=0.5, baseline=None):
         (slow(200, ["1", "2345"], [(0, 1)]), "2345", "12345"),
     ],
 )
-def test_the_models_quorum(state, healthy, connected):
+def test_the_quorum_is_derived_from_the_fault_model(state, healthy, connected):
     assert quorum(state) == (healthy, connected)
 
 
-def test_the_networks_own_links_are_no_impairment():
+def test_baseline_link_conditions_do_not_count_as_impairments():
     assert quorum({**slow(50), "status": {"n1": DOWN}}, baseline=slow(50))[0] == "2345"
     assert quorum(slow(250), baseline=slow(50))[0] == ""
 

@@ -156,7 +156,7 @@ def test_a_prefix_reaches_up_to_the_latest_fault(phase, since, first, expected):
     assert result(chains.run(20), "prefix_intact", since=since, phase=phase) is expected
 
 
-def test_the_genesis_block_is_no_prefix():
+def test_the_genesis_block_alone_does_not_count_as_a_prefix():
     chains = PolledChains(tip=lambda node, t: max(0, int(t) - 8), expect=[{"always": "prefix_intact"}])
     chains.write("step", trial="hit", start=3.2, end=6.2)
     assert result(chains.run(20), "prefix_intact", since=6.2, phase="after") is UNKNOWN

@@ -139,5 +139,5 @@ def test_a_linked_log_is_replaced_by_the_agents_excerpt_or_the_journal(tmp_path)
         ("the lease ends at 08:45:17 today", INFO, "the lease ends at 08:45:17 today"),
     ],
 )
-def test_common_log_formats(line, level, shown):
+def test_common_log_formats_yield_a_level_and_a_compact_line(line, level, shown):
     assert (level_of(line), compact(line)) == (level, shown)

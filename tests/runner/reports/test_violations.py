@@ -72,7 +72,7 @@ def test_each_lost_write_has_a_history():
         assert step in page
 
 
-def test_a_stale_read_has_a_history():
+def test_the_report_shows_the_request_history_of_a_stale_read():
     journal = Load(names(2), until=38.0).write(Journal(World(names(2)), until=40.0))
     journal.add("read", 30.0, load="payments", node="n1", there={"1": "0-11"}, missing={"1": "400"})
     page, data, _ = report(journal, expect("always", "no_stale_read"))

@@ -31,7 +31,7 @@ QUERY = NodeQuery("n1", "n1", grpc_method("a.B/C", {}, None, 1, {"x": "x"}), ask
         ("http: /, tls: {verfy: false}", "'verify'"),
     ],
 )
-def test_invalid_query(query, message):
+def test_invalid_query_is_rejected(query, message):
     document = yaml_parser.read(f"observe: {{{query}, facts: {{x: x}}}}", "s.yaml")
     report = Report(document.where)
     read_observe(document.data["observe"], ("observe",), {"api": 1}, Context(report, {}, {}))
@@ -42,7 +42,7 @@ def test_invalid_query(query, message):
 
 @pytest.mark.parametrize("key", ["ca", "cert"])
 @pytest.mark.parametrize("source", ["empty", "text", "missing", {"env": "SEATRIAL_UNSET"}])
-def test_unusable_certificate(tmp_path, key, source):
+def test_unusable_certificate_is_reported(tmp_path, key, source):
     (tmp_path / "empty").touch()
     (tmp_path / "text").write_text("not PEM")
     with pytest.raises(TlsUnavailable, match=f"'tls.{key}'"):

@@ -160,16 +160,16 @@ class ReceiverPartitions:
         if problems:
             raise OSError("; ".join(problems))
 
-    def _replace(self, end: ReceiverTable, made: bytes, sets: Sets, now: float) -> None:
+    def _replace(self, end: ReceiverTable, messages: bytes, sets: Sets, now: float) -> None:
         if not end.damaged:
             try:
-                end.fill(made, sets)
+                end.fill(messages, sets)
                 return
             except FileNotFoundError:
                 pass
         if sets:
             end.install(self._alive_until - now)
-            end.fill(made, sets)
+            end.fill(messages, sets)
         else:
             end.held, end.damaged = {}, None
 

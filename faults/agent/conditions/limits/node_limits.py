@@ -67,7 +67,7 @@ class NodeLimits:
         """Processes that were killed for exceeding the memory limit and are still exiting."""
         self._misplaced_pids: list[int] = []
         self._device: str | None = None
-        self._through = 0
+        self._write_through_record = 0
 
     @property
     def leaving(self) -> bool:
@@ -248,9 +248,11 @@ class NodeLimits:
         assert group
         assert self._data
         self._device = disk_throttle.device_of(self._data)
-        if not self._through and not disk_throttle.writes_through(self._data):
+        if not self._write_through_record and not disk_throttle.writes_through(self._data):
             disk_throttle.require_mount_point(self._data)
-            self._through = self._undo.record_undo("through", node=self.name, path=self._data) or -1
+            self._write_through_record = (
+                self._undo.record_undo("through", node=self.name, path=self._data) or -1
+            )
             disk_throttle.write_through(self._data, True)
         disk_throttle.set_bandwidth(group, self._device, bytes_s)
 
@@ -299,7 +301,7 @@ class NodeLimits:
         io = self.group(IO)
         if self._device and not (io and disk_throttle.is_throttled(io, self._device)):
             return f"the bandwidth limit on device {self._device} is gone"
-        if self._through and self._data and not disk_throttle.writes_through(self._data):
+        if self._write_through_record and self._data and not disk_throttle.writes_through(self._data):
             return f"{self._data} is no longer mounted with 'sync'"
         return None
 
@@ -312,12 +314,12 @@ class NodeLimits:
             self._before.clear()
         if resource == "disk_bytes_s":
             device, self._device = self._device, None
-            through, self._through = self._through, 0
+            write_through_record, self._write_through_record = self._write_through_record, 0
             if group and device:
                 disk_throttle.set_bandwidth(group, device, None)
-            if through and self._data:
+            if write_through_record and self._data:
                 disk_throttle.write_through(self._data, False)
-                self._undo.done(max(through, 0))
+                self._undo.done(max(write_through_record, 0))
         elif group:
             for file, value in _NO_LIMIT[group.tree.version, resource].items():
                 if group.get(file):

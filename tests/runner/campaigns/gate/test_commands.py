@@ -106,7 +106,7 @@ def test_a_gate_resumes_only_on_the_inputs_it_began_with(user, name):
 @pytest.mark.parametrize(
     ("first", "code"), [("late", 0), ("late, then fork", 1), ("late, cut short", 3), ("late, unobserved", 3)]
 )
-def test_a_forgiven_trial_must_vouch_for_never(user, first, code):
+def test_a_tolerated_trial_must_still_satisfy_the_never_rule(user, first, code):
     user.define(2, "held: 1 of 2, never: no_conflict", "brief: true")
     assert user("gate", "g.yaml", trials=[first, "held"]) == code
 

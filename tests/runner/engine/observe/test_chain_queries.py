@@ -23,7 +23,7 @@ def test_the_block_from_before_a_fault_is_read_once_after_it():
     assert [6, "other"] in chains.reported("n2")
 
 
-def test_an_anchor_waits_until_a_wiped_node_has_caught_up():
+def test_an_anchor_block_is_not_queried_until_a_wiped_node_has_caught_up():
     chains = with_fault(tip=lambda node, t: 1 if node == "n2" and 4 < t < 20 else int(2 * t))
     assert chains.run(19).reported("n2", "confirmed") == []
     assert chains.run(21).reported("n2", "confirmed") == [[6, "main6"]]

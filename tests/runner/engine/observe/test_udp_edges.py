@@ -36,7 +36,7 @@ missing.
         pytest.param({}, "TTTTTT", "??EEEE", id="declared beside TCP"),
     ],
 )
-def test_edges(settings, script, expected):
+def test_edges_are_derived_from_udp_traffic(settings, script, expected):
     udp, seen = UdpEdges("ab", None if settings is None else UdpPeering(**settings)), ""
     for i, step in enumerate(script):
         udp.update(i / 2, SENDERS[step], ["ab"] if step == "T" else [], lambda a, b, step=step: step != "x")
@@ -52,7 +52,7 @@ def test_edges(settings, script, expected):
         ("{ports: [70000]}", "65535"),
     ],
 )
-def test_invalid_settings(udp, message):
+def test_invalid_settings_are_rejected(udp, message):
     nodes = "{count: 2, run: [node], ports: {quic: 4001}}"
     (problem,) = load(f"seatrial: 1\nnetwork: {{driver: local, nodes: {nodes}, udp: {udp}}}").problems
     assert message in str(problem)

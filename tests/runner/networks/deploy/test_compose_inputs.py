@@ -19,7 +19,7 @@ from runner.networks.deploy.compose_inputs import inputs_of, resolved_inputs, va
         ("services: [", []),
     ],
 )
-def test_inputs(tmp_path, text, expected):
+def test_inputs_include_the_files_that_compose_reads(tmp_path, text, expected):
     (tmp_path / "sub").mkdir()
     more = "include: [more.yaml]\nconfigs: {c: {file: b}}"
     for name, content in {"compose.yaml": text, "a": "", "sub/b": "", "sub/more.yaml": more}.items():

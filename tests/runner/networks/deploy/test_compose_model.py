@@ -122,7 +122,7 @@ def test_copies_keep_owners_and_modes(tmp_path, mounted):
         ({}, {"volumes": [{"type": "bind", "source": "/var/run/docker.sock"}]}, 0),
     ],
 )
-def test_exclusive_resources(network, service, count):
+def test_exclusive_resources_are_detected(network, service, count):
     assert len(list(exclusive_resources({**model(**service), "networks": {"default": network}}))) == count
 
 
