@@ -79,7 +79,7 @@ class Activities:
             "folder": str(run.resolve() if self._homeless else home),
         }
         self._process = ActivityProcess(settings, log, live.clock, put, run=run)
-        self._requests = RequestSteps(live, AdminRequests(live.driver, Path(scenario.folder)))
+        self._requests: RequestSteps = RequestSteps(live, AdminRequests(live.driver, Path(scenario.folder)))
         specs = probes(scenario)
         self._probes = [_Probe(k, a, i * EVERY_S / len(specs)) for i, (k, a) in enumerate(specs.items())]
         self._started_at: dict[str, float] = {}

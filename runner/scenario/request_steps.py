@@ -53,12 +53,11 @@ def _operation(name: str, raw: Any, loc: Loc, context: Context) -> Request | Non
 
 
 def read_request(request: Request, lasting: Duration | str | None, loc: Loc, context: Context) -> Request:
-    """Complete a step's request with its operation and its ``for``. Record commands as external programs."""
+    """Complete a step's request with its operation and its ``for``, and check it."""
     if request.operation is not None:
         if (declared := _declared(request.operation, (*loc, "operation"), context)) is None:
             return request
         request = request.based_on(declared)
-    _check(request, loc, context)
     undo, at_for = _undo_of(request, loc, context), (*loc[:-1], "for")
     if lasting is not None and request.undo is None:
         text = "'request' takes no 'for' without 'undo': it runs until it finishes or reaches its 'timeout'"
@@ -68,11 +67,17 @@ def read_request(request: Request, lasting: Duration | str | None, loc: Loc, con
     elif lasting is not None:
         text = f"a request cannot last for '{lasting}': write a time such as 10s, or remove 'for' to keep it"
         context.report.add(at_for, text)
+    check_request(request, loc, context)
+    return request
+
+
+def check_request(request: Request, loc: Loc, context: Context) -> None:
+    """Report the request's problems, and record its commands as external programs."""
+    _check(request, loc, context)
     for one in _sent_by(request):
         if one.command and not context.report.found_within(loc):
             position = context.report.where(loc, False)
             context.programs.append(ForeignProgram("request", str(one.command[0]), one.summary, position))
-    return request
 
 
 def _declared(name: str, loc: Loc, context: Context) -> Request | None:

@@ -20,6 +20,7 @@ from faults.agent.workload.request_template import RandomWords
 from tests.truth.store_api import StoreApi
 
 LONGEST_REQUEST_S = 300.0
+HOST = "local"
 _words = cache(RandomWords)
 
 
@@ -131,7 +132,13 @@ class VirtualAgent:
         return self
 
     def send(self, message: dict[str, Any]) -> None:
-        (self.on_event if "event" in message else self._replies.append)(message)
+        if "event" in message:
+            self.on_event({**message, "host": HOST})
+        else:
+            self._replies.append(message)
+
+    def clocks(self) -> dict[str, dict[str, float]]:
+        return {HOST: {"offset_s": 0.0, "error_s": 0.0}}
 
     def request(self, do: str, *, meanwhile: Any = None, **fields: Any) -> Any:
         deadline = self.loop.now + fields.get("within_s", LONGEST_REQUEST_S)
