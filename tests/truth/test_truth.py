@@ -26,7 +26,7 @@ NODES = ("n1", "n2", "n3")
 ON_SLOTS = {"missed_slots", "proposed", "layers_agree"}
 """This world has no slots or layers. ``tests/runner/judge/test_proposals.py`` generates runs for these."""
 ELSEWHERE = {"linearizable", "available"}
-"""The first is compared with Porcupine. The second has only the cases of ``test_available.py``."""
+"""These need longer runs: see ``test_registers.py`` and ``test_availability.py``."""
 CHECKS = sorted({*catalogue(), *COMPUTED_FACTS, *GRAPH_FACTS} - ON_SLOTS - ELSEWHERE)
 
 
