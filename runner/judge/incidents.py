@@ -44,7 +44,7 @@ def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Ite
     for height in sorted(ledger.forked) if ledger else ():
         reports = [
             {node: by[node] for node in history.roster.members if node in by}
-            for by in ledger.said[height].values()
+            for by in ledger.reports[height].values()
         ]
         sides = sorted(filter(None, reports), key=len, reverse=True)
         if len(sides) > 1:

@@ -33,7 +33,7 @@ MAX_SKIPPED = 64
 class Ledger:
     """The reported points (height, hash) of one fact."""
 
-    said: dict[int, dict[str, dict[str, float]]] = field(default_factory=dict)
+    reports: dict[int, dict[str, dict[str, float]]] = field(default_factory=dict)
     """Height → hash → reporting node → time of its first report."""
     forked: list[int] = field(default_factory=list)
     """Heights at which more than one hash was ever reported, in order of discovery."""
@@ -121,7 +121,7 @@ class Ledger:
     def _is_new(self, nodes: Sequence[str], points: list[Point], tip: Point) -> bool:
         """Check that these heights are new to all the nodes and add no fork below the tip."""
         for height, digest in points:
-            by_hash = self.said.get(height)
+            by_hash = self.reports.get(height)
             if by_hash and (
                 (digest not in by_hash and height != tip[0])
                 or not all(reporters.keys().isdisjoint(nodes) for reporters in by_hash.values())
@@ -133,7 +133,7 @@ class Ledger:
         """Return the nodes whose chains the blocks from height ``lowest`` certainly extend."""
         tips = set(map(self.tip.get, nodes))
         all_extend = all(old_tip is not None and old_tip[0] < lowest for old_tip in tips)
-        by_hash = self.said.get(tip[0])
+        by_hash = self.reports.get(tip[0])
         is_fork = bool(by_hash) and tip[1] not in (by_hash or ())
         if not self.forked and not is_fork:
             if all_extend and self._parted.isdisjoint(nodes):
@@ -155,7 +155,7 @@ class Ledger:
         """Check whether the reporters of this tip may have reported different ancestors."""
         if tip in self.disputed:
             return True
-        others = self.said.get(tip[0], {}).get(tip[1], ())
+        others = self.reports.get(tip[0], {}).get(tip[1], ())
         sides = {*map(self._sides.get, nodes), *map(self._sides.get, others)}
         if len(sides) == 1 and None not in sides:
             return False
@@ -185,7 +185,7 @@ class Ledger:
         """Record blocks that only extend the nodes' chains, replacing and invalidating nothing."""
         report_times = dict.fromkeys(nodes, t)
         for height, digest in points:
-            by_hash = self.said.setdefault(height, {})
+            by_hash = self.reports.setdefault(height, {})
             reporters = self._reporters(by_hash, height, digest)
             reporters.update(report_times)
             if len(by_hash) > 1:
@@ -220,9 +220,9 @@ class Ledger:
             hashes = self.latest[node] = {}
             self.chain.setdefault(node, hashes)
         for height, digest in points:
-            by_hash = self.said.get(height)
+            by_hash = self.reports.get(height)
             if by_hash is None:
-                by_hash = self.said[height] = {}
+                by_hash = self.reports[height] = {}
             self._reporters(by_hash, height, digest).setdefault(node, t)
             if node in self._reported_after_wipe:
                 self._reported_after_wipe[node].add(height)
@@ -240,8 +240,8 @@ class Ledger:
         shared: dict[str, int] = {}
         unshared: dict[str, list[int]] = {}
         remaining = among & self.latest.keys()
-        for height in sorted(self.said, reverse=True):
-            reporters = among & set().union(*self.said[height].values())
+        for height in sorted(self.reports, reverse=True):
+            reporters = among & set().union(*self.reports[height].values())
             eligible = {
                 n
                 for n in reporters & remaining
@@ -298,7 +298,7 @@ class Ledger:
         ones.
         """
         height, digest = tip
-        same = self.said[height][digest]
+        same = self.reports[height][digest]
         witnesses = (n for n in same if n != node and self.chain.get(n, {}).get(height) == digest)
         if tip in self.disputed:
             same = {node: 0.0}
@@ -325,8 +325,8 @@ class Ledger:
         self.flush()
         chain = self.chain.get(node, {}) if node in self.tip else {}
         for height in sorted(h for h in self.forked if h in chain):
-            for digest in sorted(self.said[height].keys() - {chain[height]}):
-                by = (n for n in self.said[height][digest] if n in among and n in self.tip)
+            for digest in sorted(self.reports[height].keys() - {chain[height]}):
+                by = (n for n in self.reports[height][digest] if n in among and n in self.tip)
                 if rivals := [n for n in by if self.chain[n].get(height) == digest]:
                     top = min(self.tip[node][0], max(self.tip[n][0] for n in rivals))
                     ancestor = self._common_height(node, rivals[:WITNESSES], height)
@@ -376,7 +376,7 @@ class Ledger:
         blocks = {self.latest.get(node, {}).get(height, EMPTY): node for node in (a, b)}
         if len(blocks) < 2 or EMPTY in blocks:
             return []
-        return sorted((self.said[height][digest][node], node) for digest, node in blocks.items())
+        return sorted((self.reports[height][digest][node], node) for digest, node in blocks.items())
 
     def slot_conflict(self, a: str, b: str, since: float) -> int | None:
         """Return the last height that two nodes reported, if only one has a block there as of ``since``."""
@@ -386,7 +386,7 @@ class Ledger:
         height = max(blocks_a.keys() & blocks_b.keys(), default=None)
         if height is None or (blocks_a[height] == EMPTY) == (blocks_b[height] == EMPTY):
             return None
-        return height if self.said[height][EMPTY][a if blocks_a[height] == EMPTY else b] >= since else None
+        return height if self.reports[height][EMPTY][a if blocks_a[height] == EMPTY else b] >= since else None
 
     def reported_chain(self, node: str, tip: Point, lag: int, since: float) -> ReportedChain:
         """Return a node's chain at ``tip`` for comparison. ``since`` is the previous sample time."""

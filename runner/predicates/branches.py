@@ -45,7 +45,7 @@ def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branc
     ledger.flush()
     branches: dict[str, Branch] = {}
     active: set[str] = set()
-    for height in sorted(ledger.said, reverse=True) if waiting else ():
+    for height in sorted(ledger.reports, reverse=True) if waiting else ():
         while waiting and tips[waiting[-1]][0] >= height:
             active.add(waiting[-1])
             branches[waiting.pop()] = Branch()
@@ -61,7 +61,7 @@ def _visit(
 ) -> None:
     """Link the active nodes that share a block with a linked node here, and extend the others' branches."""
     rival = False
-    for digest, reporters in ledger.said[height].items():
+    for digest, reporters in ledger.reports[height].items():
         if digest == EMPTY:
             continue
         holders = {node for node in reporters if ledger.latest.get(node, {}).get(height) == digest}
@@ -106,8 +106,8 @@ def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[
     """
     bits = {node: 1 << i for i, node in enumerate(sorted(ledger.latest.keys() & among))}
     all_bits, heights = (1 << len(bits)) - 1, []
-    for height in sorted(ledger.said):
-        reporters = next((by for digest, by in ledger.said[height].items() if digest != EMPTY), {})
+    for height in sorted(ledger.reports):
+        reporters = next((by for digest, by in ledger.reports[height].items() if digest != EMPTY), {})
         if reporters.keys() >= bits.keys():
             heights.append((height, all_bits))
         elif nodes := sum(bits.get(node, 0) for node in reporters):
@@ -151,14 +151,14 @@ def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Ite
         return
     ledger.flush()
     for height in ledger.forked[-FORKS:]:
-        by_hash = ledger.said[height]
+        by_hash = ledger.reports[height]
         reports = Counter(node for reporters in by_hash.values() for node in reporters)
         latest = {n: ledger.latest.get(n, {}).get(height, EMPTY) for n in reports}
         blocks = {n: d for n, d in latest.items() if d != EMPTY and (n not in fallen or reports[n] > 1)}
         if all(by_hash[digest][node] < since for node, digest in blocks.items()):
             continue
         for later in range(max(height, ledger.top - FORKS) + 1, ledger.top + 1):
-            for digest, reporters in ledger.said.get(later, {}).items():
+            for digest, reporters in ledger.reports.get(later, {}).items():
                 joined = [node for node in reporters if node in blocks]
                 if digest != EMPTY and len({blocks[node] for node in joined}) > 1:
                     yield from ((node, height) for node in joined)

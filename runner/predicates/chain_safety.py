@@ -203,7 +203,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         conflicts, among = {}, targets.union(relations.counterparts(view, self))
         for height in ledger.forked:
             by_hash = {
-                d: [n for n in reporters if n in among] for d, reporters in ledger.said[height].items()
+                d: [n for n in reporters if n in among] for d, reporters in ledger.reports[height].items()
             }
             by_hash = {d: nodes for d, nodes in by_hash.items() if nodes}
             if len(by_hash) > 1 and not all(map(targets.isdisjoint, by_hash.values())):
@@ -212,9 +212,9 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             return self._compared(view, ledger, among)
         height = min(conflicts)
         ranked = sorted(conflicts[height].items(), key=lambda g: -len(g[1]))
-        parts = _sides(ranked, ledger.said[height])
+        parts = _sides(ranked, ledger.reports[height])
         more = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
-        first = min(conflicts, key=lambda h: (_observed_at(conflicts[h], ledger.said[h]), h))
+        first = min(conflicts, key=lambda h: (_observed_at(conflicts[h], ledger.reports[h]), h))
         if first != height:  # the violation is dated by this one
             more += f", first seen at height {first}"
         nodes: dict[str, NodeEvidence] = {
@@ -265,9 +265,9 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             else:
                 nodes[node] = Observed.MATCH, "has no conflicting hash"
         standstill = no_growth(self.fact, ledger)
-        heights = sum(any(len(by) > 1 for by in hashes.values()) for hashes in ledger.said.values())
+        heights = sum(any(len(by) > 1 for by in hashes.values()) for hashes in ledger.reports.values())
         return Evidence(
-            summary=f"one hash at each of {len(ledger.said)} heights",
+            summary=f"one hash at each of {len(ledger.reports)} heights",
             nodes=nodes,
             coverage=(Coverage(f"{self.fact} heights compared between nodes", heights, minimum=0),),
             gaps=() if ledger.top > 0 else (standstill,),
@@ -405,7 +405,9 @@ class FreshFinal(NodePredicate, name="fresh_final"):
     def _not_fresh(self, view: View, node: str, own: float) -> NodeEvidence:
         """Examine a node whose ``fact`` has its own unit, and names no head from inside the window."""
         heads, final = (view.memory.ledgers.get(fact, Ledger()) for fact in ("head", self.fact))
-        is_known = node in final.tip and any(final.tip[node][1] in hashes for hashes in heads.said.values())
+        is_known = node in final.tip and any(
+            final.tip[node][1] in hashes for hashes in heads.reports.values()
+        )
         before = view.memory.highest((self.fact,), view.since)
         if is_known or (before is not None and own <= before):
             return Observed.MISMATCH, f"{self.fact} is at {own:g}, a block from before the window"
@@ -416,7 +418,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
 
         A beacon chain numbers its checkpoints by epoch and its blocks by slot, so only the hash links them.
         """
-        heads, final = (view.memory.ledgers.get(fact, Ledger()).said for fact in ("head", self.fact))
+        heads, final = (view.memory.ledgers.get(fact, Ledger()).reports for fact in ("head", self.fact))
         heights = {digest: h for h, hashes in heads.items() for digest in hashes if digest != EMPTY}
         found: dict[str, int] = {}
         for number in sorted(number for number in final if number <= highest):

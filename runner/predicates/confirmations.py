@@ -31,7 +31,7 @@ class Confirmations:
         examined, until = self._proofs.get(begun, (begun, -inf))
         new = list(takewhile(lambda item: item[1] > examined, reversed(self._times.items())))
         for (height, digest), t in sorted(new):
-            reported = ledger.said.get(height, {}).get(digest, {}).get(node, inf)
+            reported = ledger.reports.get(height, {}).get(digest, {}).get(node, inf)
             if height >= anchor and reported <= max(begun, until):
                 until = max(until, t)
         self._proofs[begun] = new[0][1] if new else examined, until

@@ -112,7 +112,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         if node not in ledger.latest:
             return Observed.GAP, NO_HASH.format(self.fact)
         for height in ledger.forked:
-            seen = {digest: min(by.values()) for digest, by in ledger.said[height].items()}
+            seen = {digest: min(by.values()) for digest, by in ledger.reports[height].items()}
             start = starts[min(bisect_left(starts, min(seen.values())), len(starts) - 1)]
             old = {digest for digest, t in seen.items() if t <= start}
             now = ledger.latest[node].get(height)
@@ -133,7 +133,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         anchor, tip = self._anchor(view, node), ledger.tip.get(node)
         if anchor is None or tip is None:
             return False
-        if tip[0] >= anchor and ledger.said[tip[0]][tip[1]][node] <= view.begun:
+        if tip[0] >= anchor and ledger.reports[tip[0]][tip[1]][node] <= view.begun:
             return True  # the tip is the anchor
         until = view.memory.confirmations[self.fact, node].intact_until(node, anchor, view.begun, ledger)
         falls = takewhile(lambda fall: fall.t > until, reversed(view.memory.falls.get(self.fact, [])))
@@ -158,7 +158,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             return Observed.GAP, text  # after a rewrite, other nodes' confirmations may be outdated too
         recent = ((height, digest), *islice(reversed(ledger.latest[node].items()), RECENT_BLOCKS))
         for at, block in recent:
-            reporters = ledger.said.get(at, {}).get(block, {})
+            reporters = ledger.reports.get(at, {}).get(block, {})
             fresh = at == height or reporters[node] >= self._earliest(view, node)
             if fresh and block != EMPTY and at >= (anchor or 0) and not confirmed.isdisjoint(reporters):
                 return Observed.MATCH, "shares a later block with a node whose prefix is intact"

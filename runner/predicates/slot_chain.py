@@ -99,7 +99,7 @@ class SlotChains:
             block = below
 
     def _parent(self, block: Block) -> Block | None:
-        by_slot = self._ledger.said
+        by_slot = self._ledger.reports
         if block.parent is None:
             return None
         candidates = chain((block.slot - 1,), reversed(by_slot))
@@ -108,7 +108,7 @@ class SlotChains:
 
     def _block(self, slot: int, root: str) -> Block:
         if (slot, root) not in self._blocks:
-            reporters = self._ledger.said[slot][root]
+            reporters = self._ledger.reports[slot][root]
             parent = proposer = None
             for node, t in reporters.items():
                 if parent is None and node in self._heads and self._heads[node].at(t) == slot:

@@ -25,9 +25,9 @@ def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float)
     blocks, checkpoints = memory.ledgers.get(fact), memory.ledgers.get(checkpoint)
     if blocks is None or checkpoints is None:
         return False
-    reports = (report for hashes in checkpoints.said.values() for report in hashes.items())
+    reports = (report for hashes in checkpoints.reports.values() for report in hashes.items())
     roots = {root for root, by in reports if by.get(node, t) < restarts[-1]}
     stored = max(
-        (height for height, hashes in blocks.said.items() if not roots.isdisjoint(hashes)), default=None
+        (height for height, hashes in blocks.reports.items() if not roots.isdisjoint(hashes)), default=None
     )
     return stored is not None and (memory.number(fact, node, t) or 0.0) >= stored

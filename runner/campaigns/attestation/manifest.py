@@ -116,7 +116,7 @@ class FolderContent:
     """Relative paths of the run folders; ``.`` if the folder is itself a run."""
     uncovered: list[str] = field(default_factory=list)
     """Files, and folders with a trailing slash, that the evidence does not cover."""
-    told: dict[str, Any] = field(default_factory=dict)
+    metadata: dict[str, Any] = field(default_factory=dict)
     """Metadata derived from the files, keyed by the field names of ``Manifest``."""
 
 
@@ -139,7 +139,7 @@ def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
     if not any(map(_is_core, content.files)):
         raise ManifestError(f"{path}: not a gate folder or run folder")
     result = _content(path / (gates.FILE if is_gate else "verdict.json"))
-    content.told = {
+    content.metadata = {
         "answer": _text(result.get("answer" if is_gate else "verdict")),
         "gate": {"file": _text(result.get("file")), "sha256": _text(result.get("sha256"))}
         if is_gate
@@ -164,11 +164,14 @@ def write_manifest(path: Path, key: Path | None = None) -> None:
     text = ""
     with suppress(ManifestError):
         evidence, raw = read(path)
-        if (evidence.files, evidence.model_dump(include=set(found.told))) == (found.files, found.told):
+        if (evidence.files, evidence.model_dump(include=set(found.metadata))) == (
+            found.files,
+            found.metadata,
+        ):
             text = raw.decode()
     if not text:
         made = {"seatrial": runner.__version__, "made": datetime.now(UTC).isoformat(timespec="seconds")}
-        data = {"schema": SCHEMA, **made, **found.told, "files": found.files}
+        data = {"schema": SCHEMA, **made, **found.metadata, "files": found.files}
         text = json.dumps(data, indent=2, ensure_ascii=False) + "\n"
         (path / SIGNATURE).unlink(missing_ok=True)
     try:

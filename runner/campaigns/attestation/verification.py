@@ -83,7 +83,7 @@ def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]
     if listed != actual:
         return
     fields = evidence.model_dump()
-    for key, value in found.told.items():
+    for key, value in found.metadata.items():
         if fields[key] != value:
             yield Finding(FILE, "untrue", f"the manifest's '{key}' field does not match the files")
 

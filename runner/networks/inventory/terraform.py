@@ -162,14 +162,14 @@ def _resources(root: Mapping[str, Any]) -> Iterator[_Resource]:
 
 
 def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: TerraformState) -> Machine:
-    places = [source.address] if source.address else type_schema.get("address", ())
-    if not places:
+    address_paths = [source.address] if source.address else type_schema.get("address", ())
+    if not address_paths:
         raise InventoryError(f"the address attribute of {resource.address} is unknown: set 'address'")
     default_name = _name(resource, type_schema.get("name", ()))
     name = _name(resource, [source.name]) if source.name else default_name
     if source.name and not name:
         raise InventoryError(f"{resource.address} has no attribute '{source.name}' to read its name from")
-    addresses = (_bare_address(text) for path in places for text in _strings_at(resource.values, path))
+    addresses = (_bare_address(text) for path in address_paths for text in _strings_at(resource.values, path))
     usable = (text for text in addresses if source.address or _is_routable(text))
     hidden = {key for key, value in resource.hidden.items() if _is_sensitive(value)}
     labels = type_schema.get("labels", "")
@@ -189,7 +189,7 @@ def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: Terraf
         name=name or to_host_name(resource.address),
         source=resource.address,
         address=next(usable, ""),
-        lacks=f"no usable value in {', '.join(places)}; set 'address' to another attribute",
+        lacks=f"no usable value in {', '.join(address_paths)}; set 'address' to another attribute",
         user=source.user or next(iter(_strings_at(resource.values, type_schema.get("user", ""))), None),
         zone=next(iter(_strings_at(resource.values, source.zone or type_schema.get("zone", ""))), ""),
         groups=tuple(dict.fromkeys(group for group in (*paths, *tags) if group)),
