@@ -28,6 +28,7 @@ SYMPTOMS = {
     "geth-clique-deadlock": ("geth", "head differs.*did not rise"),
     "litecoin-settings": ("litecoind", "l3"),
     "nats-blackout": ("nats-server-2.10.22", "is missing at s1, s2, s3"),
+    "nats-catchup": ("nats-server-2.15.1", "behind the highest"),
     "nats-deposed": ("nats-server-2.9.10", "is missing"),
     "nats-power-loss": ("nats-server-2.15.1", "is missing"),
     "redis-power-loss": ("redis-server", "is missing at r1, r2, r3"),
@@ -37,6 +38,7 @@ SYMPTOMS = {
 CAUSES = {
     "consul-node-id": "Failed to setup node ID: uuid string is wrong length",
     "litecoin-settings": "Unable to parse settings file",
+    "nats-catchup": "Expected first catchup entry to be a snapshot and peerstate",
     "zookeeper-snapshot": "No snapshot found, but there are log entries",
 }
 """Scenario → a text in a node's log, where the reason alone does not identify the defect."""
