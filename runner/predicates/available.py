@@ -31,6 +31,8 @@ CHAINED = 2
 """An outage of this many limits is not explained by the changes of the faults during it."""
 _UNCONFIRMED = "but an unconfirmed membership change may have taken that quorum away"
 _CONFIRM = "change the membership while its target can reach a quorum"
+MORE_CPU = "use a host with more free CPU"
+"""The remedy for an outage that CPU pressure can explain."""
 _TOO_SHORT = "lengthen the fault, or shorten 'within'"
 
 
@@ -118,7 +120,7 @@ class Available(Predicate, name="available", short="within"):
             return _gap(f"{text}; only {seen.due - seen.missed} were sent and recorded", sending_remedy(load))
         if (busy := load.busy_share(*span)) > BUSY and 2 * seen.rejected < seen.due:
             text += f"; but the load generator's host was short of CPU (CPU pressure {in_percent(busy)})"
-            return _gap(text, "use a host with more free CPU")
+            return _gap(text, MORE_CPU)
         late_s = span[1] - span[0] - self.within.seconds(view.units)
         return Evidence(counterexample=text, distance=late_s, unit="s", causes=(Cause(workload=load.name),))
 

@@ -86,14 +86,15 @@ class ScheduleQueue:
             rounds: list[Schedule] = []
             self._left_out = self._random_subset() if self._space.defaults else set()
             limit = min(size, FIRST_TRIAL + self._used, self._budget.left(self._used, self._pace.scale()))
-            while len(rounds) < limit and (schedule := self._next()):
+            has_final = False
+            while len(rounds) < limit and (schedule := self._next(has_final=has_final)):
                 self._used += 1
-                if {self._space.name(s) for r in rounds for s in r} & set(map(self._space.name, schedule)):
+                names = {self._space.name(step) for steps in rounds for step in steps}
+                if names & set(map(self._space.name, schedule)) or (has_final and schedule in self._final):
                     self.put_back([schedule])
                     break
                 rounds.append(schedule)
-                if schedule in self._final:
-                    break
+                has_final = has_final or schedule in self._final
             if not rounds:
                 return
             rounds.sort(key=lambda steps: (steps in self._final, steps[0].aged))
@@ -121,12 +122,14 @@ class ScheduleQueue:
         self._used -= len(schedules)
         self._returned += [tuple(replace(step, round=0, scale=1) for step in steps) for steps in schedules]
 
-    def _next(self) -> Schedule | None:
+    def _next(self, *, has_final: bool) -> Schedule | None:
+        """Return a schedule. A trial that has its last one is filled up without wipes and full disks."""
         while self._returned:
             schedule = self._returned.pop(0)
             if not any(step.template in self.excluded for step in schedule):
                 return schedule
         without, why = self.excluded | self._postponed(), "no fault is available"
+        without |= hazardous_defaults(self._space, HAZARDS_FROM) if has_final else set()
         count = len(self._space.templates)
         for attempt in range(MAX_GENERATION_ATTEMPTS if len(without) < count else 0):
             untried = sorted(self._untried - without)

@@ -37,6 +37,7 @@ from runner.campaigns.gate.folder import TRIALS
 from runner.engine.clock import RunClock
 from runner.judge.early_result import is_proved
 from runner.plan.model import Plan
+from runner.predicates.available import MORE_CPU
 from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory
 
@@ -61,7 +62,7 @@ class Search(TrialRunner):
     """One finding per symptom, the most convincing first."""
     coverage: Coverage = field(default_factory=Coverage)
     unresolved: list[str] = field(default_factory=list)
-    """Failed recoveries in trials with unverified faults, which no rerun turned into a violation."""
+    """Failures that are no violation, because of unverified faults or CPU pressure."""
     pace: Pace = field(default_factory=Pace, kw_only=True)
     _clock: RunClock = field(default_factory=RunClock)
     _failures: dict[Schedule, Trial] = field(default_factory=dict)
@@ -145,6 +146,9 @@ class Search(TrialRunner):
                 self.coverage.add(reached, trial.faults)
                 self._skip_useless_faults(trial, queue)
                 self._measure_pace(trial)
+                if trial.unexplained_outage:
+                    self.unresolved.append(f"trial {trial.result.trial.number}: {trial.unexplained_outage}")
+                    self.note(f"possible finding in {self.unresolved[-1]}; {MORE_CPU}")
                 self._save()
                 if trial.failed or trial.uncounted_failure:
                     queue.put_back([steps for schedule in unfinished for steps in rounds_of(schedule)])

@@ -26,6 +26,7 @@ from runner.engine.trial_request import TrialRequest
 from runner.input_files import read_json
 from runner.judge.outcome import UNVERIFIED
 from runner.networks.drivers import nodes_of
+from runner.predicates.available import MORE_CPU
 from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
 from runner.records.migration.verdicts import symptom
 from runner.records.run_directory import RunDirectory, folder_name
@@ -89,6 +90,13 @@ class Trial:
         """A failed recovery that is not a violation only because some fault was unverified, or ""."""
         expectations = self.verdict.expectations if self.verdict else ()
         return next((f"{e.name}: {e.reason}" for e in expectations if e.remedy == UNVERIFIED), "")
+
+    @property
+    def unexplained_outage(self) -> str:
+        """An outage of a healthy quorum that is not a violation only because of CPU pressure, or ""."""
+        expectations = self.verdict.expectations if self.verdict else ()
+        outages = (e for e in expectations if (e.phase, e.remedy) == ("always", MORE_CPU))
+        return next((f"{e.name}: {e.reason}" for e in outages), "")
 
     @property
     def recovered(self) -> bool | None:

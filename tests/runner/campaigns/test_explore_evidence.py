@@ -13,6 +13,7 @@ from runner.campaigns.explore.trials import Trial
 from runner.campaigns.model import GateTrial, Result
 from runner.campaigns.trial_processes import ProcessExit
 from runner.judge.outcome import UNVERIFIED
+from runner.predicates.available import MORE_CPU
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, Verdict
 from runner.scenario import load
 from tests.runner.campaigns.test_explore import KILL, MISSING, Scripted, kinds, queued
@@ -25,7 +26,7 @@ WIPE = {"restart": {"pick": 1, "wipe": True}}
 class Modelled(Search):
     """The fault ``stalls`` prevents recovery, ``loses`` violates safety, and ``fsync`` is never verified."""
 
-    stalls = loses = ""
+    stalls = loses = starves = ""
 
     def _run_schedules(self, schedules):
         for schedule in schedules:
@@ -43,7 +44,9 @@ class Modelled(Search):
                 after = replace(after, verdict="unknown", remedy=UNVERIFIED)
             outcome = "inconclusive" if "fsync" in used else after.verdict
             outcome, reason = ("violated", "lost") if self.loses in used else (outcome, "stuck")
-            verdict = Verdict("", "", {}, 1, outcome, 0, (reason,), (after,), faults)
+            outage = [ExpectationVerdict("available", "always", "unknown", "outage", remedy=MORE_CPU)]
+            expectations = (after, *(outage if self.starves in used else ()))
+            verdict = Verdict("", "", {}, 1, outcome, 0, (reason,), expectations, faults)
             result = Result(GateTrial("explore", self.trials), "", outcome, 0, (reason,))
             yield Trial(schedule, schedule, result, verdict)
 
@@ -75,6 +78,13 @@ def test_a_search_cannot_pass_on_unverified_faults(tmp_path, stalls, gap):
     search = modelled(tmp_path, SearchSpace([KILL, FSYNC]), stalls=stalls)
     assert search.run(most=4, within_s=None) is None
     assert search.evidence_gap() == gap
+
+
+def test_a_search_cannot_pass_after_an_outage_under_cpu_pressure(tmp_path):
+    search = modelled(tmp_path, SearchSpace([KILL, PAUSE]))
+    search.starves = "pause"
+    assert search.run(most=4, within_s=None) is None
+    assert search.evidence_gap() == "trial 1: available: outage"
 
 
 @pytest.mark.parametrize(("stalls", "loses"), [("kill", "pause"), ("pause", "kill")])

@@ -87,6 +87,12 @@ def test_trials_use_subsets_and_mostly_age_the_network_before_a_power_loss(space
     assert len({frozenset(queue._random_subset()) for _ in range(10)}) > 5
 
 
+def test_a_wipe_ends_a_trial_without_shortening_it():
+    space = SearchSpace([{"restart": {"pick": 1, "wipe": True}}, KILL], defaults=frozenset({0, 1}))
+    trial = next(ScheduleQueue(store(), space, 7, Budget(None, 1e9, lambda: 9e8)).trials(4, 1))
+    assert ["restart" in kinds(space.timeline(steps)) for steps in rounds_of(trial)] == [False] * 3 + [True]
+
+
 def test_an_aged_schedule_starts_late():
     steps = (GeneratedStep(0, (), 0, 1, aged=True), GeneratedStep(0, (), 0.5, 2, aged=True))
     assert [step["at"] for step in SearchSpace([KILL]).timeline(steps)] == [f"{AGE_S}s", f"{AGE_S}.5s"]
