@@ -13,26 +13,37 @@ from runner.records.journal import JournalError, Reader
 
 MAX_NODES = 5
 MAX_LINES = 8
+MAX_FATAL_LINES = 20
+"""The first frames of a stack trace often belong to the logging library."""
+MAX_WARNINGS = 3
 MAX_LINE_CHARS = 400
 _FATAL = re.compile(r"\b(?:panic|fatal|FATAL|FTL|CRIT|Caused by)\b")
 _ERROR = re.compile(r'\b(?:ERROR|ERR|\w*Exception)\b|level"?[=:] ?"?error|^E\[|\bE \|')
+_WARNING = re.compile(r'\b(?:WARN|WARNING|WRN)\b|level"?[=:] ?"?warn|\bW \|')
 _UNPRINTABLE = re.compile(r"\x1b\[[0-9;]*m|[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 
 
 def error_lines(run: Path) -> dict[str, list[str]]:
-    """Return each node's first fatal log lines or, without any, its last errors. Fatal nodes come first."""
-    fatal, errors = dict[str, list[str]](), dict[str, list[str]]()
+    """Return each node's first fatal log lines or, without any, its last errors and any later warnings.
+
+    Nodes with fatal lines come first.
+    """
+    fatal, errors, warned = (dict[str, list[str]]() for _ in range(3))
     for node in _header(run)[0]:
         first: list[str] = []
         last: deque[str] = deque(maxlen=MAX_LINES)
+        warnings: deque[str] = deque(maxlen=MAX_WARNINGS)
         for line in _lines(run / "logs" / f"{node}.log"):
-            if len(first) < MAX_LINES and (first or _FATAL.search(line)):
+            if len(first) < MAX_FATAL_LINES and (first or _FATAL.search(line)):
                 first.append(line)
             elif _ERROR.search(line):
                 last.append(line)
-        if first or last:
-            (fatal if first else errors)[node] = first or list(last)
-    return fatal | errors
+                warnings.clear()
+            elif _WARNING.search(line):
+                warnings.append(line)
+        if first or last or warnings:
+            (fatal if first else errors if last else warned)[node] = first or [*last, *warnings]
+    return fatal | errors | warned
 
 
 def _lines(log: Path) -> Iterator[str]:
@@ -65,6 +76,7 @@ def upstream_report(finding: Counterexample, scenario_text: str, run: Path | Non
     ]
     if run and (programs := _header(run)[1]):
         parts += ["## Versions", _fenced("\n".join(programs))]
+        parts.append("If these are wrappers, add the version of the program that they start.")
     parts += [
         "## Reproduction",
         f"Save this scenario as `{finding.file.name}` beside the files that it names, "

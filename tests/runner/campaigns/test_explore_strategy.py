@@ -123,12 +123,13 @@ def test_the_report_quotes_errors_as_text(tmp_path):
     ]
     (tmp_path / "journal.jsonl").write_text("".join(json.dumps(event) + "\n" for event in events))
     (tmp_path / "logs").mkdir()
-    logs = {"n1": "ok\n[ERROR] no leader\n", "n2": "ok\n\x1b[31mpanic: ```x\n\tat main\n", "n3": "ok\n"}
+    logs = {"n2": "ok\n\x1b[31mpanic: ```x\n\tat main\n", "n3": "ok\n"}
+    logs["n1"] = "[WRN] starting\n[ERROR] no leader\n[WRN] stuck\n"
     for node, text in logs.items():
         (tmp_path / "logs" / f"{node}.log").write_text(text)
     assert list(error_lines(tmp_path).items()) == [
         ("n2", ["panic: ```x", "\tat main"]),
-        ("n1", ["[ERROR] no leader"]),
+        ("n1", ["[ERROR] no leader", "[WRN] stuck"]),
     ]
     finding = Counterexample(Path("found.yaml"), [], "n2 crashed", 2, 3)
     text = upstream_report(finding, "seatrial: 1", tmp_path)
