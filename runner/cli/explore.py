@@ -84,7 +84,7 @@ def explore(
             "--keep-going",
             help="Spend the whole budget, and write further findings to found-2.yaml and so on. "
             "Failures with the same cause, apart from heights, keys and numbers, count as duplicates "
-            "and are not shrunk again.",
+            "and are not shrunk again. Outages under different kinds of fault are separate findings.",
         ),
     ] = False,
     reset: Annotated[

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from runner.judge.early_result import is_proved
+from runner.predicates.available import Available
 from runner.records.verdict import ExpectationVerdict, FaultVerdict
 
 FILE = "search.json"
@@ -65,11 +66,21 @@ class Counterexample:
         }
 
 
-def symptom_of(violation: ExpectationVerdict) -> str:
-    """Identify a violation by its first cause, regardless of steps, victims, times, keys and hashes."""
+def symptom_of(violation: ExpectationVerdict, faults: Collection[FaultVerdict] = ()) -> str:
+    """Identify a violation by its first cause, regardless of steps, victims, times, keys and hashes.
+
+    All outages of a healthy quorum look alike, so they are told apart by the kinds of the active ``faults``.
+    """
     first = violation.causes[0]
     output = re.sub(r"\w*\d\w*", "#", first.output)
-    return repr((violation.phase, replace(first, height=None, key="", output=output)))
+    at_s = violation.failed_s if first.condition == Available.name else None
+    kinds = sorted({fault.kind for fault in faults if at_s is not None and _is_active(fault, at_s)})
+    return repr((violation.phase, replace(first, height=None, key="", output=output), *kinds))
+
+
+def _is_active(fault: FaultVerdict, at_s: float) -> bool:
+    started = (one for one in fault.intervals if one.started_s is not None and one.started_s <= at_s)
+    return any(one.ended_s is None or at_s <= one.ended_s for one in started)
 
 
 @dataclass
@@ -113,7 +124,7 @@ class Coverage:
         misses, row = self.no_effect.get(kind, 0), self.faults.get(kind, FaultCoverage())
         if misses < MAX_MISSES or row.verified >= (1 if is_requested else misses):
             return ""
-        return f"{kind}: it did not take effect in {misses} of {row.injected} attempts"
+        return f"{kind}: no effect was verified in {misses} of {row.injected} attempts"
 
     def unverified(self) -> dict[str, int]:
         """Count the unverified faults by kind."""

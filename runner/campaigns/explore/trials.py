@@ -233,7 +233,7 @@ class TrialRunner:
         if not trial.failed:
             return "uncounted" if trial.uncounted_failure else ""
         if (violation := trial.violation) and violation.causes:
-            return symptom_of(violation)
+            return symptom_of(violation, trial.faults)
         return symptom(trial.reason, {node.name for node in nodes_of(self.scenario.network)})
 
     def _discard_node_data(self, trial: Trial) -> None:

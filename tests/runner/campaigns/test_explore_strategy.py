@@ -13,14 +13,18 @@ from faults.agent.storage import power
 from runner.campaigns.explore import search
 from runner.campaigns.explore.availability import availability_of
 from runner.campaigns.explore.documents import plan_timeline, with_timeline
-from runner.campaigns.explore.findings import Counterexample
+from runner.campaigns.explore.findings import Counterexample, symptom_of
 from runner.campaigns.explore.hazards import cuts_power
 from runner.campaigns.explore.inputs import load_space
 from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
 from runner.campaigns.explore.search_space import AGE_S, GeneratedStep, SearchSpace, rounds_of
 from runner.campaigns.explore.upstream_report import error_lines, upstream_report
+from runner.judge.judge import judge
+from runner.records.verdict import FaultVerdict, Interval
 from runner.scenario import load
+from tests.builders.journals import expect, scenario
 from tests.runner.campaigns.test_explore import KILL, MISSING, Scripted, kinds
+from tests.runner.predicates.test_available import served
 
 AFTER = "{after: faults, within: 90s, that: {is: leader, share: exactly 1}}"
 
@@ -106,6 +110,18 @@ def test_a_default_wipe_is_reported_unshrunk_and_stays_in_the_search(tmp_path):
     found = one.run(most=60, within_s=None)
     assert (found.hazards, found.tried) == (("disk wipe",), 0)
     assert found.duplicates > 0
+
+
+def test_outages_under_different_faults_are_different_symptoms():
+    [outage] = judge(
+        scenario(expect("always", {"available": "10s"})), served(lambda n, t: 15 < t < 40).events()
+    ).expectations
+
+    def symptom(active, earlier):
+        spans = {active: Interval(outage.failed_s - 10, None, 99.0), earlier: Interval(0.0, None, 1.0)}
+        return symptom_of(outage, [FaultVerdict(kind, kind, ("n1",), (one,)) for kind, one in spans.items()])
+
+    assert symptom("fsync", "kill") == symptom("fsync", "clock") != symptom("pause", "kill")
 
 
 def test_shrinking_has_a_budget(tmp_path, monkeypatch):
