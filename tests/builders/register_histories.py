@@ -70,6 +70,15 @@ def random_history(seed: int) -> list[Operation]:
     return history
 
 
+def without_unobserved_writes(history: Sequence[Operation]) -> list[Operation]:
+    """Drop the indefinite writes whose value no operation read or expected. They may never have happened.
+
+    Porcupine's search is exponential in the number of indefinite writes, and a partition causes hundreds.
+    """
+    observed = {one.value if one.kind == "read" else one.expected for one in history}
+    return [one for one in history if one.outcome != "unknown" or one.value in observed]
+
+
 def porcupine(histories: Iterable[Sequence[Operation]]) -> list[tuple[str, float]]:
     """Return ``Ok``, ``Illegal`` or ``Unknown`` for each history, and the seconds that the check took."""
     text = "".join("".join(jepsen_history(history)) + "\n" for history in histories)
