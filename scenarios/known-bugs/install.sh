@@ -47,14 +47,12 @@ from_conda() {
 # Download the server's JAR files, and write a script that starts it with a configuration file.
 zookeeper_from_maven() {
   command -v mvn >/dev/null || { echo "$release comes from Maven Central: install Maven" >&2; exit 1; }
-  local artifact group id number dependencies=
-  for artifact in org.apache.zookeeper:zookeeper:"$version" io.dropwizard.metrics:metrics-core:4.1.12.1 org.xerial.snappy:snappy-java:1.1.10.5; do
-    IFS=: read -r group id number <<<"$artifact"
-    dependencies+="<dependency><groupId>$group</groupId><artifactId>$id</artifactId><version>$number</version></dependency>"
+  local artifact
+  for artifact in org.apache.zookeeper:zookeeper{,-jute}:"$version" org.slf4j:slf4j-{api,simple}:2.0.13 \
+    io.dropwizard.metrics:metrics-core:4.1.12.1 org.xerial.snappy:snappy-java:1.1.10.5 commons-io:commons-io:2.17.0 \
+    io.netty:netty-{handler,common}:4.1.115.Final; do
+    mvn -q -B dependency:copy "-Dartifact=$artifact" "-DoutputDirectory=$programs/$release-jars" >&2
   done
-  echo "<project><modelVersion>4.0.0</modelVersion><groupId>local</groupId><artifactId>server</artifactId><version>1</version>
-    <dependencies>$dependencies</dependencies></project>" >pom.xml
-  mvn -q -B dependency:copy-dependencies "-DoutputDirectory=$programs/$release-jars" >&2
   cat >zookeeper <<'SCRIPT'
 #!/bin/sh
 exec java -Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData -cp "$0-jars/*" \
