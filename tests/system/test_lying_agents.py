@@ -89,6 +89,8 @@ def lied_to(monkeypatch, tmp_path):
             monkeypatch.setenv("SABOTAGE_AFTER", str(after_s))
         outcome = run_scenario(loaded.scenario, out=tmp_path / "runs", options=RunOptions())
         assert outcome.verdict is not None, outcome.message
+        if lie in ("stale", "partial"):  # a crash of the altered sampler would also prevent 'held'
+            assert not any("Traceback" in log.read_text() for log in tmp_path.rglob("agent.log"))
         return outcome
 
     return run

@@ -183,7 +183,7 @@ KNOWN: dict[str, object] = {}
 
 def altered(change_outcomes):
     def close(self, this):
-        if this == self._round and self._wanted is not None:
+        if this == self._round and self._config is not None:
             change_outcomes(self._targets)
         honest_close(self, this)
 
@@ -206,9 +206,9 @@ def stale(targets):
 def partial(targets):
     """Every second node is left out."""
     targets = list(targets)
-    omitted = sorted({target.node for target in targets})[1::2]
+    omitted = sorted({target.entry.node for target in targets})[1::2]
     for target in targets:
-        if target.node in omitted:
+        if target.entry.node in omitted:
             target.outcome = None
 
 
