@@ -72,7 +72,7 @@ def problems(rest, **options):
     return ""
 
 
-def test_the_page_states_the_limits_of_the_code():
+def test_documented_limits_match_the_code():
     page = (Path(__file__).parents[2] / "docs" / "limits.md").read_text()
     rows = re.findall(r"^\| (.+) \| (\d.*) \|$", page, re.MULTILINE)
     for (label, stated), (start, limit) in zip(rows, LIMITS.items(), strict=True):
@@ -145,7 +145,7 @@ def test_a_header_that_cannot_be_sent_is_refused(header):
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_a_credential_is_read_as_editors_save_it(tmp_path, encoding):
+def test_credential_file_is_decoded_despite_a_byte_order_mark_utf_16_or_crlf(tmp_path, encoding):
     (tmp_path / "login").write_bytes("me:pässword\r\n".encode(encoding))
     assert input_files.read_credential(tmp_path / "login") == "me:pässword"
 

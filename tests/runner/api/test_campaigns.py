@@ -77,7 +77,7 @@ def test_an_event_stops_a_campaign_in_another_thread(project, name):
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")
-def test_a_sweep_takes_python_values_and_has_tables(project):
+def test_sweep_accepts_python_values_and_returns_a_table_of_its_trials(project):
     result = seatrial.sweep("s.yaml", {"a": [0, 0.5, "1.10", "x,y"]}, times=1)
     assert [t.series for t in project.started] == [f"crash a={v}" for v in ("0", "0.5", "1.10", "x,y")]
     assert len(result.trials()) == len(result.runs) == 4
@@ -101,7 +101,7 @@ def test_invalid_arguments_start_nothing(project, arguments):
     assert not (project.path / "runs").exists()
 
 
-def test_heal_reports_on_one_folder(tmp_path):
+def test_heal_succeeds_on_an_empty_folder_and_rejects_a_missing_folder(tmp_path):
     assert seatrial.heal(tmp_path).exit_code == 0
     with pytest.raises(seatrial.InputError):
         seatrial.heal(tmp_path / "missing")

@@ -33,7 +33,7 @@ def command(run, *words):
     return CliRunner().invoke(app_with_commands(["facts"]), ["facts", str(run.folder), *words])
 
 
-def test_facts_are_carried_forward_but_not_through_silence(run):
+def test_fact_table_carries_values_forward_except_while_a_node_is_unresponsive(run):
     table = run.facts().set_index(["time_s", "node"])
     assert table.loc[3.5, "n1"][["head", "head_hash", "wei", "fact:node"]].tolist() == [
         8,
@@ -48,7 +48,7 @@ def test_facts_are_carried_forward_but_not_through_silence(run):
 @pytest.mark.parametrize(
     ("at", "edges"), [("split", 1), (6, 0), ("end of split", 0), ("end of split + 1 layer", 1)]
 )
-def test_a_graph_is_that_of_the_last_sample(run, at, edges):
+def test_graph_at_a_given_time_comes_from_the_latest_sample_before_it(run, at, edges):
     graph = run.graph(at=at)
     assert (len(graph), graph.size()) == (2, edges)
 

@@ -178,7 +178,7 @@ abort:
 """
 
 
-def test_a_definition_that_names_a_step_is_written_out():
+def test_definition_that_refers_to_a_step_is_inlined_on_export():
     scenario = loaded(DEFINITIONS)
     exported = export(scenario)
     ensure_experiment_is_valid(exported.experiment)

@@ -232,7 +232,7 @@ FUNCTION = {"type": "python", "module": "rollouts", "func": "wait"}
         ([{**FUNCTION, "arguments": {"timeout": "soon"}}], 0, 60, 10),
     ],
 )
-def test_deadlines_and_calls_last_as_long_as_the_probes_may_block(providers, pause, before_s, after_s):
+def test_imported_deadlines_cover_the_timeouts_of_the_probes(providers, pause, before_s, after_s):
     imported = waiting_for(*providers, pause=pause, configuration={"patience": 45})
     scenario = load(imported.text + "network: {driver: local, nodes: {count: 1, use: devnet}}\n").scenario
     assert [within_and_hold(one, {})[0] for one in scenario.expect] == [before_s, after_s]

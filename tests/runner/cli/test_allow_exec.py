@@ -103,7 +103,7 @@ def test_allow_exec_is_forwarded_to_in_cluster_trials(call, monkeypatch):
     assert call("run", "good.yaml", "--in-cluster").exit_code == 10
 
 
-def test_local_activities_are_sent_into_the_cluster(folder):
+def test_local_scripts_and_modules_of_activities_are_uploaded_to_the_cluster(folder):
     from runner.campaigns.cluster import uploads
 
     (folder / "drain.sh").touch()

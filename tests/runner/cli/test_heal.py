@@ -172,7 +172,7 @@ def test_heal_names_the_run_that_still_locks_a_network(call, agent, monkeypatch)
     )
 
 
-def test_a_network_file_can_use_parameters(call, folder, agent, monkeypatch):
+def test_heal_substitutes_parameters_in_a_network_file(call, folder, agent, monkeypatch):
     healed = []
     monkeypatch.setattr("runner.networks.drivers.heal", lambda network: healed.append(network) or {})
     (folder / "net.yaml").write_text("{driver: docker, project: $project, nodes: {find: {service: node}}}")

@@ -47,7 +47,7 @@ def test_edited_files_are_never_overwritten(call, folder):
         (["etcd", "file"], "Not a directory"),
     ],
 )
-def test_bad_arguments_are_explained(call, folder, arguments, message):
+def test_invalid_arguments_exit_with_2_and_a_specific_error(call, folder, arguments, message):
     (folder / "file").touch()
     done = call("init", "--from", *arguments)
     assert done.exit_code == 2

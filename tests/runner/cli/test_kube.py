@@ -56,7 +56,7 @@ def test_no_cluster_wide_binding_gives_access_to_secrets_or_containers():
     assert {verb for name, verb in granted if name.startswith(("secrets", "pods", "jobs"))} == {"watch"}
 
 
-def test_a_failed_deployment_cannot_be_kept_from_inside_the_cluster(call, folder):
+def test_keep_failed_option_is_rejected_together_with_in_cluster(call, folder):
     for command in ("run", "gate"):
         done = call(command, "good.yaml", "--in-cluster", "--keep-failed")
         assert (done.exit_code, "--keep-failed" in done.stderr) == (2, True)

@@ -125,7 +125,7 @@ def test_invalid_files_are_all_reported_and_no_trial_starts(call, engine, folder
     assert "Traceback" not in done.output
 
 
-def test_a_plan_that_is_refused_starts_nothing(call, engine, folder):
+def test_plan_that_exceeds_the_limits_exits_with_2_before_the_engine_starts(call, engine, folder):
     text = (folder / "good.yaml").read_text().replace("timeline:", "limits: {hit: 10%}\ntimeline:")
     (folder / "limited.yaml").write_text(text)
     done = call("run", "limited.yaml")

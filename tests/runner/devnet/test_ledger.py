@@ -136,7 +136,7 @@ def test_blocks_from_future_layers_are_discarded_unless_justified(ledger):
     assert ledger.head == main[4]
 
 
-def test_a_range_spans_finalized_and_live_blocks(ledger):
+def test_block_range_query_returns_both_finalized_and_unfinalized_blocks(ledger):
     main = chain(ledger, ledger.head, range(1, 9))
     ledger.justify(main[4])
     ledger.finalize(main[3])

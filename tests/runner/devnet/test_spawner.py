@@ -169,7 +169,7 @@ def test_an_unknown_bug_and_missing_descriptors_are_refused(client):
     assert "two descriptors" in client.reply()["error"]
 
 
-def test_a_node_that_cannot_start_says_why_in_its_log(client):
+def test_node_that_cannot_start_logs_the_reason(client):
     client.ask_for(1, address="203.0.113.1")
     client.open("v1")
     pid = client.reply()["pid"]

@@ -101,7 +101,7 @@ def test_invalid_request_is_rejected(written, message):
     assert message in str(problem)
 
 
-def test_a_command_needs_permission_and_its_credentials():
+def test_command_request_requires_allow_exec_and_its_environment_variables():
     scenario = loaded("{command: [ctl, $data, 5], env: {KEY: {env: SEATRIAL_UNSET}}}").scenario
     assert "--allow-exec" in str(*exec_problems(scenario))
     assert "SEATRIAL_UNSET" in str(*preload(scenario))

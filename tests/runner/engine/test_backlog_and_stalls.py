@@ -51,7 +51,7 @@ def test_a_run_with_a_backlog_injects_on_time_and_keeps_every_sample(monkeypatch
 
 
 @pytest.mark.parametrize(("expectation", "is_extended"), [(RECOVERS, False), (NEVER, True)])
-def test_a_run_continues_after_a_stall_only_while_an_expectation_fails(
+def test_run_is_extended_after_a_host_stall_only_while_an_expectation_fails(
     monkeypatch, tmp_path, expectation, is_extended
 ):
     with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], expect=[expectation]) as run:

@@ -91,7 +91,7 @@ def test_secret_echoed_by_a_node_is_redacted(outcome, body):
     assert "***" in out
 
 
-def test_a_command_has_its_secrets_in_its_environment(monkeypatch):
+def test_query_command_receives_its_secrets_as_environment_variables(monkeypatch):
     monkeypatch.setenv("MINE", "from-outside")
     scenario = scenario_with_query("env: {PASSWORD: {env: MINE}, LANG: C}", way="command: [tool, $name]")
     (one,) = build_queries(scenario, ("n1",))["n1"]

@@ -49,7 +49,7 @@ def check(monkeypatch):
         ([(True, False), (None, True)], 60.0, ""),
     ],
 )
-def test_only_evidence_that_may_still_come_is_awaited(check, faults, at, result):
+def test_early_end_waits_only_for_fault_evidence_that_can_still_arrive(check, faults, at, result):
     assert check(at, [fault(*one) for one in faults], [window()]) == result
 
 
@@ -63,5 +63,5 @@ def test_only_evidence_that_may_still_come_is_awaited(check, faults, at, result)
     ],
     ids=["missed after an unverified fault", "extended by the judge", "open", "a failing invariant"],
 )
-def test_a_run_continues_while_it_can_still_be_violated(check, other, result):
+def test_run_does_not_end_early_while_an_expectation_can_still_be_violated(check, other, result):
     assert check(30.0, [fault(None, True)], [window(), other]) == result

@@ -27,7 +27,7 @@ def observe_star(run, hub_at):
     run.hosts.tell = with_star
 
 
-def test_each_redraw_reads_the_graph_and_a_replay_needs_none(monkeypatch, tmp_path):
+def test_each_redraw_selects_targets_from_the_live_graph_and_a_replay_reuses_them(monkeypatch, tmp_path):
     step = {**STEP, "repeat": {"times": 2, "every": "6s", "redraw": True}}
     with simulated_run(monkeypatch, tmp_path, timeline=[step]) as run:
         observe_star(run, lambda t: "n2" if t < 5 else "n4")
@@ -38,7 +38,7 @@ def test_each_redraw_reads_the_graph_and_a_replay_needs_none(monkeypatch, tmp_pa
     assert not replay.open_steps
 
 
-def test_a_step_waits_for_an_unknown_graph(monkeypatch, tmp_path):
+def test_step_is_postponed_until_the_graph_is_known(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, timeline=[STEP]) as run:
         observe_star(run, lambda t: "n1" if t < 1 else None if t < 6 else "n3")
         run.end()
@@ -52,7 +52,7 @@ def test_a_graph_that_stays_unknown_ends_the_run(monkeypatch, tmp_path):
     assert not run.events("step")
 
 
-def test_a_slow_analysis_does_not_shorten_the_fault(monkeypatch, tmp_path):
+def test_slow_graph_analysis_does_not_shorten_the_fault(monkeypatch, tmp_path):
     def slow_scores(adjacency, measure):
         run.clock.t += 0.7
         return {"n2": 1}
@@ -64,7 +64,7 @@ def test_a_slow_analysis_does_not_shorten_the_fault(monkeypatch, tmp_path):
     assert end["at"] - start["at"] == pytest.approx(1.0, abs=0.01)
 
 
-def test_a_reported_graph_needs_every_peer_list():
+def test_targets_cannot_be_chosen_from_a_reported_graph_that_lacks_a_peer_list():
     def graph(lists):
         judge = LiveJudge(scenario())
         world = World(names(3), lambda t, n: {"graph:mesh": lists[n]} if n in lists else {})

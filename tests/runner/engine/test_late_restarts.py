@@ -61,7 +61,7 @@ def test_a_run_waits_for_the_start_up_grace_of_a_node(monkeypatch, tmp_path, bac
 @pytest.mark.parametrize(
     ("within", "grace_s"), [({}, 10.0), ({"within": "3s"}, 10.0), ({"within": "8m"}, 480.0)]
 )
-def test_only_a_written_readiness_timeout_extends_the_grace(within, grace_s):
+def test_only_an_explicit_readiness_timeout_extends_the_start_up_grace(within, grace_s):
     nodes = {"count": 2, "run": ["node"], "ready": {"port": 80, **within}}
     document = {
         "seatrial": 1,

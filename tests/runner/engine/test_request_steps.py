@@ -39,7 +39,7 @@ class Run:
         return self
 
 
-def test_a_change_is_journaled_before_it_is_sent_and_undone_after_its_time():
+def test_membership_change_is_journalled_before_it_is_sent_and_undone_after_its_duration():
     run = Run("succeeded", "succeeded").until(5)
     assert (run.results, run.steps.left) == ([], {"n1"})
     assert run.until(9).log == [(0, False), (0, "remove"), (0, True), (1, False), (5, "add"), (1, True)]
@@ -54,14 +54,14 @@ def test_a_change_is_journaled_before_it_is_sent_and_undone_after_its_time():
         (("succeeded", "failed", "failed", "failed"), "failed", [0], 1),
     ],
 )
-def test_a_failure_confirms_nothing(statuses, result, confirmed, left_behind):
+def test_failed_request_is_not_journalled_as_a_confirmed_change(statuses, result, confirmed, left_behind):
     run = Run(*statuses).until(20)
     assert [one["status"] for one in run.results] == [result]
     assert [stake for stake, done in run.log if done is True] == confirmed
     assert len(run.steps.not_undone()) == left_behind
 
 
-def test_the_end_of_the_run_brings_the_undo_forward():
+def test_pending_undo_request_is_sent_early_when_the_run_ends():
     run = Run("succeeded", "succeeded")
     run.steps.undo_now()
     assert not run.until(1).steps.busy
@@ -75,7 +75,7 @@ def test_the_end_of_the_run_brings_the_undo_forward():
         ({}, ["n1", "n2"]),
     ],
 )
-def test_only_a_maintenance_operation_is_repeated(fields, sent, monkeypatch):
+def test_failed_request_is_retried_only_for_a_maintenance_operation(fields, sent, monkeypatch):
     seen = []
 
     def fetch(self, request, nodes, timeout_s):

@@ -11,7 +11,7 @@ SEEN_WITHIN_S = EVERY_S + 0.15
 SPLIT = {"name": "split", "for": "5s", "partition": "halves"}
 
 
-def test_a_step_starts_when_its_condition_is_seen(monkeypatch, tmp_path):
+def test_triggered_step_starts_when_its_condition_is_observed(monkeypatch, tmp_path):
     with simulated_run(
         monkeypatch, tmp_path, timeline=[{**SPLIT, "when": "height >= 9", "within": "60s"}]
     ) as run:
@@ -81,7 +81,7 @@ def test_abort_condition_must_stay_true_for_its_whole_hold_period(monkeypatch, t
 IN_TURN = [{**SPLIT, "at": "1s"}, {**SPLIT, "name": "second", "at": "0s", "after_recovery": True}]
 
 
-def test_after_recovery_waits_for_the_condition_and_its_hold(monkeypatch, tmp_path):
+def test_step_scheduled_after_recovery_waits_for_the_condition_and_its_hold_period(monkeypatch, tmp_path):
     expect = [{"after": "faults", "within": "30s", "hold": "2s", "that": "height >= 20"}]
     with simulated_run(monkeypatch, tmp_path, timeline=IN_TURN, expect=expect) as run:
         assert run.end() == ("plan", "")

@@ -151,7 +151,7 @@ def report(loads, event, **fields):
     loads.handle_event({"event": event, "at": 1.0, "load": "etcd", **fields})
 
 
-def test_the_steady_state_waits_for_the_client_the_controls_and_a_hold_under_load(live):
+def test_steady_state_waits_for_a_first_response_the_self_tests_and_a_hold_period_under_load(live):
     loads = started(live, {"send": "etcd", "to": "n1"}, expect=[{"before": "faults", "that": "up"}])
     report(loads, "load", nodes={"n1": {"unknown": {"timeout": "0-9"}}})
     assert "the first response from n1" in loads.pending_reason(20.0, 3.0)
@@ -167,7 +167,7 @@ def test_the_steady_state_waits_for_the_client_the_controls_and_a_hold_under_loa
     assert [do for do, _ in live.driver.link.asked] == ["load"]
 
 
-def test_the_wait_for_a_control_that_never_passes_is_bounded(live):
+def test_wait_for_a_workload_self_test_that_never_passes_is_bounded(live):
     loads = started(live, {"send": "etcd", "to": "n1"})
     report(loads, "load", nodes={"n1": {"acked": "0"}})
     assert loads.pending_reason(1.0, 3.0)
@@ -175,7 +175,7 @@ def test_the_wait_for_a_control_that_never_passes_is_bounded(live):
 
 
 @pytest.mark.parametrize(("more", "readers"), [({}, ["n1", "n2", "n3"]), ({"read": {"at": "n2"}}, ["n2"])])
-def test_nodes_that_get_no_writes_are_read_too(live, more, readers):
+def test_reads_also_go_to_nodes_that_receive_no_writes(live, more, readers):
     started(live, {"send": "etcd", "to": "n1", **more})
     assert [read["node"] for read in live.driver.link.asked[0][1]["reads"]] == readers
 

@@ -153,7 +153,7 @@ def test_shutdown_does_not_shorten_retry_after():
     assert len(requests) == 1
 
 
-def test_an_exporter_can_extend_the_drain():
+def test_exporter_can_extend_the_shutdown_deadline_to_finish_a_retry():
     requested = threading.Event()
 
     def throttle_once(events):

@@ -82,7 +82,7 @@ def test_blind_spots_have_a_defect_a_period_and_a_cause(first):
     ]
 
 
-def test_the_rest_of_the_verdict_is_unchanged(first):
+def test_blind_spot_analysis_leaves_the_rest_of_the_verdict_unchanged(first):
     plain = judge(scenario(AFTER_SPLIT, AFTER_CRASH, SAFETY), journal().events())
     assert replace(first, blind_spot_analysis="", blind_spots=(), would_have_caught=()) == plain
     assert "blind_spots" not in plain.to_json()
@@ -90,7 +90,7 @@ def test_the_rest_of_the_verdict_is_unchanged(first):
 
 
 @pytest.mark.parametrize("node", NODES)
-def test_a_defect_that_is_claimed_is_caught_at_every_node(first, node):
+def test_defect_listed_as_covered_is_caught_when_planted_at_any_node(first, node):
     checked, events = scenario(AFTER_SPLIT, AFTER_CRASH, SAFETY), journal().events()
     for defect in covered(first.would_have_caught):
         for at in (ZERO + 3, ZERO + 14, ZERO + 24):
@@ -122,7 +122,7 @@ def test_each_remedy_closes_its_blind_spot(expectation, until):
         assert [one.period for one in examined if hasattr(one, "remedy")] == [], remedy
 
 
-def test_a_node_that_an_expectation_leaves_out_is_named():
+def test_node_excluded_from_an_expectation_is_listed_as_a_blind_spot():
     verdict = analysed(journal().events(), "{always: {no_crash: {but: n2}}}")
     assert spots(verdict, "crash") == {("always", ("n2",))}
 
@@ -145,7 +145,7 @@ def test_a_halt_long_after_the_last_window_is_a_blind_spot():
     assert spots(analysed(journal(until=60).events(), recovers), "halt") == {("after crash", ())}
 
 
-def test_a_halt_that_happened_is_not_claimed_as_caught():
+def test_real_halt_that_went_undetected_is_reported_as_a_blind_spot():
     verdict = analysed(journal(lambda t, node: chain(min(t, ZERO + 19))).events(), AFTER_SPLIT, AFTER_CRASH)
     assert ("after crash", ()) in spots(verdict, "halt")
 
@@ -194,19 +194,19 @@ def test_a_crash_or_conflict_is_reported_although_no_expectation_checks_it(defec
     assert incident.text in render_run_report(checked, events, plain, str(tmp_path))
 
 
-def test_a_kill_and_a_reorg_are_no_incidents():
+def test_injected_kill_and_head_forks_are_not_reported_as_incidents():
     def facts(t, node):
         return {**chain(t), "head": [int(t), f"{node}{int(t)}"]}
 
     assert judge(scenario(SAFETY), journal(facts).events()).incidents == ()
 
 
-def test_a_halt_too_late_to_tell_from_a_random_gap_is_no_blind_spot():
+def test_halt_too_late_to_distinguish_from_a_random_block_gap_is_not_a_blind_spot():
     recovers = "{after: crash, within: 20s, hold: 3s, that: {progress: {fact: height, random: true}}}"
     assert spots(analysed(journal(until=53).events(), recovers), "halt") == set()
 
 
-def test_samples_after_the_end_of_observation_get_no_defects():
+def test_samples_after_the_end_of_observation_do_not_create_a_blind_spot():
     events = journal().events()
     events[-1]["over"] = 37.7
     for event in events:

@@ -31,18 +31,18 @@ def crash(journal, t):
 
 
 @pytest.mark.parametrize("t", [10.02, 10.2, 19.8])
-def test_forbidden_events_count_at_the_edges_of_a_fault(t):
+def test_crash_or_forbidden_log_line_at_the_start_or_end_of_a_fault_is_a_violation(t):
     assert verdict(crash(split(), t), "no_crash") == "violated"
     logged = split().add("log", t, node="n2", pattern="panic", text="panic")
     assert verdict(logged, {"not": {"log": "panic"}}) == "violated"
 
 
-def test_a_rollback_in_the_first_sample_of_a_fault_counts():
+def test_rollback_in_the_first_sample_of_a_fault_is_a_violation():
     journal = Journal(World(list(N), lambda t, node: chain(t - 5 * (t >= 10))), until=30)
     assert verdict(journal.split(9.9, 20, SIDES), {"never_back": "height"}) == "violated"
 
 
-def test_a_crash_after_the_last_sample_of_a_recovery_window_counts():
+def test_crash_after_the_last_sample_of_a_recovery_window_is_a_violation():
     journal = crash(split(), 27.5)
     journal.world.missed = lambda t: t > 27
     events = [event for event in journal.events() if event["event"] != "missed"]
@@ -50,13 +50,13 @@ def test_a_crash_after_the_last_sample_of_a_recovery_window_counts():
     assert found.verdict == "violated"
 
 
-def test_events_outside_the_fault_do_not_count():
+def test_crash_or_log_line_outside_the_fault_does_not_violate_a_during_expectation():
     assert verdict(crash(split(), 20.1), "no_crash") == "held"
     logged = split().add("log", 9.9, node="n2", pattern="panic", text="panic")
     assert verdict(logged, {"not": {"log": "panic"}}) == "held"
 
 
-def test_a_node_that_crashed_before_the_window_does_not_pass_no_crash():
+def test_no_crash_is_unknown_for_a_node_that_is_still_down_from_a_crash_before_the_window():
     assert verdict(crash(split(), 8), "no_crash") == "unknown"
     restarted = crash(split(), 8).add("started", 8.5, node="n2", pid=4, why="policy")
     assert verdict(restarted, "no_crash") == "held"
@@ -89,24 +89,24 @@ def kills(facts, periods, *, whole=False):
 STAGGERED = [(10, 20, "n4"), (16, 26, "n5")]
 
 
-def test_during_a_staggered_kill_covers_the_whole_step():
+def test_during_window_spans_all_of_a_staggered_kill():
     journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < 15}, STAGGERED)
     assert verdict(journal, "synced", of="crash") == "violated"
 
 
-def test_a_list_member_covers_the_ramps_whatever_the_other_members_need():
+def test_condition_is_checked_during_onset_and_heal_even_if_another_in_its_list_is_not():
     journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < 15}, STAGGERED)
     assert verdict(journal, "synced", {"not": "height < 0"}, of="crash") == "violated"
 
 
-def test_a_stall_is_expected_only_while_all_targets_are_down():
+def test_stalled_is_required_only_while_all_targets_of_a_staggered_kill_are_down():
     journal = kills(lambda t, node: chain(min(t, 16) if t < 20 else t), STAGGERED)
     (found,) = results(journal, expect("during", {"stalled": "height"}, of="crash"))
     assert (found.verdict, len(found.caveats)) == ("held", 1)
 
 
 @pytest.mark.parametrize(("roll", "expected"), [(None, (True, 1)), (Roll.model_construct(), (False, 0))])
-def test_a_gradual_cut_skips_its_ramps_with_a_caveat_unless_it_rolls(roll, expected):
+def test_during_window_skips_a_gradual_onset_and_heal_with_a_caveat_unless_the_fault_rolls(roll, expected):
     journal = Journal(World(list(N), lambda t, node: chain(10 if 10 < t < 19 else t)), until=40)
     spans = [[10, 26, ["n4"]], [20, 34, ["n5"]]]
     journal.split(10, 34, SIDES).step("split", "isolate", 10, 34, spans=spans, claims=())
@@ -119,14 +119,14 @@ def test_a_gradual_cut_skips_its_ramps_with_a_caveat_unless_it_rolls(roll, expec
 FLAPS = [(start, start + 2, "n5") for start in (10, 14, 18, 22, 26)]
 
 
-def test_a_halt_is_measured_across_flaps():
+def test_halt_that_spans_several_short_flaps_violates_progress():
     halted = kills(lambda t, node: chain(2 * min(t, 11.5)), FLAPS, whole=True)
     assert verdict(halted, {"progress": "height"}, of="crash") == "violated"
     healthy = kills(lambda t, node: chain(2 * t), FLAPS, whole=True)
     assert verdict(healthy, {"progress": "height"}, of="crash") == "held"
 
 
-def test_one_good_flap_does_not_vouch_for_flaps_without_a_rise():
+def test_progress_in_only_one_of_several_flaps_is_unknown():
     def facts(t, node):
         return chain(2 * next((start for start, end, _ in FLAPS[1:] if start <= t <= end), t))
 
@@ -153,7 +153,7 @@ def test_repeated_pauses_do_not_renew_the_grace_of_a_silent_node(silent_from, ex
 
 
 @pytest.mark.parametrize(("until", "expected"), [(25, "unknown"), (15, "held")])
-def test_tolerate_does_not_start_anew_with_each_flap(until, expected):
+def test_tolerate_period_does_not_restart_with_each_flap(until, expected):
     journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < until}, FLAPS, whole=True)
     assert verdict(journal, "synced", of="crash", tolerate=parse_duration("2s")) == expected
 
@@ -170,7 +170,7 @@ def test_each_part_of_a_gradual_cut_takes_effect_at_its_own_time():
     assert [round(one.effective_s) for one in fault.intervals] == [5, 11]
 
 
-def test_blind_spots_tell_the_targets_of_each_occurrence_apart():
+def test_blind_spot_analysis_distinguishes_the_targets_of_each_occurrence():
     base = expect("always", {"no_crash": {"of": ["crash"]}})
     journal = redrawn().step("wan", "link", 6, 35)
     events = [{**event, "kind": "link"} if event["event"] == "step" else event for event in journal.events()]
@@ -179,7 +179,7 @@ def test_blind_spots_tell_the_targets_of_each_occurrence_apart():
 
 
 @pytest.mark.parametrize(("leaderless_s", "expected"), [(1, "held"), (9, "unknown")])
-def test_samples_in_which_where_selects_no_node_are_a_gap(leaderless_s, expected):
+def test_expectation_is_unknown_if_where_selects_no_node_for_long(leaderless_s, expected):
     journal = split(lambda t, node: {**chain(t), "leader": node == "n1" and not 0 < t - 12 < leaderless_s})
     assert verdict(journal, {"progress": {"fact": "height", "where": "leader"}}) == expected
 
@@ -205,7 +205,7 @@ def redrawn():
         ("always", "", ["violated"]),
     ],
 )
-def test_a_step_selects_the_targets_of_the_judged_occurrences(phase, of, expected):
+def test_step_name_as_a_selector_means_the_targets_of_the_occurrences_being_judged(phase, of, expected):
     base = expect(phase, "synced", of=of, **({"within": "4s"} if of else {}))
     expectation = replace(base, that=base.that.model_copy(update={"of": ("crash",)}))
     assert [one.verdict for one in results(redrawn(), expectation)] == expected
@@ -233,7 +233,7 @@ def test_a_steady_state_without_a_hold_is_judged_on_its_last_sample():
 
 
 @pytest.mark.parametrize(("height", "expected"), [(0, "unknown"), (1, "held")])
-def test_a_chain_that_stands_still_is_compared_unless_it_is_at_genesis(height, expected):
+def test_no_conflict_holds_on_a_halted_chain_unless_it_is_still_at_genesis(height, expected):
     journal = split(lambda t, node: {"finalized": [height, "same"]})
     assert verdict(journal, {"no_conflict": "finalized"}, phase="always", of="") == expected
 

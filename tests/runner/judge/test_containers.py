@@ -71,7 +71,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("steps", "may_fail", "expected"), CASES.values(), ids=CASES)
-def test_only_an_excused_failure_lets_a_run_hold(steps, may_fail, expected):
+def test_container_failure_makes_the_run_inconclusive_unless_it_is_excused(steps, may_fail, expected):
     verdict = judged(*steps, may_fail=may_fail)
     holds = all(excuse for _, excuse in expected)
     assert (verdict.verdict, verdict.gaps) == (("held", ()) if holds else ("inconclusive", ("container",)))
@@ -81,7 +81,7 @@ def test_only_an_excused_failure_lets_a_run_hold(steps, may_fail, expected):
 
 
 @pytest.mark.parametrize("may_fail", [None, ["exporter"]])
-def test_the_summary_names_the_container(may_fail):
+def test_summary_names_the_failed_container(may_fail):
     text = summary(judged((SIDECAR, 2), may_fail=may_fail).to_json(), directory="run")
     assert "'validator/exporter'" in text
 
@@ -100,7 +100,9 @@ def test_the_summary_names_the_container(may_fail):
         ((replace(JOB, kind="init"), 1), True, "launch"),
     ],
 )
-def test_no_allowance_excuses_a_failure(tmp_path, has_verdict, step, is_interrupted, answer):
+def test_container_failure_blocks_a_launch_whatever_the_inconclusive_limit_of_the_gate(
+    tmp_path, has_verdict, step, is_interrupted, answer
+):
     (tmp_path / "journal.jsonl").write_text("".join(json.dumps(e) + "\n" for e in journal(step)))
     if has_verdict:
         (tmp_path / "verdict.json").write_text(judged(step).to_text())
@@ -113,7 +115,9 @@ def test_no_allowance_excuses_a_failure(tmp_path, has_verdict, step, is_interrup
     assert decision.answer == answer
 
 
-def test_a_failed_deployment_journals_its_ledger(tmp_path, monkeypatch):
+def test_failed_deployment_records_its_container_failures_in_the_verdict_and_the_journal(
+    tmp_path, monkeypatch
+):
     def create(backend, *_):
         backend.ledger.failed(JOB, code=7)
         raise NetworkError("the hook failed")

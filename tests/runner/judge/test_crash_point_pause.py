@@ -6,7 +6,7 @@ from runner.judge.state.desired_state import AppliedState, ModelTimeline
 
 
 @pytest.mark.parametrize(("action", "paused"), [("pause", [3, 4, 5]), ("kill", [])])
-def test_an_armed_crash_point_is_not_a_pause(action, paused):
+def test_crash_point_counts_as_a_pause_only_once_it_has_triggered(action, paused):
     armed = {"syscalls": {"a": [{"do": action}], "b": [{"do": action}]}}
     line = ModelTimeline(AppliedState(t, t, t, s) for t, s in [(1, armed), (4, armed), (6, {}), (8, armed)])
     line.add_crash_point(3, "a")

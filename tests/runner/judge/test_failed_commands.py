@@ -33,7 +33,7 @@ def exits(journal, t=14.0, **fields):
 
 @pytest.mark.parametrize("problem", [STOP, {"node": "n1", "text": RELEASED_STOP}], ids=["typed", "released"])
 @pytest.mark.parametrize("expectation", [RECOVERS, UP, NO_CRASH], ids=["after", "always", "no_crash"])
-def test_a_stop_command_that_takes_effect_after_the_restart(problem, expectation):
+def test_exit_caused_by_a_late_stop_command_is_inconclusive_rather_than_violated(problem, expectation):
     journal = exits(killed())
     assert verdict_of(journal, expectation).verdict == "violated"
     verdict = verdict_of(journal.add("problem", 13.0, **problem), expectation)
@@ -41,7 +41,7 @@ def test_a_stop_command_that_takes_effect_after_the_restart(problem, expectation
 
 
 @pytest.mark.parametrize("problem", [STOP, START])
-def test_a_failed_command_prevents_held(problem):
+def test_failed_stop_or_start_command_makes_a_held_run_inconclusive(problem):
     journal = killed(back=DUE)
     assert verdict_of(journal, RECOVERS).verdict == "held"
     verdict = verdict_of(journal.add("problem", 12.0, **problem), RECOVERS)
@@ -56,7 +56,7 @@ def test_a_failed_command_prevents_held(problem):
         ('systemctl start -- n1: See "systemctl status n1.service" for details.', "violated"),
     ],
 )
-def test_a_released_journal_of_a_start_that_failed(text, verdict):
+def test_failed_start_command_is_recognised_by_its_message_in_an_old_journal(text, verdict):
     journal = killed().add("problem", 43.0, node="n1", text=f"n1 was not restarted: {text}")
     assert verdict_of(journal, UP).verdict == verdict
 
@@ -70,7 +70,7 @@ CRASHES = {
 
 @pytest.mark.parametrize("crash", CRASHES.values(), ids=CRASHES)
 @pytest.mark.parametrize("problem", [STOP, START], ids=["stop", "start"])
-def test_a_node_that_crashes_at_its_start_is_violated_all_the_same(crash, problem):
+def test_crash_at_start_up_is_a_violation_despite_a_failed_command(crash, problem):
     journal = crash(killed()).add("problem", 13.0, **problem)
     assert {e.verdict for e in verdict_of(journal, RECOVERS, UP, NO_CRASH).expectations} == {"violated"}
 
@@ -80,13 +80,13 @@ def test_a_failed_command_does_not_excuse_the_crash_of_another_node():
     assert verdict_of(journal, NO_CRASH).verdict == "violated"
 
 
-def test_a_failure_before_the_node_was_due_stands():
+def test_violation_before_the_planned_restart_stands_despite_a_failed_command():
     journal = killed(back=DUE, silent="n2").add("problem", 10.5, **STOP)
     assert verdict_of(journal, UP).verdict == "violated"
 
 
 @pytest.mark.parametrize(("back", "verdict"), [(31.0, "inconclusive"), (float("inf"), "violated")])
-def test_a_slow_command_excuses_only_the_delay(back, verdict):
+def test_slow_start_command_excuses_downtime_only_for_as_long_as_it_ran(back, verdict):
     journal = killed(back=back).add("problem", 21.0, **START, pending=True)
     next(e for e in journal.extra if e["event"] == "started")["t"] = 30.0
     assert verdict_of(journal, UP).verdict == verdict

@@ -58,7 +58,7 @@ def test_probes_alone_verify_a_fault_only_in_journals_of_earlier_versions(journa
         (7.0, "quiet", ["n1"], [EFFECT]),
     ],
 )
-def test_a_blocked_port_needs_traffic_during_its_own_occurrence(t, trial, senders, lacking):
+def test_port_block_is_verified_only_by_traffic_during_its_own_occurrence(t, trial, senders, lacking):
     assert missing(blocked_port().add("traffic", t, trial=trial, senders=senders)) == lacking
 
 
@@ -72,7 +72,7 @@ def test_a_blocked_port_needs_traffic_during_its_own_occurrence(t, trial, sender
         ("n1", 22.0, 23.0, [EFFECT]),
     ],
 )
-def test_a_dns_failure_needs_a_dropped_response_at_a_target(node, since, t, lacking):
+def test_dns_fault_is_verified_only_by_a_response_dropped_at_a_target(node, since, t, lacking):
     assert missing(failed_dns().add("dns_dropped", t, node=node, **{"from": since})) == lacking
 
 
@@ -85,7 +85,9 @@ def test_a_memory_limit_that_was_reached_is_verified(sample):
     ("senders", "exits_at", "lacking"),
     [(["n3", "n4"], 25.0, []), (["n3", "n4"], 13.0, [EFFECT]), (["n3"], 25.0, [EFFECT])],
 )
-def test_every_twin_must_connect_and_run_until_the_heal(senders, exits_at, lacking):
+def test_twins_fault_is_verified_only_if_every_twin_connects_and_runs_until_the_heal(
+    senders, exits_at, lacking
+):
     journal = twins().add("traffic", 11.5, trial="split", senders=senders)
     assert missing(journal.add("exited", exits_at, node="n4", pid=7, code=0, expected=False)) == lacking
 
@@ -100,7 +102,7 @@ def test_every_twin_must_connect_and_run_until_the_heal(senders, exits_at, lacki
         ("other", -20.0, True, []),
     ],
 )
-def test_a_step_that_missed_its_time_is_unverified(step, due, protocol_time, lacking):
+def test_step_postponed_past_its_scheduled_time_is_unverified(step, due, protocol_time, lacking):
     journal = split().add("postponed", 9.9, step=step, due=due, start=10.0, protocol_time=protocol_time)
     assert missing(journal) == lacking
 

@@ -105,7 +105,9 @@ def test_pairs_unreachable_before_the_fault_are_excluded_and_listed():
 
 
 @pytest.mark.parametrize(("first_passed", "verified"), [(10.003, True), (10.007, None)])
-def test_a_pair_counts_if_it_passed_before_a_late_cut_was_applied(first_passed, verified):
+def test_pair_verifies_a_partition_only_if_it_was_reachable_before_the_cut_was_applied(
+    first_passed, verified
+):
     """The cut is due at 10 s and applied from 10.005 s."""
     journal = commanded(healthy_journal())
     for pair in PAIRS:

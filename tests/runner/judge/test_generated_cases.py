@@ -25,14 +25,14 @@ def verdict(events, expectation):
     return judge(scenario(expectation), events).expectations[0].verdict
 
 
-def test_a_hold_that_may_have_completed_in_a_short_gap_is_not_violated():
+def test_recovery_is_unknown_if_the_hold_period_may_have_completed_during_a_short_gap():
     def facts(t, node):
         return "status 503" if 23 < t < 25 else {"synced": t != 25}
 
     assert verdict(split(facts), expect("after", "synced", of="split", within="4s")) == "unknown"
 
 
-def test_not_progress_holds_in_a_window_in_which_progress_is_violated():
+def test_negated_progress_holds_in_a_window_in_which_progress_is_violated():
     events, progress = split(lambda t, node: chain(min(t, 10)), end=15), {"progress": "height"}
     assert verdict(events, expect("during", progress, of="split")) == "violated"
     assert verdict(events, expect("during", {"not": progress}, of="split")) == "held"
@@ -58,7 +58,7 @@ def test_the_start_up_grace_ends_once_the_node_has_reported():
     assert verdict(events, expect("always", {"never_back": "finalized"})) == "unknown"
 
 
-def test_silence_during_start_up_does_not_violate_a_history_for_good():
+def test_node_that_reports_no_facts_after_a_restart_makes_never_back_unknown():
     events = restart(lambda t, node: {} if node == "n3" and t > 20 else chain(t))
     assert verdict(events, expect("after", {"never_back": "finalized"}, of="crash", within="5s")) == "unknown"
 
@@ -68,12 +68,12 @@ def test_fork_depth_is_a_lower_bound_while_another_node_is_unobserved():
     assert verdict(events, Expectation("forks", "always", Is(bound="fork_depth <= 2", of="n1"))) == "unknown"
 
 
-def test_a_gain_is_not_missed_if_sampling_stopped_early():
+def test_progress_gain_is_unknown_if_sampling_stopped_early():
     events = [e for e in split(lambda t, node: chain(t)) if e["event"] != "sample" or e["t"] < 8]
     assert verdict(events, expect("always", {"progress": {"fact": "height", "gain": 8}})) == "unknown"
 
 
-def test_a_prefix_must_be_confirmed_again_after_finalized_blocks_were_replaced():
+def test_prefix_intact_is_unknown_until_reconfirmed_after_finalized_blocks_were_replaced():
     nodes = ("n1", "n2", "n3")
     script = Script(
         "chain", nodes, 12, 36, Episode("partition", ("n3",), 14, 20), (Episode("rewrite", ("n3",), 29, 37),)
@@ -83,21 +83,21 @@ def test_a_prefix_must_be_confirmed_again_after_finalized_blocks_were_replaced()
     assert run.results[0].verdict == "unknown"
 
 
-def test_a_capped_share_of_histories_is_not_exceeded_if_sampling_stopped_early():
+def test_unchanged_with_a_maximum_share_is_unknown_if_sampling_stopped_early():
     events = [e for e in split(lambda t, node: {"term": 7}) if e["event"] != "sample" or e["t"] < 8]
     assert (
         verdict(events, expect("always", {"unchanged": {"fact": "term", "share": "at most 1"}})) == "unknown"
     )
 
 
-def test_a_history_in_a_window_without_samples_is_unknown():
+def test_cumulative_predicate_is_unknown_in_a_window_without_samples():
     world = World(list(N), missed=lambda t: 10.5 < t < 20)
     events = Journal(world, until=40).split(10, 18, [N[:2], N[2:]]).events()
     history = {"no_crash": {"share": "most"}}
     assert verdict(events, expect("during", history, of="split", within="1s")) == "unknown"
 
 
-def test_a_node_that_was_killed_during_missed_samples_has_no_history_in_the_window():
+def test_unchanged_is_unknown_for_a_node_that_was_killed_while_samples_were_missed():
     world = World(list(N), lambda t, node: "refused" if node == "n3" and 10 <= t <= 18 else {"term": 7})
     world.missed = lambda t: 9.5 <= t < 11.5
     events = Journal(world, until=30).kill(10, 18, ["n3"]).events()
@@ -106,13 +106,13 @@ def test_a_node_that_was_killed_during_missed_samples_has_no_history_in_the_wind
     assert verdict(events, expect("during", that, of="crash")) == "unknown"
 
 
-def test_a_deadline_between_two_distant_samples_is_not_missed():
+def test_recovery_is_unknown_if_its_deadline_falls_between_two_distant_samples():
     journal = Journal(World(list(N), lambda t, node: {"ok": t > 22}), until=40).split(10, 20, [N[:2], N[2:]])
     events = [e for e in journal.events() if e["event"] != "sample" or not 21 < e["t"] < 22.5]
     assert verdict(events, expect("after", "ok", of="split", within="2s", hold="1s")) == "unknown"
 
 
-def test_a_gap_in_a_hold_does_not_extend_the_window_to_a_later_failure():
+def test_gap_in_the_hold_period_does_not_extend_the_window_to_a_later_failure():
     events = split(lambda t, node: "too large" if 21 <= t < 26 else {"ok": t < 26})
     found = judge(scenario(expect("after", "ok", of="split", within="2s", hold="1s")), events).expectations[0]
     assert {found.verdict, *(node.verdict for node in found.nodes.values())} == {"unknown"}
@@ -134,7 +134,7 @@ def test_a_fork_in_alternating_slots_has_an_uncertain_depth(forked, bound, expec
     assert simulated(script, Visibility(Queries("chain", "recent")), shallow) == [expected]
 
 
-def test_halves_without_a_common_height_may_conflict():
+def test_no_conflict_is_unknown_if_the_halves_report_no_common_height():
     def facts(t, node):
         height = int(t) if t < 10 else int(t) // 2 * 2 + (node in N[2:])
         return {"finalized": [height, f"block{height}"]}
@@ -142,7 +142,7 @@ def test_halves_without_a_common_height_may_conflict():
     assert verdict(split(facts), expect("always", {"no_conflict": "finalized"})) == "unknown"
 
 
-def test_the_hold_of_a_member_is_extended_although_the_list_is_unknown():
+def test_progress_is_violated_after_an_extended_hold_even_if_another_condition_is_unknown():
     def facts(t, node):
         return {"height": int(min(t, 10)) + (t >= 21)}
 
@@ -152,7 +152,7 @@ def test_the_hold_of_a_member_is_extended_although_the_list_is_unknown():
 
 
 @pytest.mark.parametrize(("switching", "expected"), [(N, "held"), (["n2"], "violated")])
-def test_a_reorg_of_all_nodes_is_no_disagreement_with_a_follower(switching, expected):
+def test_agree_holds_if_a_lagging_node_takes_part_in_a_reorg_of_all_nodes(switching, expected):
     def facts(t, node):
         height = int(2 * t) - (node == "n2")
         return {"head": [height, f"{'new' if t >= 15 and node in switching else 'old'}{height}"]}
@@ -160,13 +160,13 @@ def test_a_reorg_of_all_nodes_is_no_disagreement_with_a_follower(switching, expe
     assert verdict(split(facts), expect("always", {"agree": "head"})) == expected
 
 
-def test_a_fall_is_not_the_first_rise_of_a_recovery():
+def test_falling_height_does_not_count_as_progress_after_a_fault():
     events = split(lambda t, node: {"height": int(min(t, 10)) if t < 21.5 else 5})
     slow = {"progress": {"fact": "height", "rate": "10%"}}
     assert verdict(events, expect("after", slow, of="split", within="6s")) == "violated"
 
 
-def test_a_silence_does_not_refresh_a_slowly_polled_value():
+def test_outage_of_a_node_does_not_make_its_stale_slowly_polled_fact_current():
     defect = Episode("wrong_root", ("n1",), 6, 23)
     script = Script("facts", tuple(N), 4, 32, Episode("partition", ("n3",), 6, 22), (defect,))
     view = Visibility(Queries("facts", poll_ticks=30), (Episode("garbage", ("n1",), 7, 9),))
@@ -174,7 +174,7 @@ def test_a_silence_does_not_refresh_a_slowly_polled_value():
     assert simulated(script, view, good) == ["unknown"]
 
 
-def test_waiting_for_a_confirmation_does_not_hide_an_intact_prefix():
+def test_negated_prefix_intact_is_unknown_while_a_confirmation_is_pending():
     fault, defect = Episode("partition", ("n3",), 9, 15), Episode("rollback", ("n1",), 15, 24)
     script = Script("chain", tuple(N), 7, 23, fault, (defect,), block_ticks=1)
     broken = Generated("always", {}, (Check("prefix_intact", {}, negated=True),))
@@ -196,7 +196,7 @@ def test_never_back_does_not_hold_if_nodes_with_conflicting_blocks_join_one_chai
     assert verdict(split(facts), expect("always", {"never_back": "finalized"})) == "unknown"
 
 
-def test_a_member_of_a_list_does_not_supply_the_results_that_another_lacks():
+def test_results_of_one_condition_in_a_list_do_not_fill_the_gaps_of_another():
     first, *later = (Episode("partition", ("n3",), start, start + 3) for start in (9, 17, 25))
     slow, chain = Episode("slow", tuple(N), 10, 14), {"block_ticks": 1, "burst": 3, "empty_every": 7}
     script = Script("chain", tuple(N), 7, 40, first, (slow,), catch_up=2, later=tuple(later), **chain)
@@ -205,7 +205,7 @@ def test_a_member_of_a_list_does_not_supply_the_results_that_another_lacks():
     assert simulated(script, view, Generated("during", {"within": "1s"}, checks)) == ["unknown"]
 
 
-def test_a_pending_member_of_a_list_does_not_hide_the_first_gap_of_another():
+def test_pending_condition_in_a_list_does_not_hide_the_first_gap_of_another():
     script = Script("chain", tuple(N), 12, 32, Episode("kill", ("n3",), 14, 20), startup=1, catch_up=2)
     view = Visibility(Queries("chain", "tip"), (Episode("too large", ("n2",), 20, 33),))
     rises, most = (
@@ -216,7 +216,7 @@ def test_a_pending_member_of_a_list_does_not_hide_the_first_gap_of_another():
     assert simulated(script, view, both) == simulated(script, view, alone)
 
 
-def test_a_write_is_not_late_if_a_node_without_a_final_read_back_had_it_in_time():
+def test_included_is_unknown_if_a_node_without_a_final_read_back_had_the_write_in_time():
     world = HiddenWorld(Script("ledger", ("n1", "n2", "n3"), 4, 24, Episode("partition", ("n3",), 6, 16), ()))
     outages = Episode("timeout", ("n1",), 12, 26), Episode("status 503", ("n2",), 22, 36)
     view = Visibility(Queries("ledger", lookup="blocks"), outages)

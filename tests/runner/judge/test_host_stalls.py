@@ -51,14 +51,14 @@ def result(run, expectation, **options):
         ((40, 46), (10, 16), "violated"),
     ],
 )
-def test_a_halt_is_violated_unless_it_lies_in_a_stall_and_its_aftermath(failure, stall, verdict):
+def test_halt_is_a_violation_unless_it_occurs_during_or_just_after_a_host_stall(failure, stall, verdict):
     assert result(journal(halt(*failure)), expect("always", PROGRESS)).verdict == "violated"
     found = result(starve(journal(halt(*failure)), *stall), expect("always", PROGRESS))
     assert (found.verdict, found.remedy) == (verdict, REMEDY if verdict == "unknown" else "")
     assert bool(found.causes) is (verdict == "violated")
 
 
-def test_ordinary_contention_explains_no_failure_of_an_invariant():
+def test_moderate_cpu_contention_does_not_excuse_an_always_violation():
     run = starve(journal(halt(20, 26)), 5, 60, share=0.6, cause="cpu")
     assert result(run, expect("always", PROGRESS)).verdict == "violated"
 
@@ -69,7 +69,7 @@ def test_a_healthy_network_holds_on_a_starved_host():
     assert result(run, expect("after", PROGRESS, of="split", within="5s")).verdict == "held"
 
 
-def test_an_old_journal_shows_a_stall_as_missing_samples_or_a_blind_monitor():
+def test_missed_samples_or_a_monitor_outage_count_as_a_host_stall_in_an_old_journal():
     unsampled = journal(halt(20, 26), missed=lambda t: 20 < t < 25)
     blind = journal(halt(20, 26)).add("blind", 24.0, **{"from": 21.0}, to=24.0)
     assert [result(run, expect("always", PROGRESS)).verdict for run in (unsampled, blind)] == ["unknown"] * 2
@@ -88,19 +88,19 @@ def test_a_stall_explains_a_block_gap_that_becomes_too_long_only_later():
 @pytest.mark.parametrize(
     ("end", "verdict"), [(33, "unknown"), (36, "unknown"), (45, "violated"), (NEVER, "violated")]
 )
-def test_a_deadline_counts_only_running_time(end, verdict):
+def test_recovery_deadline_is_extended_by_the_time_lost_to_a_host_stall(end, verdict):
     recovery = expect("after", "synced", of="split", within="12s", hold="1s")
     run = journal(flag(10, end)).split(10, 20, SIDES)
     assert result(run, recovery).verdict == "violated"
     assert result(starve(run, 20, 25), recovery).verdict == verdict
 
 
-def test_a_permanent_halt_misses_a_deadline_that_falls_into_the_aftermath_of_a_stall():
+def test_permanent_failure_is_a_violation_even_if_the_deadline_falls_just_after_a_stall():
     run = starve(journal(flag(10, NEVER)).split(10, 20, SIDES), 21, 26)
     assert result(run, expect("after", "synced", of="split", within="8s", hold="1s")).verdict == "violated"
 
 
-def test_a_gap_in_a_stall_names_the_remedy_for_the_stall():
+def test_observation_gap_during_a_host_stall_gets_the_remedy_for_the_stall():
     run = starve(journal(lambda t, node: "timeout" if 20 < t < 26 else chain(t)), 20, 26)
     found = result(run, expect("always", "synced"))
     assert (found.verdict, found.remedy.startswith(REMEDY)) == ("unknown", True)
@@ -116,7 +116,7 @@ def test_a_short_stall_does_not_excuse_a_lasting_relapse():
     assert result(run, expect("after", "synced", of="split", within="20s", hold="2s")).verdict == "violated"
 
 
-def test_lost_time_postpones_the_opening_of_a_during_window():
+def test_time_lost_to_a_host_stall_postpones_the_opening_of_a_during_window():
     stepped_down = expect("during", "synced", of="split", within="6s")
     run = journal(flag(10, 18)).split(10, 30, SIDES)
     assert result(run, stepped_down).verdict == "violated"
@@ -124,7 +124,7 @@ def test_lost_time_postpones_the_opening_of_a_during_window():
 
 
 @pytest.mark.parametrize("phase", [{"phase": "always"}, {"phase": "after", "of": "split", "within": "15s"}])
-def test_a_safety_counterexample_stands_in_a_list_with_an_explained_failure(phase):
+def test_safety_violation_stands_even_if_a_stall_explains_another_condition_in_the_list(phase):
     def facts(t, node):
         return {**chain(t, "x" if node == "n3" else "b", since=22), "synced": not 20 <= t < 26}
 
@@ -135,7 +135,7 @@ def test_a_safety_counterexample_stands_in_a_list_with_an_explained_failure(phas
     assert "no_conflict" in {cause.condition for cause in found.causes}
 
 
-def test_a_list_of_explained_failures_is_unknown():
+def test_expectation_is_unknown_if_a_stall_explains_all_its_failed_conditions():
     def facts(t, node):
         return {**halt(20, 26)(t, node), "synced": not 22 <= t < 28}
 
@@ -159,25 +159,25 @@ def test_a_stall_does_not_excuse_a_rollback():
 @pytest.mark.parametrize(
     ("elections", "verdict"), [((27,), "unknown"), ((27, 50), "violated"), ((10,), "violated")]
 )
-def test_a_term_may_change_only_in_the_aftermath_of_a_stall(elections, verdict):
+def test_host_stall_excuses_a_term_change_only_if_the_change_follows_it_closely(elections, verdict):
     run = starve(journal(lambda t, node: {**chain(t), "term": sum(t >= at for at in elections)}), 20, 26)
     assert result(run, expect("always", {"unchanged": "term"})).verdict == verdict
 
 
 @pytest.mark.parametrize(("failure", "verdict"), [((12, 20), "unknown"), ((10, NEVER), "violated")])
-def test_a_missed_gain_is_explained_only_in_proportion_to_the_stall(failure, verdict):
+def test_host_stall_excuses_a_missed_progress_gain_only_in_proportion_to_its_length(failure, verdict):
     run = starve(journal(halt(*failure)).split(10, 50, SIDES), 12, 20)
     gain = expect("during", {"progress": {"fact": "height", "gain": 36}}, of="split")
     assert result(run, gain).verdict == verdict
 
 
 @pytest.mark.parametrize(("stall", "verdict"), [((10, 20), "unknown"), ((17, 20), "held")])
-def test_a_standstill_must_be_seen_on_a_running_host(stall, verdict):
+def test_stalled_is_unknown_if_the_halt_was_observed_only_during_a_host_stall(stall, verdict):
     run = starve(journal(halt(10, 20)).split(10, 20, SIDES), *stall)
     assert result(run, expect("during", STALLED, of="split")).verdict == verdict
 
 
-def test_silence_that_is_expected_must_be_seen_on_a_running_host():
+def test_not_up_is_unknown_if_the_outage_was_observed_only_during_a_host_stall():
     run = journal(lambda t, node: "timeout" if node == "n3" and 10 < t < 20 else chain(t)).split(
         10, 20, SIDES
     )
@@ -186,19 +186,19 @@ def test_silence_that_is_expected_must_be_seen_on_a_running_host():
     assert result(starve(run, 10, 20), silent).verdict == "unknown"
 
 
-def test_a_stall_does_not_excuse_a_rise_during_a_required_standstill():
+def test_host_stall_does_not_excuse_progress_that_violates_stalled():
     run = starve(journal(halt(10, 25)).split(10, 30, SIDES), 22, 30)
     assert result(run, expect("during", STALLED, of="split", within="3s")).verdict == "violated"
 
 
-def test_pressure_from_an_injected_limit_excuses_nothing():
+def test_io_pressure_from_an_injected_resource_limit_does_not_excuse_a_halt():
     run = starve(journal(halt(20, 26)), 20, 26, cause="io")
     assert result(run, expect("always", PROGRESS)).verdict == "unknown"
     run.step("slow", "starve", 20, 26, targets=["n1"], claims=("limits",))
     assert result(run, expect("always", PROGRESS)).verdict == "violated"
 
 
-def test_a_failure_in_a_live_run_is_certain_only_once_a_stall_would_have_been_reported():
+def test_live_failure_is_unknown_until_a_host_stall_would_have_been_reported():
     fresh, older = (journal(flag(start, NEVER), until=30) for start in (29, 20))
     verdicts = [result(run, expect("always", "synced"), unreported_s=2.0).verdict for run in (fresh, older)]
     assert verdicts == ["unknown", "violated"]

@@ -32,19 +32,19 @@ def always(events, **fields):
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_a_proof_of_work_chain_is_not_violated(seed):
+def test_random_block_intervals_of_a_proof_of_work_chain_do_not_violate_progress(seed):
     events = journal(poisson(seed, 2.0, 200), 200)
     assert always(events, interval="2s").verdict != "violated"
     assert always(events, interval="2s", random=True).verdict == "held"
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_the_spread_is_learned_from_a_long_steady_state(seed):
+def test_variance_of_block_intervals_is_learned_from_a_long_steady_state(seed):
     assert always(journal(poisson(seed, 2.0, 300), 300, zero=120.0)).verdict == "held"
 
 
 @pytest.mark.parametrize("declared", [{}, {"random": True}])
-def test_a_proof_of_work_chain_that_halts_for_good_is_violated(declared):
+def test_permanent_halt_of_a_proof_of_work_chain_violates_progress(declared):
     assert always(journal(poisson(1, 2.0, 100), 200), interval="2s", **declared).verdict == "violated"
 
 
@@ -58,7 +58,7 @@ def test_catching_up_after_halts_does_not_make_a_regular_chain_irregular():
     assert always(journal(times, 60), interval="1s").verdict == "violated"
 
 
-def test_one_hiccup_does_not_become_the_block_interval():
+def test_single_long_block_gap_is_not_learned_as_the_block_interval():
     times = [*(n / 2 for n in range(1, 10)), *(14 + n / 2 for n in range(12)), *range(32, 40)]
     assert always(journal(times, 40, zero=17.0)).verdict == "violated"
 
@@ -74,7 +74,7 @@ def test_a_preset_declares_random_intervals_and_a_condition_overrides_it():
 @pytest.mark.parametrize(
     ("fields", "tolerate", "halt_s"), [({}, 0, 3), ({}, 4, 7), ({"random": True}, 0, 12)]
 )
-def test_the_longest_halt_that_would_pass_is_reported_and_true(fields, tolerate, halt_s):
+def test_reported_longest_tolerated_halt_matches_the_actual_threshold(fields, tolerate, halt_s):
     def found(pause_s):
         condition = {"progress": {"fact": "height", "interval": "1s", **fields}}
         expectation = expect("always", condition, tolerate=parse_duration(f"{tolerate}s"))

@@ -83,7 +83,7 @@ def test_a_share_counts_the_targets_of_all_layers():
 @pytest.mark.parametrize(
     ("share", "result"), [("80%", "held"), ("87%", "held"), (7, "held"), ("90%", "violated")]
 )
-def test_the_progress_that_confirms_a_recovery_counts_all_layers(share, result):
+def test_share_of_a_progress_condition_counts_the_nodes_of_all_layers(share, result):
     devnet = Devnet(head_at=stuck(["el2"]), final_at=stuck(["el2"]))
     assert devnet.result(**AFTER, that={"progress": {"fact": "height", "share": share}}) == result
 
@@ -121,7 +121,7 @@ def test_a_later_fault_of_a_validator_client_does_not_hide_a_recovery():
     assert Devnet(fault=faults).result(**AFTER, that=["synced", "connected"]) == "held"
 
 
-def test_a_client_is_isolated_although_it_talks_to_its_partners():
+def test_client_connected_only_to_its_partner_clients_counts_as_isolated():
     def peers(node, t):
         return EL if node in EL else [] if node == "cl1" else CL[1:]
 
@@ -137,7 +137,7 @@ def test_a_rewritten_finalized_block_is_found_in_each_layer(node, that):
     assert devnet.result(always=that) == "violated"
 
 
-def test_finalized_forks_that_fill_different_slots_conflict():
+def test_no_conflict_detects_finalized_forks_whose_blocks_are_in_different_slots():
     def filled(node, t, slot):
         return slot < slot_at(START) or (slot % 2 == 0) == (node[-1] in "12")
 
@@ -150,12 +150,12 @@ def replaying(node, t):
     return t - 16 if node == "cl1" and END <= t < END + 5 else t
 
 
-def test_a_beacon_node_that_resumes_from_an_older_head_has_not_gone_back():
+def test_beacon_node_that_resumes_from_an_older_head_does_not_violate_never_back():
     assert Devnet(head_at=replaying).result(always={"never_back": "finalized"}) == "held"
 
 
 @pytest.mark.parametrize("that", [{"never_back": "finalized"}, "prefix_intact"])
-def test_a_finalized_block_that_goes_back_is_violated(that):
+def test_finality_rollback_violates_never_back_and_prefix_intact(that):
     def final_at(node, t):
         return 0 if node == "cl1" and END <= t < END + 8 else t
 
@@ -164,7 +164,7 @@ def test_a_finalized_block_that_goes_back_is_violated(that):
 
 @pytest.mark.parametrize("that", [{"never_back": "finalized"}, "prefix_intact"])
 @pytest.mark.parametrize(("stored", "result"), [(False, "held"), (True, "violated")])
-def test_a_killed_node_may_lose_only_finality_that_no_block_has_stored(that, stored, result):
+def test_killed_node_may_roll_back_only_finality_that_no_block_has_recorded(that, stored, result):
     tick = 2 * 8.0
     devnet = Devnet(
         fault=lambda journal: journal.kill(START, END, ["cl1"], "fault"),
@@ -176,7 +176,7 @@ def test_a_killed_node_may_lose_only_finality_that_no_block_has_stored(that, sto
 
 
 @pytest.mark.parametrize(("halts", "result"), [(False, "held"), (True, "violated")])
-def test_fresh_final_links_a_checkpoint_by_its_hash_without_a_fact_in_slots(halts, result):
+def test_fresh_final_matches_an_epoch_checkpoint_to_a_block_by_its_hash(halts, result):
     checkpoint = {
         "http": "/eth/v1/beacon/states/head/finality_checkpoints",
         "ports": {"http": 5052},
@@ -193,7 +193,7 @@ def test_fresh_final_links_a_checkpoint_by_its_hash_without_a_fact_in_slots(halt
 
 
 @pytest.mark.parametrize(("forks", "result"), [(False, "held"), (True, "violated")])
-def test_nodes_without_a_layer_are_compared_with_those_of_a_preset(forks, result):
+def test_nodes_without_a_declared_layer_are_compared_with_nodes_that_use_a_preset(forks, result):
     groups = {"el": GROUPS["el"], "cl": {"observe": "beacon"}, "own": {"observe": CUSTOM}}
     devnet = Devnet(
         groups=groups, participants=False, salt=lambda n, t, slot: "fork" if forks and n[:3] == "own" else ""
@@ -209,7 +209,7 @@ def test_a_fact_of_an_added_query_is_compared_across_layers():
     assert devnet.result(**AFTER, that={"agree": "chain"}) == "violated"
 
 
-def test_custom_queries_declare_their_layer():
+def test_custom_query_with_its_own_layer_is_not_compared_with_other_layers():
     groups = {"el": GROUPS["el"], "cl": {"observe": [{**CUSTOM[0], "layer": "blocks"}, CUSTOM[1]]}}
     assert Devnet(groups=groups).result(**AFTER, that={"agree": "head"}) == "held"
 
@@ -219,7 +219,7 @@ def test_a_client_without_the_fact_is_unknown_only_if_no_partner_is_a_target():
 
 
 @pytest.mark.parametrize(("of", "result"), [(["vc3", "el1"], "unknown"), (["vc3", "el3"], "held")])
-def test_a_named_client_is_left_out_only_for_a_named_partner(of, result):
+def test_named_client_without_the_fact_is_skipped_only_if_its_partner_is_also_named(of, result):
     assert Devnet().result(**AFTER, that={"progress": {"fact": "height", "of": of}}) == result
 
 
@@ -244,7 +244,7 @@ def halves(journal):
 
 
 @pytest.mark.parametrize(("missed", "result"), [(9, "held"), (20, "violated")])
-def test_progress_allows_for_the_slots_of_the_other_half(missed, result):
+def test_progress_tolerates_the_missed_slots_of_proposers_across_a_partition(missed, result):
     devnet = Devnet(fault=halves, filled=lambda node, t, slot: not 0 <= slot - slot_at(START + 4) < missed)
     assert (
         devnet.result(during="fault", that={"progress": {"fact": "height", "interval": "1 slot"}}) == result
@@ -258,7 +258,7 @@ def test_progress_allows_no_missed_slots_while_all_proposers_are_connected():
 
 
 @pytest.mark.parametrize(("stalls", "result"), [(True, "held"), (False, "violated")])
-def test_two_epochs_decide_whether_finality_has_stalled(stalls, result):
+def test_stalled_finality_is_decided_within_two_epochs(stalls, result):
     devnet = Devnet(final_at=stuck(CL if stalls else ()))
     that = {"stalled": {"fact": "finalized", "of": "cl", "interval": "1 epoch"}}
     assert devnet.result(during="fault", that=that) == result
@@ -274,7 +274,7 @@ def test_a_planted_halt_stops_each_layer_at_its_own_height():
 @pytest.mark.parametrize(
     ("defect", "that"), [("fork", {"no_conflict": "head"}), ("lost_connections", "connected")]
 )
-def test_a_validator_client_has_no_chain_or_peers_that_could_be_a_blind_spot(defect, that):
+def test_validator_client_is_not_listed_as_a_blind_spot_for_forks_or_lost_connections(defect, that):
     devnet = Devnet(until=60.0)
     verdict = devnet.judged({"always": that})
     assert verdict.expectations[0].verdict == "held"
@@ -291,13 +291,13 @@ def test_the_final_audit_reads_each_layer_at_its_own_tip():
 
 
 @pytest.mark.parametrize("that", ["synced", "slashed == 0"])
-def test_check_does_not_warn_about_clients_that_leave_a_fact_to_a_partner(that):
+def test_check_does_not_warn_if_a_partner_client_reports_the_fact(that):
     devnet = Devnet(until=6.0)
     devnet.judged({"always": that})
     assert list(unobserved_fact_warnings(make(devnet.scenario, devnet.nodes, 1))) == []
 
 
-def test_check_warns_about_a_fact_of_two_presets(tmp_path):
+def test_check_warns_if_two_presets_report_the_same_fact(tmp_path):
     (tmp_path / "own.yaml").write_text(json.dumps({"observe": CUSTOM}))
     observe = ["geth", str(tmp_path / "own.yaml")]
     scenario = load(

@@ -36,7 +36,7 @@ PHASES = [("before", 8), ("during", 23), ("after", 40)]
     ],
     ids=["only in the window", "only before the call", "late", "relapse", "unreported"],
 )
-def test_a_check_of_the_present_counts_from_the_call(phase, called, synced, result):
+def test_window_of_a_live_check_starts_when_the_check_is_called(phase, called, synced, result):
     events = journal(lambda t: synced(t - called), called, until=65)
     status = check_status(check_scenario(phase), events)
     if result == "unknown":  # a fact that stays away also misses a deadline
@@ -58,7 +58,7 @@ def test_a_result_is_final_only_once_the_window_has_closed(phase, called):
 
 
 @pytest.mark.parametrize(("phase", "called"), PHASES[1:])
-def test_nothing_holds_with_an_unverified_fault(phase, called):
+def test_live_check_is_unknown_if_its_fault_is_unverified(phase, called):
     result = check_status(check_scenario(phase), journal(bool, called, watched=False)).result
     assert result.verdict == "unknown"
     assert "no evidence that 'split' took effect" in result.reason
@@ -67,7 +67,9 @@ def test_nothing_holds_with_an_unverified_fault(phase, called):
 @pytest.mark.parametrize("origin", ["fault", None], ids=["current", "released"])
 @pytest.mark.parametrize("called", [35.2, 40, 50, 70])
 @pytest.mark.parametrize(("needs_s", "result"), [(4, "held"), (9, "violated")])
-def test_a_deadline_counts_from_the_heal_however_late_the_call(origin, called, needs_s, result):
+def test_recovery_deadline_counts_from_the_heal_however_late_the_check_is_called(
+    origin, called, needs_s, result
+):
     events = journal(lambda t: not 20 < t < 35 + needs_s, called, until=85, origin=origin)
     status = check_status(check_scenario("after"), events)
     assert (status.result.verdict, status.is_final) == (result, True)
@@ -75,12 +77,12 @@ def test_a_deadline_counts_from_the_heal_however_late_the_call(origin, called, n
     assert judge(check_scenario("after"), events).expectations == (status.result,)
 
 
-def test_a_released_check_with_the_default_deadline_counts_from_the_call():
+def test_default_deadline_counts_from_the_call_in_a_journal_of_an_older_release():
     events = journal(lambda t: not 20 < t < 44, 50, origin=None)
     assert check_status(check_scenario("after", "2s"), events).result.verdict == "held"
 
 
-def test_a_late_call_still_watches_the_present():
+def test_late_check_also_requires_the_condition_to_hold_when_it_is_called():
     def status(until, lost):
         return check_status(
             check_scenario("after"), journal(lambda t: t < lost, 60, until=until, origin="fault")
@@ -93,6 +95,6 @@ def test_a_late_call_still_watches_the_present():
 
 @pytest.mark.parametrize("called", [21, 31])
 @pytest.mark.parametrize(("needs_s", "result"), [(4, "held"), (9, "violated")])
-def test_a_deadline_during_a_fault_counts_from_its_start(called, needs_s, result):
+def test_during_deadline_counts_from_the_start_of_the_fault(called, needs_s, result):
     events = journal(lambda t: not 20 < t < 20 + needs_s, called, origin="fault")
     assert check_status(check_scenario("during"), events).result.verdict == result

@@ -38,13 +38,13 @@ def received(**how):
     return {row["message"]: row for row in rows if row["node"] == "n2"}
 
 
-def test_figures_have_the_precision_of_the_timestamps():
+def test_propagation_figures_have_the_precision_of_the_log_timestamps():
     found = judge(*recorded()).to_json()["propagation"]["got (.+)"]
     assert (found["phases"]["before"]["reach_100_s"], found["resolution_s"]) == (0.037, 0.001)
     assert found["timestamped"] == 1
 
 
-def test_the_resolution_includes_the_offsets_between_hosts():
+def test_resolution_includes_the_clock_offset_error_between_hosts():
     clocks = {"event": "clocks", "t": 0, "host": "far", "offset_s": 9.0, "error_s": 0.02}
     assert judge(*recorded(more=[clocks])).to_json()["propagation"]["got (.+)"]["resolution_s"] == 0.021
 
@@ -54,13 +54,13 @@ def test_the_resolution_includes_the_offsets_between_hosts():
     [{"offset_s": -0.02}, {"offset_s": 86400 + 451.5}, {"offset_s": 2, "drifts": [[0.5, 100_000]]}],
     ids=["small", "large", "drift"],
 )
-def test_injected_skew_is_subtracted(skew):
+def test_injected_clock_skew_is_subtracted_from_log_timestamps(skew):
     rows = received(error=ClockCondition.read(skew).error_at, skews=[(0.5, 0.6, skew)])
     assert {(row["delay_ms"], row["timestamped"]) for row in rows.values()} == {(37.0, True)}
 
 
 @pytest.mark.parametrize("skew", [{"frozen_since": 0.5}, {"strobes": [[0.5, 0.02, 0.01]]}])
-def test_an_ambiguous_clock_is_not_used(skew):
+def test_timestamps_from_a_frozen_or_strobing_clock_are_ignored(skew):
     rows = received(error=ClockCondition.read(skew).error_at, skews=[(0.5, 0.6, skew)])
     assert {row["timestamped"] for row in rows.values()} == {False}
 
@@ -72,7 +72,7 @@ def test_lines_during_a_change_of_skew_are_not_dated_with_the_old_skew():
 
 
 @pytest.mark.parametrize("error_s", [-3, -0.4, 0.4, 200])
-def test_an_implausible_timestamp_gives_way_to_the_time_of_reading(error_s):
+def test_implausible_timestamp_is_replaced_by_the_time_the_line_was_read(error_s):
     rows = received(error=lambda t: error_s)
     assert {(row["delay_ms"], row["timestamped"]) for row in rows.values()} == {(189.0, False)}
 
@@ -87,11 +87,11 @@ def test_an_implausible_timestamp_gives_way_to_the_time_of_reading(error_s):
         ),
     ],
 )
-def test_timestamps_sharpen_the_verdict_but_hide_no_delay(how, expected):
+def test_timestamps_resolve_short_delays_but_a_slow_clock_cannot_hide_a_delay(how, expected):
     assert judge(*recorded(**how)).expectations[0].verdict == expected
 
 
-def test_a_message_that_never_arrives_is_a_censored_row():
+def test_undelivered_message_is_recorded_without_a_delay_and_counted_as_missing():
     how = {"delay": lambda t: None if t == SENT[12] else 0.037}
     rows = received(**how)
     lost = rows["m12"]

@@ -88,7 +88,7 @@ def test_each_log_or_crash_case_gets_its_verdict_and_reason(that, events, verdic
 
 
 @pytest.mark.parametrize("exits", [[], [crashed(12)]], ids=["quiet", "exit"])
-def test_an_ambiguous_pod_makes_no_crash_unknown(exits):
+def test_no_crash_is_unknown_if_the_nodes_container_in_its_pod_is_ambiguous(exits):
     ambiguous = {"event": "ambiguous", "t": 0, "node": "n1", "containers": ["a", "b"]}
     result = during_split("no_crash", ambiguous, *exits, watched())
     assert result.verdict == "unknown"

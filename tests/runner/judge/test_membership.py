@@ -59,14 +59,14 @@ def test_an_outage_is_a_violation_only_if_every_possible_membership_has_a_quorum
     assert available_without_n4(*changes) == verdict
 
 
-def test_service_holds_whatever_became_of_a_change():
+def test_available_holds_without_an_outage_even_if_a_membership_change_is_unconfirmed():
     assert available_without_n4(("n1", 0, 12, None), is_down=False) == "held"
 
 
 @pytest.mark.parametrize(
     ("leaves", "back", "verdict"), [(True, None, "held"), (True, 18, "violated"), (False, None, "violated")]
 )
-def test_only_a_node_that_has_left_need_not_recover(leaves, back, verdict):
+def test_only_a_node_that_has_left_the_membership_is_exempt_from_recovery(leaves, back, verdict):
     world = World(list(N), facts=lambda t, node: "refused" if node == "n1" and t > 12 else chain(t))
     journal = change(Journal(world, until=50.0).split(20, 25, [N[:3], N[3:]]), "n1", 0, 12, 13, leaves=leaves)
     if back:
@@ -75,7 +75,7 @@ def test_only_a_node_that_has_left_need_not_recover(leaves, back, verdict):
     assert judge(scenario(recovery), journal.events()).expectations[0].verdict == verdict
 
 
-def test_a_live_run_sees_the_same_membership():
+def test_live_history_applies_membership_changes_to_node_status_and_quorum():
     journal = change(Journal(World(list(N)), until=20.0), "n1", 0, 12, 13, leaves=True)
     history = History()
     for event in journal.events():
@@ -85,7 +85,7 @@ def test_a_live_run_sees_the_same_membership():
 
 
 @pytest.mark.parametrize(("changes", "excused"), [([], {"n4"}), ([("n1", 0, 12, None)], set(N))])
-def test_nodes_that_may_lack_a_quorum_need_not_serve(changes, excused):
+def test_nodes_that_may_lack_a_quorum_are_excused_from_serving_requests(changes, excused):
     journal = Journal(World(list(N)), until=50.0).split(20, 40, [N[:3], N[3:]])
     for one in changes:
         change(journal, *one)
@@ -94,7 +94,7 @@ def test_nodes_that_may_lack_a_quorum_need_not_serve(changes, excused):
 
 
 @pytest.mark.parametrize("seed", range(60))
-def test_a_certain_quorum_is_one_in_every_order_in_which_the_changes_can_take_effect(seed):
+def test_quorum_is_certain_only_if_all_possible_orders_of_membership_changes_agree(seed):
     rng, now = random.Random(seed), 30.0
     journal, changes = Journal(World(list(N)), until=1.0).split(20, 40, [N[:3], N[3:]]), []
     for _ in range(rng.randint(1, 4)):

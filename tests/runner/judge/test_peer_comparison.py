@@ -18,7 +18,7 @@ def partitioned():
     return Journal(world, 22).split(8, 18, [["n1", "n2", "n4"], ["n3"]]).events()
 
 
-def test_stale_peers_and_detection_times():
+def test_stale_peer_entries_and_detection_times_appear_in_the_verdict_and_reports():
     verdict = judge(scenario(), partitioned()).to_json()
     found = verdict["reported_peers"]["mesh"]
     assert [(s["node"], s["peer"], s["lost"], s["outcome"]) for s in found["without_traffic"]] == [
@@ -34,7 +34,7 @@ def test_stale_peers_and_detection_times():
     assert "<td>reconnected</td>" in render_run_report(scenario(), partitioned(), verdict, "r")
 
 
-def test_an_unobserved_overlay_is_not_a_lack_of_traffic():
+def test_peer_lists_are_not_compared_if_the_overlay_was_not_observed():
     events = [event | {"graph": None} if "graph" in event else event for event in partitioned()]
     verdict = judge(scenario(), events).to_json()
     assert not verdict["reported_peers"]["mesh"]["without_traffic"]

@@ -46,7 +46,7 @@ def test_a_defect_violates_its_predicate_and_leaves_the_faults_verified(defect):
 
 
 @pytest.mark.parametrize("defect", DEFECTS)
-def test_nothing_changes_before_the_onset(defect):
+def test_events_before_the_planted_defect_are_unchanged(defect):
     events = run()
     planted = plant(events, defect, "n2", 25)
     assert planted.at >= 25
@@ -54,17 +54,17 @@ def test_nothing_changes_before_the_onset(defect):
 
 
 @pytest.mark.parametrize("defect", ["silence", "halt", "stuck_node", "fork", "rollback", "lost_write"])
-def test_a_run_without_queries_or_workloads_does_not_observe(defect):
+def test_defect_is_reported_as_unobserved_in_a_run_without_queries_or_workloads(defect):
     events = Journal(World(NODES, lambda t, node: None), 20).events()
     assert plant(events, defect, "n2", 10) == UNOBSERVED
 
 
-def test_a_chain_that_has_stopped_cannot_halt_or_fork():
+def test_planting_a_halt_or_fork_in_a_stopped_chain_has_no_effect():
     events = Journal(World(NODES, lambda t, node: chain(min(t, 10))), 20).events()
     assert [plant(events, defect, "n2", 15) for defect in ("halt", "fork")] == [NO_EFFECT] * 2
 
 
-def test_a_keyframe_repeats_the_defect():
+def test_planted_defect_persists_across_a_key_frame():
     events = run()
     frame = next(e for e in events if e["event"] == "sample" and e["t"] == 30)
     frame |= {"key": True, "nodes": {node: {"answers": True, "facts": chain(30)} for node in NODES}}
@@ -72,7 +72,7 @@ def test_a_keyframe_repeats_the_defect():
     assert {height for t, height in heights if t >= 25} == {24}
 
 
-def test_a_momentary_rollback_lasts_from_one_slow_poll_to_the_next():
+def test_transient_rollback_lasts_from_one_slow_poll_to_the_next():
     events = run()
     for event in events:
         if event["event"] == "sample" and event["t"] % 4 == 0:
@@ -83,7 +83,7 @@ def test_a_momentary_rollback_lasts_from_one_slow_poll_to_the_next():
     assert (changed[0], changed[-1]) == (28, 31.5)
 
 
-def test_the_final_audit_agrees_with_a_fork_and_a_halt():
+def test_planted_fork_or_halt_also_changes_the_final_audit():
     events = run()
     points = [[5, "b0005"], [30, "b0030"]]
     audit = {node: {"points": points, "asked": 2, "why": ""} for node in NODES}
@@ -95,14 +95,14 @@ def test_the_final_audit_agrees_with_a_fork_and_a_halt():
         assert [30, "b0030"] not in planted[-4]["nodes"]["n2"]["points"]
 
 
-def test_a_crash_waits_until_the_node_runs_and_ends_when_a_fault_restarts_it():
+def test_planted_crash_starts_once_the_node_runs_and_ends_when_a_fault_restarts_it():
     assert plant(run(), "crash", "n4", 15).at > 16
     states = samples.replay(plant(run(), "crash", "n4", 10).events, ["n4"])
     silent = [t for t, state in states if not state.answers]
     assert (silent[0], silent[-1]) == (10, 16)
 
 
-def test_lost_connections_leave_the_peer_lists_of_both_ends():
+def test_planted_connection_loss_updates_the_peer_lists_of_both_ends():
     def facts(t, node):
         return {"graph:peers": " ".join(n for n in NODES if n != node), "peers": 3}
 
@@ -111,7 +111,7 @@ def test_lost_connections_leave_the_peer_lists_of_both_ends():
     assert last == {"n1": ["n3 n4", 2], "n2": ["", 0]}
 
 
-def test_a_rollback_waits_for_a_value_to_fall_from():
+def test_planted_rollback_is_postponed_until_the_node_reports_the_fact():
     def facts(t, node):
         return {**chain(t), "finalized": None} if 24 <= t < 26 else chain(t)
 

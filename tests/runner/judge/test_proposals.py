@@ -36,7 +36,7 @@ def test_a_healthy_network_holds(participants):
 @pytest.mark.parametrize(
     ("at_most", "result"), [(3, "held"), (2, "violated"), ("38%", "held"), ("37%", "violated")]
 )
-def test_missed_slots_counts_exactly(at_most, result):
+def test_missed_slots_is_violated_exactly_above_its_count_or_percentage_limit(at_most, result):
     empty = {slot_at(30), slot_at(32), slot_at(44), slot_at(62)}
     assert Devnet(filled=lambda node, t, slot: slot not in empty).result(always=missed(at_most)) == result
 
@@ -67,29 +67,29 @@ def test_missed_slots_is_unknown_in_a_window_shorter_than_its_period():
 
 
 @pytest.mark.parametrize("participant", [1, 4])
-def test_a_participant_that_no_longer_proposes_is_violated(participant):
+def test_proposed_is_violated_if_a_participant_stops_proposing(participant):
     devnet = Devnet(filled=without(participant))
     assert devnet.result(**AFTER, that="proposed") == "violated"
     assert devnet.result(**AFTER, that={"proposed": {"of": f"el{participant}"}}) == "violated"
     assert devnet.result(**AFTER, that={"proposed": {"participant": 2}}) == "held"
 
 
-def test_a_block_on_the_proposers_own_fork_does_not_count():
+def test_proposed_ignores_a_block_that_is_only_on_the_proposers_own_fork():
     others = without(3)
     devnet = Devnet(filled=lambda node, t, slot: node[-1] == "3" or others(node, t, slot))
     assert devnet.result(**AFTER, that="proposed") == "violated"
 
 
-def test_a_participant_without_a_turn_is_unknown():
+def test_proposed_is_unknown_if_a_participant_had_no_proposal_slot():
     assert Devnet(until=50.0).result(after="fault", within="2s", hold="1s", that="proposed") == "unknown"
 
 
 @pytest.mark.parametrize("validators", [[2, 2, 2, 2], [8, 8]])
-def test_a_wrong_number_of_validators_is_unknown(validators):
+def test_proposed_is_unknown_if_the_declared_validator_counts_are_wrong(validators):
     assert Devnet().result(**AFTER, that={"proposed": {"validators": validators}}) == "unknown"
 
 
-def test_validators_are_divided_by_stake():
+def test_validators_are_assigned_to_participants_in_proportion_to_stake():
     groups = {**GROUPS, "cl": {**GROUPS["cl"], "stake": [4, 2, 1, 1]}}
     assert Devnet(groups=groups, filled=without(2)).result(**AFTER, that="proposed") == "held"
     assert Devnet(groups=groups, filled=without(3)).result(**AFTER, that="proposed") == "violated"
@@ -107,7 +107,7 @@ def test_layers_disagree_if_the_execution_clients_share_another_chain():
 
 
 @pytest.mark.parametrize(("lag", "result"), [(1, "held"), (0, "violated")])
-def test_the_execution_client_may_lag(lag, result):
+def test_layers_agree_lets_the_execution_client_lag_by_the_configured_amount(lag, result):
     devnet = Devnet(head_at=lambda node, t: t - 2 * (node in EL))
     assert devnet.result(**AFTER, that={"layers_agree": {"lag": lag}}) == result
 
@@ -122,7 +122,7 @@ def test_a_client_that_never_responds_after_its_restart_does_not_count_as_agreei
 
 
 @pytest.mark.parametrize(("share", "result"), [(3, "held"), (4, "violated")])
-def test_a_share_of_layers_agree_counts_participants(share, result):
+def test_share_of_the_layers_agree_predicate_counts_participants(share, result):
     devnet = Devnet(head_at=halted(["el3"], START), final_at=halted(["el3"], START))
     assert devnet.result(**AFTER, that={"layers_agree": {"share": share}}) == result
 
@@ -132,11 +132,11 @@ def test_a_missed_slot_is_a_relapse_however_short_the_period():
     assert devnet.result(after="fault", within="20s", that=missed(0, "1 slot")) == "violated"
 
 
-def test_layers_agree_needs_participants():
+def test_layers_agree_is_unknown_without_participants():
     assert Devnet(participants=False).result(**AFTER, that="layers_agree") == "unknown"
 
 
-def test_a_slashed_validator_is_violated():
+def test_slashed_validator_violates_the_bound_slashed_equals_0():
     assert Devnet(slashed=lambda node, t: t > 50).result(always="slashed == 0") == "violated"
 
 

@@ -60,7 +60,7 @@ def test_a_relapse_before_the_deadline_restarts_the_recovery_time():
     assert found.nodes["n1"].recovery_s == pytest.approx(0.5, abs=0.1)
 
 
-def test_a_list_has_no_caveat_about_a_relapse_of_a_member_before_the_list_was_met():
+def test_relapse_of_one_condition_before_all_conditions_are_met_adds_no_caveat():
     def facts(t, node):
         return {**unsynced((2.5, 7))(t, node), "ready": t >= HEAL + 7}
 
@@ -68,13 +68,13 @@ def test_a_list_has_no_caveat_about_a_relapse_of_a_member_before_the_list_was_me
     assert (found.verdict, found.caveats) == ("held", ())
 
 
-def test_a_failure_shorter_than_the_resolution_is_no_relapse():
+def test_failure_shorter_than_the_resolution_is_not_a_relapse():
     found = after(journal(unsynced((8, 9.5))), "synced")
     assert (found.verdict, round(found.recovery_s, 1)) == ("held", 0.5)
 
 
 @pytest.mark.parametrize(("end", "verdict"), [(99, "violated"), (15.5, "held")])
-def test_a_failure_at_the_end_of_the_window_is_followed_beyond_it(end, verdict):
+def test_failure_at_the_end_of_the_window_is_a_violation_only_if_it_persists_afterwards(end, verdict):
     assert after(journal(unsynced((14.5, end))), "synced").verdict == verdict
 
 
@@ -93,7 +93,7 @@ def test_a_gap_in_the_hold_postpones_all_recovery_times_with_a_caveat():
     assert (found.verdict, found.recovery_s, len(found.caveats)) == ("held", found.nodes["n1"].recovery_s, 1)
 
 
-def test_an_earlier_background_fault_excuses_no_relapse(monkeypatch):
+def test_earlier_background_fault_excuses_a_relapse_only_if_named_in_despite(monkeypatch):
     verified(monkeypatch)
     events = background(journal(unsynced((7, 99))))
     assert after(events, "synced").verdict == "violated"
@@ -126,7 +126,7 @@ def test_no_fault_excuses_a_finality_conflict(start, monkeypatch):
     [(15, "synced", "unknown"), (7, "synced", "held"), (15, {"up": {"but": ["n3"]}}, "held")],
     ids=["stopped during the fault", "stopped before the fault", "not a target"],
 )
-def test_a_node_that_another_fault_keeps_stopped_has_not_recovered(start, condition, verdict):
+def test_recovery_is_unknown_for_a_node_that_another_fault_keeps_stopped(start, condition, verdict):
     events = journal(lambda t, node: "refused" if node == "n3" and start <= t < 45 else chain(t))
     events.kill(start, 45, ["n3"])
     down = next(event["state"] for event in events.extra if event.get("asked") == start)
@@ -137,7 +137,7 @@ def test_a_node_that_another_fault_keeps_stopped_has_not_recovered(start, condit
 
 
 @pytest.mark.parametrize("failing_s", [1, 4])
-def test_a_deadline_is_not_missed_by_a_target_that_was_stopped_before_it(failing_s):
+def test_recovery_is_unknown_if_a_later_fault_stops_the_target_before_the_deadline(failing_s):
     def facts(t, node):
         return "refused" if node == "n3" and t > HEAL + failing_s else {**chain(t), "synced": t < 10}
 
@@ -147,7 +147,7 @@ def test_a_deadline_is_not_missed_by_a_target_that_was_stopped_before_it(failing
     assert judge(scenario(expectation), events.events()).expectations[0].verdict == "unknown"
 
 
-def test_the_reason_describes_the_deadline_and_the_later_recovery():
+def test_reason_names_the_nodes_failing_at_the_deadline_and_the_late_recovery_is_recorded():
     def facts(t, node):
         failing = {"n1": t < HEAL + 11, "n3": HEAL + 11 <= t < HEAL + 20}.get(node, False)
         return {**chain(t), "synced": not failing}
@@ -159,21 +159,21 @@ def test_the_reason_describes_the_deadline_and_the_later_recovery():
     assert after(journal(unsynced((0, 99))), "synced").late_recovery_s is None
 
 
-def test_a_stage_restarts_with_a_relapse():
+def test_recovery_stage_is_timed_to_the_end_of_its_last_relapse():
     def facts(t, node):
         return chain(t, "x" if node == "n1" and HEAL + 3 <= t < HEAL + 8 else "b", since=22)
 
     assert after(journal(facts), "synced").stages["heads_s"] == pytest.approx(8, abs=1.1)
 
 
-def test_the_time_to_measure_a_rate_is_not_recovery_time():
+def test_recovery_time_excludes_the_time_needed_to_measure_a_rate():
     found = after(journal(lambda t, node: chain(t)), {"progress": {"fact": "height", "rate": "80%"}})
     assert found.verdict == "held"
     assert max(found.recovery_s, found.nodes["n1"].recovery_s, found.stages["progress_s"]) < 2
 
 
 @pytest.mark.parametrize("periods", [[], [(7.5, 11.5)], [(2.5, 4)], [(7, 99)], [(14.5, 99)], [(0, 12)]])
-def test_the_live_run_agrees_with_the_verdict(periods):
+def test_live_recovery_status_agrees_with_the_final_verdict(periods):
     events = journal(unsynced(*periods))
     watch = LiveJudge(scenario(expect("after", "synced", of="split", within="10s", hold="5s")))
     for event in events.events():
@@ -182,7 +182,7 @@ def test_the_live_run_agrees_with_the_verdict(periods):
     assert (status.state == "held") == (after(events, "synced").verdict == "held")
 
 
-def test_the_live_run_keeps_a_recovery_that_a_later_fault_ends():
+def test_live_recovery_status_stays_held_if_a_later_fault_causes_a_relapse():
     events = background(journal(unsynced((7, 99))), start=HEAL + 6.9)
     watch = LiveJudge(scenario(expect("after", "synced", of="split", within="10s", hold="1s")))
     for event in (event for event in events.events() if event["t"] < HEAL + 10):

@@ -38,7 +38,7 @@ ISOLATED = {"isolated": {"graph": "mesh"}}
         ("10.9.9.9:1", set()),
     ],
 )
-def test_entries_resolve_to_one_node_or_are_uncertain(entry, expected):
+def test_peer_list_entry_resolves_to_one_node_or_is_marked_uncertain(entry, expected):
     addresses = {"n1": "10.0.0.1", "n2": "fd00::2", "n3": "10.0.0.3", "n4": "10.0.0.3"}
     directory = PeerDirectory(NodeInfo(n, "nodes", 0, address=a) for n, a in addresses.items())
     directory.add_id("n1", "abcd")
@@ -91,7 +91,7 @@ def test_beacon_preset_keeps_a_long_list_of_connected_peers():
         (OUTBOUND | {"n4": None}, Is(bound="degree == 1", of="n1", graph="mesh"), "unknown"),
     ],
 )
-def test_results_rest_on_known_lists(lists, check, expected):
+def test_graph_predicates_are_decided_only_by_the_peer_lists_that_are_known(lists, check, expected):
     world = World(names(4), lambda t, n: {"graph-id": f"p{n[1]}", "graph:mesh": lists.get(n)})
     result = found(Journal(world, 8), check)
     assert result.answer.value == expected, result.reason

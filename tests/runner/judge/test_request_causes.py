@@ -36,7 +36,7 @@ def code_of(outcome, *, is_released=False):
         (200, b'{"error": "deadline exceeded"}', history.UNKNOWN),
     ],
 )
-def test_error_responses_differ_from_timeouts(status, body, code, is_released):
+def test_error_responses_are_classified_separately_from_timeouts(status, body, code, is_released):
     assert code_of(ResponseClassifier({}, False).judge(status, body), is_released=is_released) == code
 
 
@@ -44,5 +44,5 @@ def test_a_client_failure_is_recognised_by_its_cause():
     assert code_of((UNKNOWN, ClientFailure("reworded"))) == history.CLIENT_FAILED
 
 
-def test_a_message_that_resembles_a_client_failure_is_none():
+def test_error_text_that_resembles_a_client_failure_is_not_classified_as_one():
     assert code_of((UNKNOWN, "transaction cannot be run: out of gas")) == history.UNKNOWN

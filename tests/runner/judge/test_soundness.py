@@ -44,7 +44,7 @@ def silent(start, end, why="status 503"):
     return split(lambda t, n: why if n == "n3" and start <= t < end else chain(t))
 
 
-def test_no_predicate_can_name_a_result():
+def test_no_predicate_module_imports_the_result_types():
     for predicate in catalogue().values():
         assert not {"Answer", "Finding"} & vars(inspect.getmodule(predicate)).keys(), predicate.name
 
@@ -62,7 +62,7 @@ def test_no_predicate_can_name_a_result():
         (Evidence(nodes={"n3": (Observed.MATCH, "")}), "unknown"),
     ],
 )
-def test_a_careless_predicate_cannot_pass(evidence, verdict):
+def test_predicate_without_complete_coverage_cannot_hold(evidence, verdict):
     class Careless(Predicate):
         fact: str = "height"
 
@@ -73,7 +73,7 @@ def test_a_careless_predicate_cannot_pass(evidence, verdict):
 
 
 @pytest.mark.parametrize("that", ["synced", {"no_conflict": "finalized"}, {"never_back": "finalized"}])
-def test_silence_is_a_gap_that_the_resolution_or_missing_excuses(that):
+def test_unresponsive_period_is_unknown_unless_the_resolution_or_missing_option_covers_it(that):
     assert result(silent(12, 13.5), expect("always", that)).verdict == "held"
     assert result(silent(12, 18), expect("always", that)).verdict == "unknown"
     assert result(silent(12, 18), expect("always", that, missing=0.1)).verdict == "unknown"
@@ -82,25 +82,25 @@ def test_silence_is_a_gap_that_the_resolution_or_missing_excuses(that):
 
 
 @pytest.mark.parametrize(("why", "verdict"), [("timeout", "violated"), ("too large", "unknown")])
-def test_silence_violates_up_and_deadlines_unless_seatrial_caused_it(why, verdict):
+def test_unresponsive_node_violates_up_and_deadlines_unless_seatrial_caused_the_failure(why, verdict):
     assert result(silent(12, 18, why), expect("always", "up")).verdict == verdict
     assert result(silent(20, 34, why), after("synced", hold="1s")).verdict == verdict
 
 
-def test_a_silent_node_is_counted_both_ways():
+def test_share_is_unknown_if_an_unresponsive_node_could_change_the_result():
     journal = split(lambda t, n: "status 503" if n == "n1" and t > 10 else {"leader": n == "n2"})
     shares = {"exactly 1": "unknown", "at most 1": "unknown", "at most 2": "held", "at most 0": "violated"}
     assert {share: result(journal, leaders("always", share)).verdict for share in shares} == shares
 
 
 @pytest.mark.parametrize(("own", "verdict"), [("", "violated"), (None, "unknown"), ("n3", "held")])
-def test_a_follower_cannot_vouch_for_a_leader(own, verdict):
+def test_leader_count_uses_only_what_each_node_reports_about_itself(own, verdict):
     journal = split(lambda t, n: {"leader": "n3" if n == "n1" or t < 10 else own})
     assert result(journal, leaders("always", "exactly 1")).verdict == verdict
 
 
 @pytest.mark.parametrize("window", [lambda *that: expect("always", *that), after])
-def test_a_member_that_examined_nothing_does_not_vanish_from_a_list(window):
+def test_condition_that_examined_no_node_makes_its_list_unknown(window):
     empty = {"agree": {"fact": "head", "where": "height < 0"}}
     assert result(split(lambda t, n: chain(t)), window("synced", empty)).verdict == "unknown"
 
@@ -143,7 +143,7 @@ def test_a_recovery_must_last_unless_another_fault_begins():
     assert result(silent(28, 99, "too large"), after("synced")).verdict == "unknown"
 
 
-def test_one_jump_is_no_recovery():
+def test_single_height_jump_does_not_count_as_recovery():
     journal = split(lambda t, n: chain(t if t < 10 else 10 if t < 21 else 21))
     assert result(journal, after({"agree": "head"}, PROGRESS, within="2s", hold="1s")).verdict == "violated"
 
@@ -179,35 +179,35 @@ def test_a_rate_is_compared_with_the_speed_before_the_fault(speed, rate, verdict
         ([0, 0.5, 1, 10, 10.5, 11, 20, 20.5], 9),
     ],
 )
-def test_a_burst_is_not_the_block_interval(times, interval_s):
+def test_burst_of_blocks_is_not_learned_as_the_block_interval(times, interval_s):
     pace = IntervalEstimator(top=0)
     for height, t in enumerate(times, 1):
         pace.record(t, height)
     assert (pace.interval() and pace.interval().rise_s) == interval_s
 
 
-def test_an_interval_that_the_steady_state_missed_is_taken_from_the_whole_run():
+def test_block_interval_is_learned_from_the_whole_run_if_the_steady_state_is_too_short():
     journal = split(lambda t, n: chain(sum(at <= t for at in (3, 4, 16, 28, 40, 52))), until=55)
     assert result(journal, expect("always", PROGRESS)).verdict == "held"
 
 
 @pytest.mark.parametrize("rate", [{}, {"rate": "10%"}])
-def test_a_block_before_the_window_opens_is_no_progress_in_it(rate):
+def test_block_before_the_window_opens_does_not_count_as_progress(rate):
     expectation = expect("during", {"progress": {"fact": "height", **rate}}, of="split", within="2s")
     assert result(split(lambda t, n: chain(min(t, 12))), expectation).verdict == "violated"
 
 
 @pytest.mark.parametrize(("blocks", "verdict"), [((15,), "unknown"), ((13, 14, 15), "held")])
-def test_a_missed_proposer_at_the_end_of_a_fault_is_no_violation(blocks, verdict):
+def test_block_gap_at_the_end_of_a_fault_does_not_violate_progress(blocks, verdict):
     journal = split(lambda t, n: chain(min(t, 10) + sum(at <= t for at in blocks)))
     assert result(journal, expect("during", PROGRESS, of="split", within="2s")).verdict == verdict
 
 
-def test_height_follows_from_head():
+def test_height_is_derived_from_the_head_fact():
     assert result(split(lambda t, n: {"head": chain(t)["head"]}), after(PROGRESS)).verdict == "held"
 
 
-def test_degree_recovers_on_the_reach_graph():
+def test_degree_recovers_can_use_the_reachability_graph():
     journal = split(lambda t, n: chain(t))
     journal.world.reach = lambda t: {
         "blocks": [N[:2], N[2:]],
@@ -221,13 +221,13 @@ def test_degree_recovers_on_the_reach_graph():
 @pytest.mark.parametrize(
     ("start", "end", "verdict"), [(10, 14, "held"), (10, 17, "violated"), (38, 99, "unknown")]
 )
-def test_tolerate_limits_each_failure(start, end, verdict):
+def test_tolerate_applies_to_each_failure_period_separately(start, end, verdict):
     journal = split(lambda t, n: {"leader": n == "n1" and not (start <= t < end or 25 <= t < 29)})
     assert result(journal, leaders("always", "exactly 1", tolerate=parse_duration("5s"))).verdict == verdict
 
 
 @pytest.mark.parametrize(("first", "second"), [(2, 3), ("a", "b"), (True, False), ([1, "a"], [1, "b"])])
-def test_unchanged_sees_a_change_that_is_undone(first, second):
+def test_unchanged_is_violated_by_a_change_that_is_later_undone(first, second):
     expectation = expect("always", {"unchanged": "term"})
     assert result(split(lambda t, n: {"term": first}), expectation).verdict == "held"
     assert (
@@ -235,16 +235,16 @@ def test_unchanged_sees_a_change_that_is_undone(first, second):
     )
 
 
-def test_a_fact_that_never_rises_is_always_stalled():
+def test_stalled_holds_for_a_fact_that_never_rises():
     assert result(split(lambda t, n: {"term": 2}), expect("always", {"stalled": "term"})).verdict == "held"
 
 
-def test_a_fault_at_zero_leaves_the_steady_state_alone():
+def test_fault_at_time_zero_does_not_affect_the_steady_state_result():
     journal = Journal(World(list(N), lambda t, n: {"leader": True}), until=20).kill(5, 8, ["n1"])
     assert result(journal, leaders("before", "exactly 4", of="faults")).verdict == "held"
 
 
-def test_a_wiped_node_may_report_its_old_point_again():
+def test_wiped_node_may_report_its_earlier_finalized_block_again():
     world = World(list(N), lambda t, n: "refused" if n == "n1" and 10 <= t < 13 else {"finalized": [1, "a"]})
     journal = Journal(world, until=20).kill(10, 12, ["n1"], wipe=True)
     assert result(journal, expect("always", {"no_conflict": "finalized"})).verdict == "held"
@@ -258,7 +258,7 @@ def test_a_wiped_node_may_report_its_old_point_again():
         ({"points": [], "why": "timeout"}, "unknown"),
     ],
 )
-def test_the_final_audit_counts(read, verdict):
+def test_blocks_read_in_the_final_audit_affect_the_no_conflict_result(read, verdict):
     journal = split(lambda t, n: chain(t)).add(
         "audit", 40, fact="finalized", nodes={"n2": read | {"asked": 1}}
     )
@@ -285,7 +285,7 @@ def test_a_short_gap_does_not_excuse_a_target_that_was_never_checked():
     assert (found.verdict, found.reason) == ("unknown", "no result in this window for n3")
 
 
-def test_recovery_figures_agree_with_a_collective_condition():
+def test_recovery_figures_match_the_recovery_time_of_a_share_condition():
     journal = split(lambda t, n: {"leader": n == "n2" or (n == "n1" and t < 30)})
     expectation = leaders("after", "exactly 1", of="split", within=parse_duration("12s"))
     verdict = judge(scenario(expectation), journal.events())
@@ -301,14 +301,14 @@ def test_coverage_and_remedies_are_printed_and_stored():
     assert "to fix: check the node's log" in text
 
 
-def test_a_forbidden_line_before_the_steady_state_is_noted():
+def test_forbidden_log_line_before_the_steady_state_only_adds_a_caveat():
     journal = split(lambda t, n: chain(t)).add("log", 2.0, node="n1", pattern="panic", text="panic")
     found = result(journal, expect("always", {"not": {"log": "panic"}}))
     assert found.verdict == "held"
     assert "n1 logged 'panic' before the steady state" in found.caveats[-1]
 
 
-def test_one_early_block_does_not_satisfy_not_stalled_for_ever():
+def test_negated_stalled_is_violated_by_a_halt_after_early_progress():
     expectation = expect("always", {"not": {"stalled": "height"}})
     assert result(split(lambda t, n: chain(min(t, 16))), expectation).verdict == "violated"
     assert result(split(lambda t, n: chain(t)), expectation).verdict == "held"
@@ -353,25 +353,25 @@ def test_a_slow_response_is_compared_with_the_heights_of_its_own_time(that):
     assert result(behind, expect("always", that)).verdict == "violated"
 
 
-def test_a_slow_response_is_not_taken_for_a_split_brain():
+def test_slow_response_during_a_leader_handover_is_not_mistaken_for_split_brain():
     handover = slow_responder(lambda t, n: {"leader": n == ("n1" if t < 15 else "n2")})
     both = slow_responder(lambda t, n: {"leader": n == "n1" or (n == "n2" and t >= 15)})
     assert result(handover, leaders("always", "at most 1")).verdict == "held"
     assert result(both, leaders("always", "at most 1")).verdict == "violated"
 
 
-def test_a_slow_response_does_not_miss_a_deadline():
+def test_recovery_is_unknown_if_a_slow_response_spans_the_deadline():
     events = slow_responder(lambda t, n: {"ok": t >= 22})
     assert result(events, after("ok", within="3s")).verdict == "unknown"
     assert result(events, after("ok", within="1s")).verdict == "violated"
 
 
-def test_an_awaited_event_is_not_missed_before_the_run_is_over():
+def test_progress_gain_is_not_violated_before_the_run_has_ended():
     expectation = expect("always", {"progress": {"fact": "height", "gain": 5}})
     assert result(Journal(World(list(N)), until=7, ends=False), expectation).verdict == "unknown"
     assert result(Journal(World(list(N)), until=7), expectation).verdict == "violated"
 
 
-def test_a_brief_failure_after_the_hold_is_noted():
+def test_brief_failure_after_the_hold_period_adds_a_caveat():
     found = result(split(lambda t, n: {"ok": not 26 <= t < 28}), after("ok"))
     assert found.caveats == ("the condition failed again in 4 samples, first 6.0 s after the end of split",)

@@ -63,7 +63,7 @@ def test_a_quick_start_needs_no_caveat():
     assert not result(restart(responds=15, ready=15), "up").caveats
 
 
-def test_the_first_response_may_follow_the_check_by_the_resolution():
+def test_first_response_may_lag_the_readiness_check_by_up_to_the_resolution():
     assert result(restart(ready=68), "up").verdict == "held"
 
 
@@ -72,7 +72,7 @@ def test_the_first_response_may_follow_the_check_by_the_resolution():
     [restart(grace_s=None), restart(grace_s=30.0), restart(ready=20)],
     ids=["earlier journal", "slower than the limit", "ready but silent"],
 )
-def test_silence_beyond_the_grace_counts(journal):
+def test_node_that_is_unresponsive_after_the_grace_violates_up(journal):
     assert result(journal, "up").verdict == "violated"
     assert result(journal, NO_CONFLICT).verdict == "unknown"
 
@@ -86,11 +86,11 @@ def test_the_grace_is_not_used_as_a_recovery_deadline():
     ("condition", "unready"),
     [("clean", lambda t: chain(t) | {"clean": False}), (AGREE, lambda t: chain(t, "x", 1))],
 )
-def test_what_a_node_reports_before_it_is_ready_counts(condition, unready, ready):
+def test_facts_reported_before_a_node_is_ready_can_cause_a_violation(condition, unready, ready):
     assert result(restart(responds=14, ready=ready, unready=unready), condition).verdict == "violated"
 
 
-def test_an_earlier_journal_keeps_its_exemption_of_an_unready_node():
+def test_unready_node_stays_exempt_in_a_journal_of_an_older_release():
     journal = restart(responds=14, ready=18, unready=lambda t: chain(t) | {"clean": False}, grace_s=None)
     assert result(journal, "clean").verdict == "held"
 
@@ -120,7 +120,7 @@ def test_a_node_that_is_not_ready_in_time_is_not_up(responds):
     assert result(restart(responds=responds, ready=NEVER), "up").verdict == "violated"
 
 
-def test_a_node_that_never_comes_back_leaves_checks_of_other_nodes_alone():
+def test_node_that_never_comes_back_does_not_affect_checks_of_other_nodes():
     journal = restart(responds=NEVER, ready=NEVER, until=60)
     assert result(journal, {"up": {"of": ["n2"]}}).verdict == "held"
 
@@ -152,7 +152,7 @@ def test_a_live_run_waits_until_a_slow_node_is_ready(expectation, responds):
 
 
 @pytest.mark.parametrize(("ready", "expected"), [(69.0, [("n1", (STARTED, 69.0))]), (100.0, [])])
-def test_a_slow_start_within_the_limit_need_not_serve_reads(ready, expected):
+def test_node_is_excused_from_serving_reads_only_if_it_starts_within_the_limit(ready, expected):
     header, *events = restart(ready=ready).events()
     life = [event for event in events if event["event"] in ("exited", "down", "started")]
     assert list(slow_starts(header, life, {"n1": [0.9, ready]})) == expected
@@ -166,7 +166,7 @@ def stuck_after_restart(until):
 
 
 @pytest.mark.parametrize("options", [{}, {"tolerate": Duration(6)}])
-def test_a_live_run_lasts_until_a_node_that_came_back_stuck_violates_progress(options):
+def test_live_run_continues_until_a_node_stuck_after_its_restart_violates_progress(options):
     progress = {"progress": {"fact": "height", "interval": "1s"}}
     watch = LiveJudge(scenario(expect("always", progress, **options)))
     for event in stuck_after_restart(60).events():
@@ -181,7 +181,7 @@ def test_a_live_run_lasts_until_a_node_that_came_back_stuck_violates_progress(op
     assert result(stuck_after_restart(event["t"]), progress, **options).verdict == "violated"
 
 
-def test_a_run_that_ends_right_after_a_restart_names_the_node_whose_progress_it_did_not_check():
+def test_caveat_names_a_node_restarted_too_late_for_its_progress_to_be_checked():
     found = result(stuck_after_restart(15), {"progress": {"fact": "height", "interval": "1s"}})
     assert found.verdict == "held"
     assert any("n1" in caveat for caveat in found.caveats)

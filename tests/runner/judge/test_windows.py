@@ -185,7 +185,7 @@ def test_safety_violation_counts_even_if_the_fault_is_unverified():
     assert verdict.reasons[0].startswith("always: at ")
 
 
-def test_a_violation_without_evidence_of_its_fault_does_not_count():
+def test_violation_is_unknown_if_its_fault_is_unverified():
     world = split_world(10, 20, back=100)
     world.reach = lambda t: None
     journal = Journal(world, until=40).split(10, 20, SIDES, watched=False)
@@ -195,7 +195,7 @@ def test_a_violation_without_evidence_of_its_fault_does_not_count():
     assert verdict.exit_code == 3
 
 
-def test_a_violation_does_not_count_if_an_overlapping_fault_lacks_evidence():
+def test_violation_is_unknown_if_an_overlapping_fault_is_unverified():
     journal = Journal(split_world(10, 20, back=100), until=40).split(10, 20, SIDES)
     journal.step("nap", "pause", 22, 24, targets=["n1"], claims=("paused",))
     _, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
@@ -206,7 +206,7 @@ def test_a_violation_does_not_count_if_an_overlapping_fault_lacks_evidence():
     assert by["after split"].verdict == "violated"
 
 
-def test_held_with_a_fault_that_lacks_evidence_is_inconclusive():
+def test_held_expectations_with_an_unverified_fault_make_the_run_inconclusive():
     world = split_world(10, 20)
     world.reach = lambda t: None
     journal = Journal(world, until=40).split(10, 20, SIDES, watched=False)
@@ -606,7 +606,7 @@ def run_events(events):
 
 
 @pytest.mark.parametrize(("synced_from", "expected"), [(21, "held"), (99, "unknown")])
-def test_a_later_kill_of_the_failing_node_is_no_recovery(synced_from, expected):
+def test_killing_the_failing_node_later_does_not_count_as_recovery(synced_from, expected):
     world = split_world(10, 20, back=20)
     world.facts = lambda t, node: {"synced": node != "n3" or t >= synced_from}
     journal = Journal(world, until=45).split(10, 20, SIDES).kill(23, 40, ["n3"])

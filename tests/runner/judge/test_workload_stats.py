@@ -128,7 +128,7 @@ def test_workload_results_are_written_and_read_under_both_key_names():
 @pytest.mark.parametrize(
     ("until", "ongoing", "unserved"), [(25, False, ("during",)), (99, True, ("during", "after"))]
 )
-def test_an_outage_that_never_ends_and_phases_without_service_are_marked(until, ongoing, unserved):
+def test_ongoing_outage_and_phases_without_service_are_flagged(until, ongoing, unserved):
     found = figures(answer=lambda node, due: ("refused", "refused") if 14 <= due < until + 1 else ("ok", 4.0))
     assert (found.outage.ongoing, found.unserved) == (ongoing, unserved)
     assert figures().unserved == ()

@@ -49,7 +49,7 @@ def test_an_unreported_exit_is_classified_as_a_crash_or_not(ended, crashes):
     assert run.crashes() == crashes
 
 
-def test_each_report_of_the_agent_excuses_one_exit_even_if_it_is_late():
+def test_each_exit_reported_by_the_agent_matches_one_runtime_exit_even_if_reported_late():
     run = Audited(late=[EXITED])
     run.audit.check("n", ContainerExit(2))
     assert run.crashes() == []
@@ -62,7 +62,9 @@ def test_each_report_of_the_agent_excuses_one_exit_even_if_it_is_late():
     ("codes", "is_started_between", "crashes"),
     [((137, 1), False, [(1, False)]), ((137, 137), False, []), ((2, 2), False, []), ((137, 2), True, [])],
 )
-def test_a_failure_of_an_instance_that_a_policy_started_during_a_fault(codes, is_started_between, crashes):
+def test_failure_after_a_policy_restart_during_a_fault_is_a_possible_crash_unless_killed(
+    codes, is_started_between, crashes
+):
     run = Audited()
     for code in codes:
         run.audit.forward({**EXITED, "expected": True})
@@ -72,7 +74,7 @@ def test_a_failure_of_an_instance_that_a_policy_started_during_a_fault(codes, is
     assert run.crashes() == crashes
 
 
-def test_an_unreachable_agent_may_have_seen_the_exit():
+def test_exit_while_the_agent_is_unreachable_is_not_a_definite_crash():
     run = Audited(reachable=False)
     run.audit.check("n", ContainerExit(137))
     run.audit.check("n", ContainerExit(2))
@@ -99,7 +101,7 @@ def test_a_late_report_of_an_unreachable_agent_excuses_no_second_exit():
 
 
 @pytest.mark.parametrize(("code", "crashes"), [(137, []), (2, [(2, True)])])
-def test_the_exit_code_tells_a_crash_from_a_late_stop_command(code, crashes):
+def test_exit_code_distinguishes_a_crash_from_a_late_stop_command(code, crashes):
     run = Audited()
     run.audit.forward({"event": "problem", "node": "n", "command": "stop"})
     run.audit.forward(EXITED)
@@ -138,7 +140,7 @@ POD_HISTORIES = {
 
 
 @pytest.mark.parametrize(("statuses", "crashes"), POD_HISTORIES.values(), ids=POD_HISTORIES)
-def test_pod_statuses_after_the_agent_reported_one_exit(statuses, crashes):
+def test_pod_statuses_reveal_exits_beyond_the_one_that_the_agent_reported(statuses, crashes):
     run = Audited()
     exits = PodExits(run.audit, {"n": pod(0, "running")}, {"n": None})
     run.audit.forward(EXITED)

@@ -57,7 +57,7 @@ def chart(tmp_path, monkeypatch):
     return write
 
 
-def test_helm_reads_the_edited_objects_as_it_read_the_originals(chart, tmp_path, monkeypatch):
+def test_post_renderer_preserves_the_yaml_types_of_values(chart, tmp_path, monkeypatch):
     (tmp_path / "my python").symlink_to(os.path.realpath(sys.executable))
     monkeypatch.setattr(sys, "executable", str(tmp_path / "my python"))
     fields = "{mode: 0o755, size: 1e+06, day: 2024-01-01, flag: 'y', text: '1e+06', name: 'é 😀', 80: x}"
@@ -99,13 +99,13 @@ def test_no_hook_outside_the_namespace_reaches_helm(chart, tmp_path, extra, inst
         assert [one["metadata"]["name"] for one in backend._release_objects(rendered, resources)] == installed
 
 
-def test_an_error_does_not_quote_values(chart, tmp_path):
+def test_helm_error_redacts_chart_values(chart, tmp_path):
     (tmp_path / "values.yaml").write_text(f"key: {CANARY}")
     file = chart('{{ fail (print "bad key " .Values.key) }}', values="values.yaml")
     assert "bad key ***" in str(load(file, survey=drivers.survey).problems)
 
 
-def test_the_log_has_neither_notes_nor_secrets(tmp_path):
+def test_helm_log_omits_release_notes_and_redacts_secrets(tmp_path):
     errors, encoded = ToolErrors(), "WnE3dkNhbmFyeTRwWDkxa0xt"
     errors.hide_secrets([{"kind": "Secret", "data": {"a": encoded, "b": "not base64", "c": 1}}])
     errors.checked("helm", ToolResult(0, "NOTES", f"{CANARY} {encoded}"), tmp_path / "log")
@@ -139,7 +139,7 @@ def test_a_resumed_gate_keeps_its_chart_version(chart, tmp_path, monkeypatch, re
     assert [row["version"] for row in json.loads((tmp_path / FILE).read_text())] == [pinned]
 
 
-def test_a_damaged_pin_is_not_replaced_by_the_latest_version(tmp_path):
+def test_corrupt_chart_pin_file_raises_a_setup_error(tmp_path):
     (tmp_path / FILE).write_text("[1]")
     with pytest.raises(SetupError):
         ChartPins(tmp_path)

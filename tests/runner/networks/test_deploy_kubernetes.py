@@ -46,7 +46,7 @@ def loaded(tmp_path):
     return call
 
 
-def test_nodes_are_predicted_without_a_cluster(loaded):
+def test_node_names_are_predicted_from_manifests_without_a_cluster(loaded):
     result = loaded(NODES + WORKLOAD.format(kind="Deployment", name="b"))
     assert result.scenario, result.problems
     assert list(result.scenario.network.groups[0].members) == ["a-0", "a-1", "b-1", "b-2"]
@@ -110,7 +110,7 @@ def test_fixed_node_ports_are_dropped():
     assert service["spec"]["ports"] == [{"port": 80}]
 
 
-def test_text_survives_rendering():
+def test_rendering_changes_only_known_variables_and_namespace_references_in_strings():
     data = "data: {day: 2024-01-01, time: 12:30, run: 'echo ${HOME} ${TAG} db.prod.svc prod'}"
     (parsed,) = objects.parse(objects.substitute(yaml.safe_dump(one("ConfigMap")) + data, {"TAG": "1"}), "")
     expected = {"day": "2024-01-01", "time": "12:30", "run": "echo ${HOME} 1 db.new.svc prod"}
@@ -163,7 +163,7 @@ def test_a_wipe_is_verified_only_if_no_writable_volume_survives(volume, read_onl
         ("CreateContainerConfigError", 0, "cannot start", False),
     ],
 )
-def test_only_lasting_obstacles_end_a_deployment(reason, restarts, text, final):
+def test_only_persistent_pod_errors_abort_a_deployment(reason, restarts, text, final):
     container = {
         "name": "c",
         "image": "i",
@@ -183,7 +183,7 @@ def test_only_lasting_obstacles_end_a_deployment(reason, restarts, text, final):
     ],
     ids=["crash loop", "crash and timeout", "image pull"],
 )
-def test_a_failed_rollout_has_a_typed_cause(status, cause):
+def test_failed_rollout_has_the_cause_node_exited_only_if_a_node_crashed(status, cause):
     def wait(pending, meanwhile):
         raise NetworkError(pending())
 
@@ -208,7 +208,7 @@ def test_a_failed_rollout_has_a_typed_cause(status, cause):
 
 
 @pytest.mark.parametrize(("last", "completed"), [("Complete", True), ("Failed", False), (None, False)])
-def test_a_deleted_job_has_completed_only_if_its_history_says_so(last, completed):
+def test_deleted_job_counts_as_complete_only_if_its_last_recorded_status_is_complete(last, completed):
     job = {**one("Job"), "status": {"conditions": [{"type": last, "status": "True"}]}}
     namespace = SimpleNamespace(
         name="n",

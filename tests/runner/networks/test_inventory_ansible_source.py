@@ -27,7 +27,7 @@ def write(files):
         Path(name).chmod(0o755 if text.startswith("#!") else 0o644)
 
 
-def test_encrypted_variables_count_and_hosts_keep_their_order(tmp_path, monkeypatch):
+def test_vault_encrypted_variables_are_read_and_hosts_keep_their_order(tmp_path, monkeypatch):
     write({"hosts": "[z]\nb\n[a]\na", "host_vars/a.yml": "ansible_port: 7", "password": "secret"})
     monkeypatch.setenv("ANSIBLE_VAULT_PASSWORD_FILE", "password")
     subprocess.run(
@@ -38,7 +38,7 @@ def test_encrypted_variables_count_and_hosts_keep_their_order(tmp_path, monkeypa
     assert "a.yml is encrypted and was skipped" in load(tmp_path / "hosts").notices[-1]
 
 
-def test_a_directory_is_merged_and_no_script_runs(tmp_path):
+def test_inventory_directory_is_merged_without_executing_scripts(tmp_path):
     script = f"#!/bin/sh\ntouch {tmp_path}/executed\necho '{{}}'\n"
     write({"ansible.cfg": "[defaults]\nvault_password_file=vault.sh", "vault.sh": script})
     write({"hosts/1": "[v]\na", "hosts/2.yml": "v: {vars: {ansible_port: 7}}"})

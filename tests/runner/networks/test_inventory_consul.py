@@ -236,7 +236,7 @@ def test_mutual_tls_uses_consuls_environment_variables(server, monkeypatch, tmp_
 
 
 @pytest.mark.parametrize("filtered", ["true", "false"])
-def test_a_list_that_acls_shorten_is_reported_as_incomplete(server, filtered):
+def test_service_list_filtered_by_acls_is_reported_as_incomplete(server, filtered):
     server.answers = [(200, [instance("a")], {consul.FILTERED: filtered})]
     source, _ = consul.read(ConsulService(address=f"127.0.0.1:{server.server_port}", service="chain"), "x")
     assert ("incomplete" in source) == (filtered == "true")

@@ -284,6 +284,6 @@ def test_a_module_name_selects_all_its_instances():
 
 
 @pytest.mark.parametrize(("pattern", "expected"), [("testnet-*", ["i-0", "i-1"]), ("i-0", ["i-0"])])
-def test_allow_falls_back_to_the_default_name(pattern, expected):
+def test_allowlist_also_matches_the_default_machine_name(pattern, expected):
     found = machines(state(*aws_instances("testnet-v", "testnet-v", "i-0")), state_source(name="id"))
     assert [host.name for host in allowed_hosts(found, [pattern])] == expected

@@ -192,7 +192,7 @@ def test_status_histories_yield_the_expected_failures(history, expected):
 @pytest.mark.parametrize("probe", ["readinessProbe", "startupProbe"])
 @pytest.mark.parametrize("owner", ["StatefulSet/chain", "ReplicaSet/db-5f7"])
 @pytest.mark.parametrize(("ready", "names"), [(False, ["c"]), (True, [])])
-def test_a_container_must_be_ready_at_the_end(probe, owner, ready, names):
+def test_helper_container_that_is_not_ready_is_reported_as_unstarted(probe, owner, ready, names):
     failures = ContainerFailures(ContainerLedger(), [GROUP], flush=list, output=lambda *_: "")
     item = pod(owner, running() | {"ready": ready})
     for spec in item["spec"]["containers"]:  # the expectations judge the node's own readiness
@@ -201,7 +201,7 @@ def test_a_container_must_be_ready_at_the_end(probe, owner, ready, names):
     assert [container.name for container, _ in failures.unstarted([])] == names
 
 
-def test_a_job_with_the_labels_of_the_nodes_is_no_node():
+def test_job_with_the_node_labels_is_not_treated_as_a_node():
     ledger, group = ContainerLedger(), Group("nodes", (), find={"labels": {"app": "chain"}})
     failures = ContainerFailures(ledger, [group], flush=list, output=lambda *_: "")
     failures.update_pod(attempt(exited(1), meta={"labels": {"app": "chain"}}), False)
@@ -218,7 +218,7 @@ def test_a_controller_that_cannot_create_its_pod_is_reported_as_unstarted(create
     assert [container.name for container, _ in failures.unstarted([event])] == names
 
 
-def test_each_job_of_a_cron_job_counts():
+def test_failed_cron_job_run_is_not_excused_by_a_later_successful_run():
     ledger = ContainerLedger()
     failures = ContainerFailures(ledger, [GROUP], flush=list, output=lambda *_: "")
     failures.update_pod(pod("Job/backup-29000001", exited(1)), False)
@@ -238,7 +238,7 @@ UNFINISHED = {
 
 
 @pytest.mark.parametrize(("history", "kinds"), UNFINISHED.values(), ids=UNFINISHED)
-def test_tasks_without_a_result(history, kinds):
+def test_tasks_without_a_result_are_reported_as_unfinished(history, kinds):
     failures = ContainerFailures(ContainerLedger(), [GROUP], flush=list, output=lambda *_: "")
     for step in history:
         (failures.update_job if "template" in step["spec"] else failures.update_pod)(step, False)
@@ -247,7 +247,7 @@ def test_tasks_without_a_result(history, kinds):
 
 @pytest.mark.parametrize("skew_s", [-40, 0, 40])
 @pytest.mark.parametrize(("second", "codes"), [(57, [1]), (60, []), (61, [])])
-def test_the_teardown_reveals_only_earlier_exits(skew_s, second, codes):
+def test_exit_seen_during_teardown_is_a_failure_only_if_it_happened_before_teardown(skew_s, second, codes):
     """The teardown begins in second 60. The host's clock is ``skew_s`` ahead of the API server's."""
     now, ledger = [10.4], ContainerLedger()
     clock = TeardownClock(lambda: now[0])
@@ -271,7 +271,7 @@ def test_the_teardown_reveals_only_earlier_exits(skew_s, second, codes):
     ],
     ids=["crashes", "stopped with its task", "no hook"],
 )
-def test_the_sidecar_of_a_delete_hook_counts_during_the_teardown(hook, status, main, codes):
+def test_sidecar_crash_in_a_delete_hook_is_a_failure_even_during_teardown(hook, status, main, codes):
     ledger, clock, hooks = ContainerLedger(), TeardownClock(), DeleteHooks()
     failures = ContainerFailures(
         ledger, [GROUP], flush=list, output=lambda *_: "", teardown=clock, is_delete_hook=hooks.has_created
@@ -282,7 +282,7 @@ def test_the_sidecar_of_a_delete_hook_counts_during_the_teardown(hook, status, m
     assert [one.code for one in judged(ledger)] == codes
 
 
-def test_a_failure_quotes_no_secret_but_keeps_the_image():
+def test_failure_text_redacts_secrets_but_keeps_the_image_name():
     errors, image = ToolErrors(), "registry.example/chain:1"
     errors.hide({"password": "hunter2hunter2", "repository": "registry.example/chain"})
     errors.hide_secrets([{"kind": "Pod", "spec": {"containers": [{"name": "c", "image": image}]}}])
@@ -363,17 +363,17 @@ def watched(cluster, *, is_abandoned=False):
 
 
 @pytest.mark.parametrize(("early", "late", "causes"), WATCHES.values(), ids=WATCHES)
-def test_a_broken_watch_loses_nothing_or_is_a_gap(early, late, causes):
+def test_broken_watch_either_loses_no_event_or_is_recorded_as_a_gap(early, late, causes):
     assert [one.cause for one in watched(ScriptedCluster(early, late))] == causes
 
 
-def test_ctrl_c_does_not_hide_a_running_task():
+def test_running_task_is_reported_as_unfinished_after_ctrl_c():
     early, late, _ = WATCHES["running task"]
     (found,) = watched(ScriptedCluster(early, late), is_abandoned=True)
     assert (found.cause, found.excuse, found.may_retry) == ("unfinished", "", True)
 
 
-def test_without_the_permission_for_jobs_their_pods_decide():
+def test_job_results_are_derived_from_pods_without_permission_to_read_jobs():
     pods = [attempt(exited(1)), attempt(exited(0), name="q", phase="Succeeded")]
     assert [one.excuse for one in watched(ScriptedCluster(pods, [], sees_jobs=False))] == ["retried"]
 

@@ -61,20 +61,20 @@ def test_the_template_is_merged_into_the_job(tmp_path):
         ("spec: {containers: [{image: x}]}", "pass --image"),
     ],
 )
-def test_invalid_templates_are_explained(text, message, tmp_path):
+def test_invalid_pod_template_is_rejected_with_a_specific_error(text, message, tmp_path):
     (tmp_path / "pod.yaml").write_text(text)
     with pytest.raises(ValueError, match=message):
         pod_template.read(tmp_path / "pod.yaml")
 
 
-def test_a_terminating_pod_and_other_indexes_are_skipped():
+def test_pod_selection_skips_terminating_pods_and_other_job_indexes():
     api = Api(pod("other", 0), pod("old", 1, deletionTimestamp="now"), pod("new", 1))
     job = RunnerJob(api, "ns", "run-1", 1)
     job.wait()
     assert job._pod == "new"
 
 
-def test_the_start_timeout_gives_the_scheduler_s_reason():
+def test_start_timeout_reports_the_reason_from_the_scheduler():
     condition = {"type": "PodScheduled", "status": "False", "message": "Insufficient memory"}
     api = Api(pod("p", 0, {"phase": "Pending", "conditions": [condition]}))
     with pytest.raises(JobEnded, match=r"--pod-timeout.*Insufficient memory"):

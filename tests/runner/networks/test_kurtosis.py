@@ -54,7 +54,7 @@ def nodes_of(result):
     return describe_nodes(result.scenario.network)
 
 
-def test_nodes_are_the_enclaves_services_and_keep_their_names_in_another_enclave():
+def test_enclave_services_become_nodes_whose_names_do_not_depend_on_the_enclave():
     names = [node.name for node in nodes_of(loaded())]
     assert names[3:6] == ["el-4-geth-lighthouse", "cl-1-teku-geth", "cl-2-prysm-geth"]
     assert len(names) == 11
@@ -102,7 +102,7 @@ def test_a_readiness_check_uses_each_nodes_own_port(port, waiting):
         ({"project": "chain"}, "remove one"),
     ],
 )
-def test_a_mistake_gets_one_error_with_a_remedy(changes, hint):
+def test_invalid_enclave_settings_give_one_error_with_a_remedy(changes, hint):
     (problem,) = loaded(**changes).problems
     assert hint in str(problem)
 
@@ -110,7 +110,7 @@ def test_a_mistake_gets_one_error_with_a_remedy(changes, hint):
 @pytest.mark.parametrize(
     "name", sorted(p.name for p in SHIPPED.glob("*.yaml") if "\ntimeline:" in p.read_text())
 )
-def test_an_ethereum_scenario_needs_only_another_network_file(name):
+def test_ethereum_scenarios_can_be_planned_with_the_kurtosis_network_file(name):
     survey = survey_of(participants("devnet", BEACONS))
     result = load(SHIPPED / name, network=SHIPPED / "kurtosis.yaml", survey=survey)
     nodes = nodes_of(result)

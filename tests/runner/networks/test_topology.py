@@ -35,7 +35,7 @@ def peers_of(result, seed=1):
         ("scale_free", 20, None, True),
     ],
 )
-def test_shapes_are_connected_and_follow_the_seed(topology, edges, degrees, is_random):
+def test_generated_topologies_are_connected_and_determined_by_the_seed(topology, edges, degrees, is_random):
     result = loaded(topology)
     drawn = [peers_of(result, seed) for seed in range(10)]
     assert drawn[0] == peers_of(result, 0)
@@ -47,7 +47,7 @@ def test_shapes_are_connected_and_follow_the_seed(topology, edges, degrees, is_r
         assert degrees in (None, set(map(len, peers.values())))
 
 
-def test_each_edge_can_be_dialled_once():
+def test_dial_earlier_lists_each_edge_at_only_one_end():
     peers = peers_of(loaded({"shape": "ring", "dial": "earlier", "of": ["n2", "n3", "n4"]}))
     assert peers == {"n2": [], "n3": ["n2"], "n4": ["n2", "n3"]}
 
@@ -62,7 +62,7 @@ def test_each_edge_can_be_dialled_once():
     ],
     ids=["names", "numbers", "igraph", "labels"],
 )
-def test_a_file_is_copied_into_the_stored_scenario(text, tmp_path):
+def test_topology_file_is_embedded_in_the_stored_scenario(text, tmp_path):
     (file := tmp_path / "graph").write_text(text)
     result = loaded({"file": str(file)}, 3)
     file.unlink()
@@ -92,7 +92,7 @@ def test_a_file_is_copied_into_the_stored_scenario(text, tmp_path):
         (b'<!DOCTYPE g [<!ENTITY a "b">]><graphml/>', "entities"),
     ],
 )
-def test_mistakes_get_one_error(topology, message, tmp_path):
+def test_invalid_topology_gives_exactly_one_error(topology, message, tmp_path):
     if isinstance(topology, bytes):
         (tmp_path / "graph").write_bytes(topology)
         topology = {"file": str(tmp_path / "graph")}
@@ -100,6 +100,6 @@ def test_mistakes_get_one_error(topology, message, tmp_path):
     assert message in str(problem)
 
 
-def test_a_list_cannot_shadow_the_neighbours():
+def test_custom_list_named_neighbours_is_rejected():
     (problem,) = loaded("ring", lists={"neighbours": {"each": "$name"}}).problems
     assert "also defined" in str(problem)

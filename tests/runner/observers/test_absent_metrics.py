@@ -70,7 +70,7 @@ def test_a_misspelt_selector_is_unknown_once_the_intended_series_exists(selector
     assert fact(f"absent({selector})", OTHERS) is True
 
 
-def test_a_suffix_that_the_counter_lacks_is_a_misspelling():
+def test_selector_with_an_extra_total_suffix_is_treated_as_a_misspelling():
     assert fact("absent(rejects_total)", "# TYPE rejects counter\nrejects 1\n") is None
 
 
@@ -89,7 +89,7 @@ def test_a_suffix_that_the_counter_lacks_is_a_misspelling():
         ("p2p_reject_total", "# TYPE p2p_reject counter"),
     ],
 )
-def test_a_different_or_declared_series_is_no_misspelling(selector, lines):
+def test_distinct_or_declared_series_is_not_treated_as_a_misspelling(selector, lines):
     assert fact(f"absent({selector})", f"{REJECTS}{lines}\n") is True
 
 
@@ -103,18 +103,18 @@ def test_a_different_or_declared_series_is_no_misspelling(selector, lines):
         ("p2p_ejects_total", "up", None),
     ],
 )
-def test_a_series_that_another_fact_spells_out_is_no_misspelling(selector, other, expected):
+def test_series_that_another_fact_selects_is_not_treated_as_a_misspelling(selector, other, expected):
     assert fact(f"absent({selector})", OTHERS + REJECTS, other=other) is expected
 
 
 @pytest.mark.parametrize(
     "response", ["", "OK", "<html>\n  not found\n</html>", '{"error": "starting"}', "{}"]
 )
-def test_a_response_without_metrics_shows_no_absence(response):
+def test_absent_is_unknown_if_the_response_contains_no_metrics(response):
     assert fact("absent(errors)", response) is None
 
 
-def test_a_quoted_name_has_a_value_too():
+def test_series_with_a_quoted_metric_name_can_be_read():
     assert fact('{"p2p.bytes", dir="out"}', '{"p2p.bytes",dir="in"} 1\n{"p2p.bytes",dir="out"} 2\n') == 2
 
 

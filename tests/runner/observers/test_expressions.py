@@ -69,7 +69,7 @@ def test_an_unreadable_set_is_unknown(response):
     assert fact({"set": "m"}, response) is None
 
 
-def test_a_disagreement_names_the_members():
+def test_set_disagreement_names_the_members_that_differ():
     common, other = (fact({"set": "."}, [*range(400), last]) for last in "ab")
     assert describe_values({"n1": common, "n2": other, "n3": common}) == (
         'n1, n3 have a set of 401; n2 has a set of 401 without "a" and with "b"'
@@ -77,7 +77,7 @@ def test_a_disagreement_names_the_members():
 
 
 @pytest.mark.parametrize(("items", "met"), [([], False), (["n11", "n11"], False), (["n1", "n2"], True)])
-def test_bounds_and_derived_facts_see_the_members(items, met):
+def test_bounds_and_derived_facts_can_use_the_members_of_a_set(items, met):
     members = fact({"set": "."}, items)
     assert compare(scenario(QUERY, "members >= 2").expect[0].that.bound, members, {})[0] is met
     derived = derived_observer({"x": "contains(members, 'n1')"})

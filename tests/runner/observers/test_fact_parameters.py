@@ -26,7 +26,7 @@ FACTS = {
         ({"command": ["get", "--of=$fact.word", "$height"]}, {"command": ["get", "--of=n1", "$height"]}),
     ],
 )
-def test_values_keep_their_type_and_are_escaped(query, bound):
+def test_substituted_facts_keep_their_type_and_are_escaped(query, bound):
     assert bind(query, FACTS) == {**bound, "pending": None}
 
 
@@ -67,5 +67,5 @@ def test_the_fact_must_come_from_an_earlier_query():
     "query",
     [{"http": "/$fact"}, {"headers": {"X-At": "$fact.layer"}}, {"facts": {"same": "l == $fact.layer"}}],
 )
-def test_other_uses_are_rejected(query):
+def test_invalid_fact_references_are_rejected(query):
     assert problems({"http": "/", "facts": {"layer": "l"}}, {"http": "/", "facts": {"count": "c"}, **query})

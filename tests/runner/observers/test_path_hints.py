@@ -24,7 +24,7 @@ RESPONSE = {
         ({"set": "peer"}, "peers"),
     ],
 )
-def test_the_suggested_path_has_a_value(definition, suggestion):
+def test_suggested_path_exists_in_the_response(definition, suggestion):
     assert explain_missing(RESPONSE, "x", definition)[1] == suggestion
     assert find(RESPONSE, suggestion) is not None
 
@@ -34,6 +34,6 @@ def test_nothing_is_suggested_for_null_or_for_an_unrelated_path():
     assert explain_missing(RESPONSE, "x", "mempool") == ("the response has no 'mempool'", "")
 
 
-def test_the_nearest_series_has_its_labels():
+def test_suggested_series_includes_its_labels():
     metrics = '# HELP p2p_peers\np2p_peers{dir="in"} 3\nchain_height 7\n'
     assert nearest_series("p2p_peer", metrics) == 'p2p_peers{dir="in"}'

@@ -14,7 +14,7 @@ ERRORS = [{"error": "closed"}, {"code": 14, "message": "closed"}, {"errors": [{"
 
 
 @pytest.mark.parametrize("form", ["a && b", "a || b", "!(a || b)", "!a && !b", "a == b", "a != b"])
-def test_a_result_is_known_exactly_if_all_values_of_the_missing_fields_agree(form):
+def test_result_is_known_only_if_it_does_not_depend_on_the_missing_fields(form):
     for a, b in product([True, False, None], repeat=2):
         worlds = product(*([True, False] if one is None else [one] for one in (a, b)))
         results = {find({"a": x, "b": y}, form) for x, y in worlds}
@@ -54,14 +54,14 @@ def test_missing_fields_are_unknown_unless_the_expression_handles_them(expressio
 
 
 @pytest.mark.parametrize("error", ERRORS)
-def test_an_error_with_status_200_satisfies_no_default(error):
+def test_error_response_with_status_200_yields_no_default_values(error):
     facts = {"synced": "syncing == null", "lag": "lag || `0`", "peers": "."}
     reading = http("/", 1, facts).reading(json.dumps(error))
     assert (reading.facts, reading.error) == ({}, "closed")
     assert rpc("m", [], 1, facts).reading(json.dumps({"result": error})).facts == {}
 
 
-def test_fields_beside_an_error_are_read():
+def test_other_fields_of_an_error_response_are_still_read():
     observer = http("/", 1, {"ok": "error == null", "synced": "synced"})
     assert observer.reading('{"error": "behind", "synced": false}').facts == {"ok": False, "synced": False}
 

@@ -27,7 +27,7 @@ def test_helpers_have_no_vote_and_no_default_queries():
     assert [queries_of(NETWORK, group) for group in NETWORK.groups] == [(DEVNET,), ()]
 
 
-def test_a_helper_reaches_all_sides_unless_a_side_names_it():
+def test_helper_stays_connected_to_all_sides_unless_it_is_assigned_to_one():
     pool = Pool(NODES, Random(0))
     halves = Partition.model_validate("halves").choose(pool)
     assert (halves.targets, halves.sides["bridge"]) == (MEMBERS, ("db1",))

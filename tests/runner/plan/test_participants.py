@@ -103,7 +103,7 @@ def test_a_partition_of_one_layer_leaves_the_other_layers_connected():
     assert len(plan.warnings) == len(planned("for: 9s, partition: halves").warnings) + 1
 
 
-def test_one_of_two_redundant_clients_is_enough():
+def test_participant_votes_while_one_of_two_redundant_clients_runs():
     def votes(victims):
         step, sentries = f"for: 9s, kill: {victims}", "count: 8, run: [sleep, 60]"
         return predicted(planned(step, declared="[vc, sen, sen]", sen=sentries, more=UNLIMITED))[1]
@@ -121,7 +121,7 @@ def test_pick_takes_the_matching_clients_of_whole_participants():
     assert set(planned("for: 9s, kill: {participant: 2}").occurrences[0].chosen.targets) == clients(2)
 
 
-def test_the_stake_of_one_group_is_the_stake_of_the_participant():
+def test_stake_declared_on_one_client_group_applies_to_the_whole_participant():
     stake = {"vc": "stake: [7, 1, 1, 1]"}
     assert predicted(planned("for: 9s, isolate: {participant: 1}", **stake))[1] == [7]
     assert set(
@@ -131,13 +131,13 @@ def test_the_stake_of_one_group_is_the_stake_of_the_participant():
         planned("for: 9s, kill: el1", **stake)
 
 
-def test_limits_count_participants():
+def test_blast_radius_limit_counts_participants_rather_than_clients():
     planned("for: 9s, kill: {pick: 1}", more="limits: {hit: 25%}")
     with pytest.raises(PlanError):
         planned("for: 9s, pause: [el1, vc2]", more="limits: {hit: 25%}")
 
 
-def test_rolls_and_churn_move_participant_by_participant():
+def test_rolling_faults_and_churn_target_whole_participants():
     (roll,) = planned("restart: nodes, roll: {every: 2s}").occurrences
     assert [span.units for span in roll.spans] == [clients(number) for number in range(1, 5)]
     (churn,) = planned("for: 9s, churn: {leave: f}").occurrences

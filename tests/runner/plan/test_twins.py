@@ -42,7 +42,7 @@ def test_a_twin_gets_the_keys_and_starts_behind_the_partition():
         ("count: 4", "count: 4, stake: [1, 1, 1, 4]", 2, "twins exceed f"),
     ],
 )
-def test_the_plan_compares_twins_with_f(old, new, quorums, bound):
+def test_plan_reports_whether_the_twins_exceed_the_fault_bound_f(old, new, quorums, bound):
     plan = planned(TEXT.replace(old, new))
     assert bound in describe_targets(plan.occurrences[0], plan)[-1]
     assert max(len(phase.quorate) for phase in phases(plan)) == quorums

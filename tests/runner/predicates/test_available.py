@@ -59,7 +59,7 @@ def test_baseline_link_conditions_do_not_count_as_impairments():
     assert quorum(slow(250), baseline=slow(50))[0] == ""
 
 
-def test_a_quorum_needs_more_than_its_fraction():
+def test_quorum_requires_strictly_more_than_the_configured_fraction():
     assert quorum({"status": {"n1": DOWN}}, quorum=0.8)[0] == ""
 
 
@@ -105,22 +105,22 @@ def result(journal, that="10s", phase="always", **rest):
     ],
     ids=["minority", "election", "one leader", "heal", "slow", "relapse", "only the minority", "never"],
 )
-def test_the_quorum_must_serve(fails, verdict):
+def test_available_is_violated_if_the_healthy_quorum_stops_serving_for_too_long(fails, verdict):
     assert result(served(fails)).verdict == verdict
 
 
-def test_nothing_is_required_without_a_quorum():
+def test_outage_without_a_quorum_does_not_violate_available():
     journal = served(lambda node, t: 15 < t < 40, split([N[:3], N[3:]]))
     assert result(journal).verdict == "held"
     assert result(journal, phase="during", of="split").verdict == "unknown"
 
 
-def test_a_fault_shorter_than_the_limit_proves_nothing():
+def test_available_is_unknown_during_a_fault_shorter_than_its_time_limit():
     journal = served(lambda node, t: 15 < t < 40)
     assert result(journal, "30s", "during", of="split").verdict == "unknown"
 
 
-def test_service_at_the_start_of_a_short_fault_does_not_vouch_for_its_end():
+def test_available_is_unknown_if_an_outage_lasts_until_the_end_of_a_short_fault():
     journal = served(lambda node, t: 18 < t < 40)
     assert result(journal, "30s", "during", of="split").verdict == "unknown"
     assert result(served(lambda node, t: 18 < t < 30), "30s", "during", of="split").verdict == "held"
@@ -131,7 +131,7 @@ def test_service_at_the_start_of_a_short_fault_does_not_vouch_for_its_end():
     [(4, "10s", 1), (4, "30s", 0), (3, "10s", 0)],
     ids=["long", "short", "no quorum"],
 )
-def test_the_verdict_names_the_faults_that_could_not_show_an_outage(sides, within, examined):
+def test_caveat_names_faults_that_are_too_short_or_leave_no_quorum_to_check(sides, within, examined):
     found = result(served(lambda node, t: False, split([N[:sides], N[sides:]])), within)
     assert found.verdict == "held"
     assert [(c.examined, c.required) for c in found.coverage if "faults" in c.unit] == [(examined, 1)]
@@ -140,7 +140,7 @@ def test_the_verdict_names_the_faults_that_could_not_show_an_outage(sides, withi
 
 @pytest.mark.parametrize("evidence", ["workload", "fact"])
 @pytest.mark.parametrize(("sides", "end", "verdict"), [(4, 44, "unknown"), (4, 30, "held"), (3, 44, "held")])
-def test_frequent_changes_do_not_hide_a_long_outage(evidence, sides, end, verdict):
+def test_frequent_fault_changes_do_not_hide_a_long_outage(evidence, sides, end, verdict):
     world = World(list(N), facts=lambda t, node: {"height": int(t - min(max(t - 15, 0), end - 15))})
     journal = Journal(world, until=50.0)
     for start in (15, 27, 39):
@@ -162,18 +162,18 @@ def test_a_node_that_catches_up_does_not_hide_a_halt():
 @pytest.mark.parametrize(
     ("why", "verdict"), [(("unknown", "timeout"), "unknown"), (("refused", "no"), "violated")]
 )
-def test_a_busy_host_explains_only_time_outs(why, verdict):
+def test_cpu_pressure_excuses_timeouts_but_not_refused_requests(why, verdict):
     assert result(served(lambda node, t: 15 < t < 40, why=why, busy=lambda t: 0.95)).verdict == verdict
 
 
-def test_a_host_stall_explains_an_outage():
+def test_outage_during_a_host_stall_is_unknown():
     journal = served(lambda node, t: 15 < t < 27)
     journal.add("host_stall", 22.0, lost_s=4.0, cause="suspended", **{"from": 18.0, "to": 22.0})
     assert result(journal).verdict == "unknown"
 
 
 @pytest.mark.parametrize(("halt_s", "verdict"), [(8, "held"), (14, "violated")])
-def test_the_fact_must_rise(halt_s, verdict):
+def test_available_with_a_fact_is_violated_if_the_fact_stops_rising_for_too_long(halt_s, verdict):
     def facts(t, node):
         return {"height": int(t - min(max(t - 15, 0), halt_s))}
 
@@ -182,7 +182,7 @@ def test_the_fact_must_rise(halt_s, verdict):
 
 
 @pytest.mark.parametrize(("fields", "problems"), [("9s", 1), ("{within: 9s, fact: height}", 0)])
-def test_it_needs_a_workload_or_a_fact(fields, problems):
+def test_available_is_rejected_without_a_workload_or_a_fact(fields, problems):
     assert (
         len(load(scenario_texts.scenario(expect=f"{{always: {{available: {fields}}}}}")).problems) == problems
     )

@@ -46,7 +46,7 @@ def test_a_fault_that_is_over_does_not_lower_the_baseline(other_ends, expected):
     assert after_hit(star({0: 4, 10.2: 2}).step("other", "link", 10, other_ends), RECOVERS) is expected
 
 
-def test_samples_from_before_a_gap_are_no_baseline():
+def test_samples_from_before_a_sampling_gap_are_not_used_as_the_baseline():
     journal = star({0: 4, 6.2: 2, 12: 4, 15.2: 2}).step("other", "link", 6, 9)
     journal.world.missed = lambda t: 8 < t <= 15
     assert after_hit(journal, RECOVERS) is VIOLATED
@@ -70,7 +70,7 @@ def mesh(lists, outbound=False):
         {"not": {"isolated": {"graph": "mesh", "of": "n4"}}},
     ],
 )
-def test_an_edge_of_a_mutual_graph_needs_both_ends(check):
+def test_edge_of_a_mutual_graph_exists_only_if_both_nodes_list_it(check):
     assert after_hit(mesh(lambda t: {"n4": ""} if t > 15 else {}), check) is VIOLATED
     assert after_hit(mesh(lambda t: {}, outbound=True), check) is HELD
 
@@ -81,12 +81,12 @@ def test_a_node_that_others_still_list_is_not_isolated():
 
 
 @pytest.mark.parametrize(("since", "expected"), [(29, HELD), (25, VIOLATED)])
-def test_an_invariant_allows_for_lists_that_are_polled_at_different_times(since, expected):
+def test_connected_tolerates_a_brief_mismatch_between_peer_lists_polled_at_different_times(since, expected):
     journal = mesh(lambda t: {"n4": ""} if t > since else {})
     assert found(journal, {"connected": {"graph": "mesh"}}).answer is expected
 
 
-def test_a_sample_from_before_a_wipe_does_not_use_up_its_excuse():
+def test_wipe_excuses_a_rollback_even_if_a_pre_wipe_sample_is_journalled_after_it():
     def facts(t, node):
         return chain(t) if node != "n1" or t <= 10 else "refused" if t < 13 else chain(t - 11)
 

@@ -38,12 +38,12 @@ def test_a_reorg_of_all_nodes_is_traced_to_the_common_ancestor(depth, rate):
     assert result(chains, "reorg_depth == 0", since=25) is HELD
 
 
-def test_a_depth_between_known_heights_is_an_interval():
+def test_reorg_depth_is_a_range_if_the_ancestor_lies_between_observed_heights():
     chains = heads(replacing(376), lambda node, t: int(20 * t)).run(35)
     assert [result(chains, f"reorg_depth <= {n}") for n in (20, 25, 30)] == [VIOLATED, UNKNOWN, HELD]
 
 
-def test_tips_alone_cannot_exclude_a_reorg():
+def test_reorg_depth_is_unknown_if_only_tips_are_observed():
     assert result(heads(replacing(20), by_height=False).run(30), "reorg_depth <= 5") is UNKNOWN
 
 
@@ -57,7 +57,7 @@ def test_a_reorg_is_as_deep_as_the_abandoned_branch_not_the_new_one():
 
 
 @pytest.mark.parametrize(("block", "expected"), [(main_chain, HELD), (replacing(10), VIOLATED)])
-def test_a_restarted_node_may_replay_the_same_chain(block, expected):
+def test_replaying_the_same_chain_after_a_restart_is_not_a_reorg(block, expected):
     chains = heads(block, lambda node, t: int(2 * t if t <= 20 else min(2 * t, 10 * (t - 20.5)))).run(20)
     for node in chains.names:
         chains.write("started", t=20.1, node=node, why="restart")
@@ -149,7 +149,7 @@ def test_a_rewind_whose_old_blocks_were_not_read_again_is_unknown():
 
 @pytest.mark.parametrize(("phase", "since"), [("always", 3.2), ("after", 14.2)])
 @pytest.mark.parametrize(("first", "expected"), [(20, VIOLATED), (25, HELD)])
-def test_a_prefix_reaches_up_to_the_latest_fault(phase, since, first, expected):
+def test_prefix_intact_covers_the_blocks_up_to_the_latest_fault(phase, since, first, expected):
     chains = PolledChains(replacing(first, at=14), expect=[{"always": "prefix_intact"}])
     chains.write("step", trial="hit.1", start=3.2, end=4.2)
     chains.write("step", trial="hit.2", start=12.2, end=14.2)

@@ -45,7 +45,7 @@ both = pytest.mark.parametrize("kind", [per_node, collective])
 
 
 @both
-def test_a_healthy_network_holds_and_a_defect_is_violated(kind):
+def test_custom_predicate_holds_on_a_healthy_network_and_is_violated_by_a_defect(kind):
     small = kind(lambda facts: facts["pool"] < 5)
     assert always(small).verdict == "held"
     assert always(Not(small)).verdict == "violated"
@@ -72,7 +72,7 @@ def test_a_missing_fact_or_silent_node_is_unknown_even_if_the_code_accepts_anyth
         (lambda facts: facts.get("other", 0) < 5, "'other' is not listed"),
     ],
 )
-def test_one_failed_call_is_never_excused(kind, failure, reason):
+def test_single_exception_or_invalid_return_value_makes_the_result_unknown(kind, failure, reason):
     passes = kind(lambda facts: facts["pool"] == 1 or failure(facts))
     for condition in (passes, All((that("up"), passes)), Not(All((that("height < 0"), passes)))):
         result = always(condition, {"pool": 9}, until=10.4, missing=0.5)
@@ -84,7 +84,7 @@ def test_a_failed_call_does_not_hide_a_counterexample_at_another_node():
     assert always(per_node(lambda f: False if f["pool"] == 9 else None), {"pool": 9}).verdict == "violated"
 
 
-def test_targets_and_share_apply():
+def test_custom_predicate_honours_target_selectors_and_share():
     for fields in ({"share": "most"}, {"but": "n2"}):
         assert always(per_node(lambda facts: facts["pool"] < 5, **fields), {"pool": 9}).verdict == "held"
 

@@ -71,7 +71,7 @@ def stale(start, end):
     return editing(lambda node, t, kind: (node, kind) == ("n4", "read") and start < t < end, text="s0n4")
 
 
-def test_a_correct_register_holds_with_its_coverage():
+def test_correct_register_holds_and_reports_its_coverage():
     found = always(recorded())
     assert (found.verdict, found.caveats) == ("held", ())
     assert {c.unit: (c.examined, c.required) for c in found.coverage}["operations"] == (1725, 1725)
@@ -111,7 +111,7 @@ def test_a_stale_read_is_a_violation_at_any_time(start):
         "rejected cas applied",
     ],
 )
-def test_requests_are_trusted_only_after_their_controls(change, verdict):
+def test_linearizable_is_unknown_if_the_workload_self_tests_fail(change, verdict):
     assert always(recorded(change)).verdict == verdict
 
 
@@ -119,7 +119,7 @@ def test_requests_are_trusted_only_after_their_controls(change, verdict):
     ("silent", "start", "end", "verdict"),
     [("n4", 15, 35, "held"), ("n2", 8, 14, "unknown"), ("n2", 8, 9, "held"), ("n2", 25, 40, "unknown")],
 )
-def test_a_node_with_a_quorum_must_serve_reads(silent, start, end, verdict):
+def test_linearizable_is_unknown_if_a_node_with_a_quorum_serves_no_reads(silent, start, end, verdict):
     change = editing(
         lambda node, t, kind: (node, kind) == (silent, "read") and start < t < end, outcome="unknown"
     )
@@ -135,11 +135,11 @@ def test_a_recovering_node_has_until_the_deadline_to_serve_reads(end, within, ve
     assert judge(scenario(*expectation), recorded(change).events()).expectations[0].verdict == verdict
 
 
-def test_an_unrecorded_write_is_a_gap_and_no_anomaly():
+def test_unrecorded_write_makes_the_result_unknown_rather_than_violated():
     assert always(recorded(editing(lambda node, t, kind: node == "n1" and 30 < t < 31))).verdict == "unknown"
 
 
-def test_writes_that_time_out_may_have_been_applied():
+def test_timed_out_writes_that_were_applied_are_not_anomalies():
     change = editing(lambda node, t, kind: kind != "read" and 15 < t < 25, outcome="unknown")
     assert always(recorded(change)).verdict == "held"
 
@@ -154,13 +154,13 @@ def test_writes_that_time_out_may_have_been_applied():
         (0.0, 5.0, unchanged, "unknown"),
     ],
 )
-def test_clock_error_between_hosts_widens_the_intervals(ahead_s, error_s, change, verdict):
+def test_clock_error_between_hosts_widens_the_operation_intervals(ahead_s, error_s, change, verdict):
     found = always(recorded(change, {**ONE_HOST, "n2": ("b", ahead_s, error_s)}))
     assert found.verdict == verdict
     assert verdict != "held" or "600.0 ms" in found.caveats[0]
 
 
-def test_slow_responses_do_not_hide_a_separate_store():
+def test_node_that_reads_from_a_separate_store_is_unknown_despite_slow_responses():
     def slow(node, t, row):
         return [*row[:4], row[4] + 99_000_000, *row[5:]]
 
@@ -171,24 +171,24 @@ def test_slow_responses_do_not_hide_a_separate_store():
     assert [always(recorded(change)).verdict for change in (slow, separate)] == ["held", "unknown"]
 
 
-def test_one_host_needs_no_offset():
+def test_clock_error_is_ignored_if_all_requests_come_from_one_host():
     found = always(recorded(hosts=dict.fromkeys(N, ("a", 0.0, 0.5)), drift=0.4))
     assert (found.verdict, found.caveats) == ("held", ())
 
 
-def test_a_request_that_two_hosts_sent_is_a_gap():
+def test_request_recorded_twice_makes_the_result_unknown():
     journal, clock = recorded(), {"host": "a", "offset_s": 0.0, "error_s": 0.0}
     again = {"sent": 0, "operations": [[4, "write", 0, 30_000_000, 30_001_000, "ok", None]]}
     journal.add("load", 31.0, load="payments", late_s=0.0, nodes={"n1": again}, clock=clock)
     assert always(journal).verdict == "unknown"
 
 
-def test_an_operation_that_ends_before_it_starts_is_damage():
+def test_operation_that_ends_before_it_starts_raises_a_journal_error():
     with pytest.raises(JournalError):
         always(recorded(lambda node, t, row: [*row[:4], 0, *row[5:]]))
 
 
-def test_a_needless_rejection_does_not_hold():
+def test_unjustified_compare_and_swap_rejection_makes_the_result_unknown():
     journal = recorded()
     index = index_of(journal.events())[0]
     done = [one for load in index.loads.values() for one in load.register.operations if one.start > 30]

@@ -44,7 +44,7 @@ def test_a_single_target_is_compared_with_the_other_running_nodes(check, deviant
     assert list(finding.nodes) == ["n3"]
 
 
-def test_the_components_of_a_single_target_show_nothing():
+def test_component_count_of_a_single_target_is_unknown():
     assert result(forked(), Is(bound="components == 1", of="n3"), edges=without("n3")).answer is UNKNOWN
 
 
@@ -54,28 +54,28 @@ def test_a_single_target_conflicts_with_any_node_that_is_not_excluded(fields, ex
     assert result(forked("n4"), check).answer is expected
 
 
-def test_a_single_target_does_not_agree_with_silent_nodes():
+def test_agree_is_unknown_for_a_single_target_if_all_other_nodes_are_unresponsive():
     check = {"agree": {"fact": "head", "of": "n3"}}
     assert result(lambda t, n: chain(t) if n == "n3" else "timeout", check).answer is UNKNOWN
 
 
 @pytest.mark.parametrize("check", ["connected", {"agree": "head"}, "components == 1"])
-def test_one_running_node_is_no_comparison(check):
+def test_comparisons_are_unknown_with_only_one_running_node(check):
     assert result(forked(), check, count=1).answer is UNKNOWN
 
 
 @pytest.mark.parametrize("ahead", [0, 5])
-def test_neither_half_of_a_fork_agrees(ahead):
+def test_even_fork_violates_agree_for_both_halves(ahead):
     finding = result(forked("n2", "n3", ahead=ahead), {"agree": "head"}, count=4)
     assert failing(finding) == names(4)
     assert [cause.kind for cause in finding.causes] == ["fork"]
 
 
-def test_neither_half_of_a_split_graph_is_connected():
+def test_evenly_split_graph_violates_connected_for_both_halves():
     assert failing(result(forked(), "connected", 4, lambda t: [("n1", "n2"), ("n3", "n4")])) == names(4)
 
 
-def test_a_lagging_half_alone_is_blamed():
+def test_only_the_lagging_half_violates_agree():
     finding = result(lambda t, n: chain(min(t, 9) if n < "n3" else t), {"agree": "head"}, count=4)
     assert failing(finding) == ["n1", "n2"]
 
@@ -91,7 +91,7 @@ def test_a_majority_that_lags_on_the_same_chain_does_not_agree():
 
 
 @pytest.mark.parametrize("lag", [0, 2])
-def test_a_lag_does_not_let_an_outlier_outvote_equal_numbers(lag):
+def test_lag_tolerance_does_not_let_an_outlier_outvote_a_majority_with_equal_heights(lag):
     check = {"agree": {"fact": "height", "share": "most", "lag": lag}}
     assert result(forked("n3", ahead=10), check).answer is HELD
 
@@ -108,7 +108,7 @@ def test_hexadecimal_hashes_ignore_case_and_prefix(check, spelling, expected):
     assert result(facts, check).answer is expected
 
 
-def test_other_encodings_keep_their_case():
+def test_non_hexadecimal_hashes_are_compared_case_sensitively():
     assert (
         result(lambda t, n: {"root": "QmXyZabcd" if n == "n1" else "Qmxyzabcd"}, {"agree": "root"}).answer
         is VIOLATED
@@ -116,13 +116,15 @@ def test_other_encodings_keep_their_case():
 
 
 @pytest.mark.parametrize(("name", "height"), [("no_conflict", 0), ("never_back", 0)])
-def test_a_chain_that_finalized_nothing_proves_no_safety(name, height):
+def test_safety_predicates_are_unknown_if_nothing_was_finalized(name, height):
     assert result(lambda t, n: {"finalized": [height, "g"]}, {name: "finalized"}).answer is UNKNOWN
 
 
 @pytest.mark.parametrize("side", [("n3",), ("n3", "n4")])
 @pytest.mark.parametrize(("seconds", "expected"), [(1.5, HELD), (5, UNKNOWN)])
-def test_a_later_common_block_does_not_cover_uncompared_heights(side, seconds, expected):
+def test_no_conflict_is_unknown_if_heights_were_not_compared_despite_a_later_common_block(
+    side, seconds, expected
+):
     def facts(t, node):
         height = int(20 * t) + 3 * (node in side and 10 <= t < 10 + seconds)
         return {"finalized": [height, f"b{height}"]}

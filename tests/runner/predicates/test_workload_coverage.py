@@ -39,7 +39,7 @@ def coverage(found):
     return {c.unit: (c.examined, c.required) for c in found.coverage}
 
 
-def test_a_pass_states_its_coverage():
+def test_held_result_reports_its_coverage():
     writes, reads = (always(recorded(), that) for that in ("nothing_lost", "no_stale_read"))
     assert [(found.verdict, list(found.caveats)) for found in (writes, reads)] == [("held", [])] * 2
     assert coverage(writes) == {
@@ -54,26 +54,26 @@ def test_a_pass_states_its_coverage():
 @pytest.mark.parametrize(
     ("header", "caveat"), [({}, "no workload controls"), ({**AUDITED, "values": []}, "only the presence")]
 )
-def test_weaker_evidence_is_a_caveat(header, caveat):
+def test_missing_self_tests_or_value_checks_add_a_caveat(header, caveat):
     found = always(recorded(header=header), "nothing_lost")
     assert (found.verdict, caveat in found.caveats[0]) == ("held", True)
 
 
 @pytest.mark.parametrize(("finds_written", "verdict"), [(True, "violated"), (False, "unknown")])
-def test_total_loss_is_believed_if_the_lookup_has_worked(finds_written, verdict):
+def test_loss_of_all_writes_is_a_violation_only_if_the_lookup_passed_its_self_test(finds_written, verdict):
     journal = recorded(finds_written=finds_written, stored=lambda *_: 0)
     assert always(journal, "nothing_lost").verdict == verdict
 
 
 @pytest.mark.parametrize("that", ["nothing_lost", "no_stale_read"])
 @pytest.mark.parametrize("rejects_unsent", [False, None])
-def test_a_lookup_that_may_find_anything_proves_nothing(that, rejects_unsent):
+def test_result_is_unknown_unless_the_lookup_rejects_a_key_that_was_never_sent(that, rejects_unsent):
     found = always(recorded(rejects_unsent=rejects_unsent), that)
     assert (found.verdict, "never sent" in found.reason, bool(found.remedy)) == ("unknown", True, True)
 
 
 @pytest.mark.parametrize("that", ["nothing_lost", "no_stale_read", "serves"])
-def test_a_fault_without_requests_is_a_gap(that):
+def test_result_is_unknown_if_the_client_sent_no_requests_during_a_fault(that):
     def crashed(node, due):
         return ("refused", "the program has ended: exit code 1") if 14 < due < 26 else ("ok", 4.0)
 
@@ -81,7 +81,7 @@ def test_a_fault_without_requests_is_a_gap(that):
     assert (found.verdict, "fix the workload's client" in found.remedy) == ("unknown", True)
 
 
-def test_a_rate_that_skips_a_fault_is_a_gap():
+def test_result_is_unknown_if_a_low_rate_sends_no_request_during_a_fault():
     found = always(recorded(rate=1 / 21), "nothing_lost")
     assert (found.verdict, found.reason) == ("unknown", "payments: no request was sent during split")
 
@@ -97,7 +97,7 @@ def test_a_rate_that_skips_a_fault_is_a_gap():
     ],
     ids=["no quorum", "below the resolution", "with a quorum", "never back", "one pair"],
 )
-def test_failed_reads_are_a_gap_unless_they_are_excused(fails, verdict):
+def test_failed_reads_make_no_stale_read_unknown_unless_they_are_excused(fails, verdict):
     assert always(recorded(reads=lambda *read: not fails(*read)), "no_stale_read").verdict == verdict
 
 
@@ -120,7 +120,7 @@ def test_a_recovering_node_has_until_the_deadline_to_serve_reads(node, silences,
     assert verdict != "held" or any("n4" in caveat and "17 s" in caveat for caveat in found.caveats)
 
 
-def test_a_wrong_value_counts_even_if_the_read_back_is_incomplete():
+def test_wrong_value_is_a_violation_even_if_the_read_back_is_incomplete():
     journal = recorded(read={"n2": "timeout"}, stored=lambda reader, *_: reader != "n2")
     journal.add("found", 40.5, load="payments", node="n2", missing={"0": "7"}, wrong={"0": "7"})
     found = always(journal, "nothing_lost")
@@ -140,7 +140,7 @@ def test_the_final_audit_replaces_the_blocks_that_were_read_before(first, unconf
     assert always(journal, "nothing_lost").verdict == verdict
 
 
-def test_the_start_of_a_client_is_not_part_of_the_baseline():
+def test_latency_baseline_excludes_the_start_up_of_the_client():
     journal = recorded(answer=lambda node, due: ("ok", 400.0 if due < 12 or 15 <= due < 25 else 4.0))
     journal.add("load_control", 12.5, load="payments", request="send")
     [found] = judge(scenario(expect("during", "serves", of="split")), journal.events()).expectations
@@ -162,13 +162,13 @@ def test_requests_in_flight_at_the_first_fault_do_not_lower_the_baseline():
     assert after_split(recorded(answer=answer)) == "violated"
 
 
-def test_a_busy_host_does_not_explain_the_latency_of_waiting_for_a_block():
+def test_cpu_pressure_does_not_make_latency_unknown_if_it_comes_from_waiting_for_blocks():
     journal = recorded(answer=lambda node, due: ("ok", 2010.0 - due % 1 * 2000), busy=lambda t: 1.0)
     assert after_split(journal) == "held"
 
 
 @pytest.mark.parametrize(("that", "verdict"), [("serves", "unknown"), ({"serves": "payments"}, "held")])
-def test_a_workload_whose_nodes_are_all_stopped_is_not_left_out(that, verdict):
+def test_serves_is_unknown_if_all_nodes_of_one_workload_are_stopped(that, verdict):
     journal = Journal(World(list(N)), until=40.0).kill(15, 25, ["n4"])
     Load(list(N[:3]), until=39.5).write(journal)
     Load(["n4"], until=39.5, name="votes").write(journal)

@@ -32,11 +32,11 @@ def test_stored_journals_match_the_types(folder):
         {"event": "sample", "n": 1, "key": True, "nodes": {"n1": {"fact": {}}}},
     ],
 )
-def test_a_wrong_kind_field_or_type_is_found(event):
+def test_type_check_detects_an_unknown_event_a_missing_field_or_a_wrong_type(event):
     assert type_errors([event])
 
 
-def test_an_agents_events_are_relayed_and_the_runners_own_are_not():
+def test_only_agent_event_types_are_relayed_to_the_journal():
     assert {"crashed", "ambiguous", "host_stall"} <= set(JOURNALLED_EVENTS)
     assert {"run", "step", "end", "healed"}.isdisjoint(JOURNALLED_EVENTS)
 

@@ -14,11 +14,11 @@ from runner.records.log_templates import log_template
         ('{"level":"info","msg":"term 2","peer":"ann"}', '{"level":"info","msg":"term 8","peer":"bob"}'),
     ],
 )
-def test_lines_of_one_statement_share_a_template(one, other):
+def test_lines_from_the_same_log_statement_share_a_template(one, other):
     assert log_template(one) == log_template(other)
 
 
-def test_other_messages_levels_and_errors_have_other_templates():
+def test_different_messages_levels_and_errors_have_different_templates():
     lines = [
         "12:00:00 INFO peer n1 connected",
         "12:00:00 INFO peer n1 disconnected",

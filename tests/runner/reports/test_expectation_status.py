@@ -18,7 +18,7 @@ def notices(expectation, unsynced):
     return [text for event in journal.events() for text, _ in (status.feed(event) or {}).get("notices", ())]
 
 
-def test_a_wait_names_the_condition_and_the_nodes():
+def test_waiting_notice_names_the_unmet_condition_and_the_nodes():
     waiting, met = notices(RECOVERS, lambda t: 10 < t < 26)
     assert waiting.startswith("waiting for 'after split' (")
     assert "n3" in waiting
@@ -32,7 +32,7 @@ def test_a_relapse_is_announced_and_never_preceded_by_held():
     assert not any("held" in line for line in lines)
 
 
-def test_a_late_recovery_is_not_called_met():
+def test_late_recovery_is_announced_as_too_late():
     assert "too late" in notices(RECOVERS, lambda t: 10 < t < 34)[-1]
 
 
@@ -43,7 +43,7 @@ def test_a_violated_invariant_is_announced_once():
             assert line.startswith(f"{expectation.name} is violated: n3")
 
 
-def test_a_tolerated_failure_or_an_awaited_event_is_no_violation():
+def test_tolerated_failure_or_pending_progress_is_not_announced_as_violated():
     tolerant = replace(expect("always", "synced"), tolerate=Duration(5))
     assert not notices(tolerant, lambda t: 12 < t < 15)
     assert notices(tolerant, lambda t: 12 < t < 19)
@@ -51,7 +51,7 @@ def test_a_tolerated_failure_or_an_awaited_event_is_no_violation():
     assert not any("violated" in line for line in notices(gain, lambda t: False))
 
 
-def test_another_node_is_news_but_another_value_is_not():
+def test_waiting_notice_repeats_for_a_different_node_but_not_for_a_different_value():
     waits = WaitNotices()
     reasons = {0: "n1 has 4", 3: "n1 has 5", 7: "n1 has ab12", 8: "n12 has 6", 9: "n3 has 6", 23: "n12 has 9"}
     assert [t for t, reason in reasons.items() if waits.is_due("w", reason, t)] == [3, 8, 23]

@@ -42,7 +42,7 @@ def ranked(data):
     return [data["lines"][kind[0]][4] for kind in data["kinds"]]
 
 
-def test_file_growth_dates_lines_whatever_the_nodes_clocks_show(tmp_path):
+def test_lines_are_timed_by_file_growth_regardless_of_the_node_clocks(tmp_path):
     write_logs(tmp_path, [(1, "n2", "00:03:00 ahead"), (2, "n1", "23:59:52.02 exact"), (3, "n2", "undated")])
     assert timed(merged(tmp_path)) == [(1, "ahead"), (2.02, "exact"), (3, "undated")]
     assert not merged(tmp_path)["estimated"]
@@ -69,7 +69,7 @@ def test_older_runs_are_dated_by_timestamps_without_skew_or_time_zone(tmp_path, 
     assert data["estimated"]
 
 
-def test_new_kinds_come_first_by_severity_and_failing_node(tmp_path):
+def test_new_log_templates_rank_first_then_by_severity_and_failing_node(tmp_path):
     lines = [
         (1, "n1", "ERROR no peer 7"),
         (2, "n1", "INFO block 1"),
@@ -116,7 +116,7 @@ def test_labelled_secrets_are_masked(tmp_path, line):
     assert timed(merged(tmp_path)) == [(1, line.removesuffix("@db") % "***")]
 
 
-def test_a_linked_log_is_replaced_by_the_agents_excerpt_or_the_journal(tmp_path):
+def test_symlinked_log_is_replaced_by_the_agents_excerpt_or_the_journal(tmp_path):
     (tmp_path / "outside").write_text("not redacted\n")
     for node in NODES:
         (tmp_path / f"{node}.log").symlink_to(tmp_path / "outside")

@@ -231,7 +231,7 @@ def test_expectation_that_needs_the_final_read_back_is_not_settled_early():
     assert {row["name"] for row in rows if row["settled"]} == {"isolated (split)"}
 
 
-def test_storage_outcomes_are_reported_but_not_the_seed_of_a_flip(run):
+def test_storage_outcomes_are_reported_without_the_random_seed_of_a_bit_flip(run):
     from tests.runner.reports.example_run import model, step
 
     flip = step(ZERO, "flip", "damage", ["n2"], 26.0, 40.0, ["flip"]) | {"draws": {"seed": {"n2": 7.0}}}
@@ -244,6 +244,6 @@ def test_storage_outcomes_are_reported_but_not_the_seed_of_a_flip(run):
     assert outcome.endswith("n2: no file matches")
 
 
-def test_a_late_joiner_does_not_wait_for_the_steady_state(run):
+def test_late_joiner_is_not_announced_as_waiting_for_the_steady_state(run):
     late = next(e for e in run if e["event"] == "started")
     assert progress_lines([*(e for e in run if e is not late), late])[-1].endswith("all 6 nodes started")

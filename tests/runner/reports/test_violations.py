@@ -61,7 +61,7 @@ def test_a_panic_is_quoted_once_and_in_full(condition):
     assert data["states"][int(value(data, "state", "n3", len(data["times"])))] == "crashed"
 
 
-def test_each_lost_write_has_a_history():
+def test_report_shows_the_request_history_of_a_lost_write():
     journal = Journal(World(names(3)), until=40.0).split(15, 25, [["n1", "n2"], ["n3"]])
     load = Load(names(3), until=38.0, stored=lambda reader, node, number, due: reader != "n3" or number != 7)
     page, data, _ = report(load.write(journal), expect("always", "nothing_lost"))
@@ -120,7 +120,7 @@ def test_the_charts_do_not_depend_on_the_wording_of_a_reason(journal, conditions
     assert reworded[0]["charts"][0]["track"] == track
 
 
-def test_a_verdict_without_causes_is_explained_from_its_released_wording():
+def test_old_verdict_without_typed_causes_is_explained_from_its_reason_text():
     def released(row):
         del row["causes"], row["failed_s"]
         row["reason"] = "at 21.5 s: conflict in finalized at height 20: n1, n3 have a; n2 has b"

@@ -69,7 +69,7 @@ WRITERS = {
 
 @pytest.mark.parametrize("label", [lambda i: f"n{i + 1}", lambda i: i, lambda i: 7 * i + 1], ids="nij")
 @pytest.mark.parametrize("writer", WRITERS)
-def test_a_written_graph_is_read_back(writer, label, tmp_path):
+def test_graph_saved_in_any_supported_format_loads_unchanged(writer, label, tmp_path):
     for seed in range(5):
         rng = random.Random(seed)
         count = rng.randrange(4, 12)
@@ -110,7 +110,7 @@ def test_a_written_graph_is_read_back(writer, label, tmp_path):
     ],
     ids=lambda text: text[:16],
 )
-def test_hand_written_and_exported_files(text, tmp_path):
+def test_hand_written_and_tool_exported_files_load_as_the_same_graph(text, tmp_path):
     assert edges_of(load_file(text, tmp_path)) == KITE
 
 

@@ -37,7 +37,7 @@ def test_every_field_is_described():
     assert document["$defs"]["Targets"]["properties"]["but"]["description"].startswith("Excludes these nodes")
 
 
-def test_a_sweep_is_valid(validator):
+def test_scenario_with_a_sweep_passes_the_schema(validator):
     text = scenario(step="{at: 1s, for: $t, kill: n1}", more="parameters: {t: 5s}\nsweep: {t: [5s, 9s]}\n")
     assert load(text).scenario is not None
     assert list(validator.iter_errors(read(text, "x").data)) == []

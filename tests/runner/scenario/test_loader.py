@@ -346,6 +346,6 @@ def test_step_records_its_source_line():
     assert parsed.timeline[0].line == 6
 
 
-def test_an_abort_condition_without_a_value_is_one_problem():
+def test_abort_condition_without_a_value_gives_exactly_one_error():
     network = {"driver": "local", "nodes": {"count": 3, "use": "devnet"}}
     assert len(load({"seatrial": 1, "network": network, "abort": [{"when": None}]}).problems) == 1

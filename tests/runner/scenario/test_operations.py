@@ -54,7 +54,7 @@ def plan(step):
         ("{at: 1s, request: {operation: a}}", "{a: «{command: [x], stake: 0, undo: b}, b: {command: [x]}}"),
     ],
 )
-def test_a_mistake_gives_one_error_at_its_position(step, operations):
+def test_invalid_operation_gives_one_error_at_its_position(step, operations):
     plain, places = marked(text(step, operations))
     assert [(problem.line, problem.column) for problem in load(plain).problems] == places
 
@@ -83,7 +83,7 @@ def test_a_selector_in_the_step_replaces_the_declared_one(selector, targets):
     )
 
 
-def test_the_predicted_quorum_follows_a_change_and_its_undo():
+def test_predicted_quorum_follows_a_membership_change_and_its_undo():
     steps = "{at: 2s, for: 4s, request: {operation: remove, of: n1}}\n{at: 0s, for: 9s, isolate: [n2, n3]}"
     assert [(phase.start_s, phase.votes) for phase in phases(plan(steps))] == [
         *((0, (3,)), (2, ())),
@@ -99,13 +99,13 @@ def test_the_predicted_quorum_follows_a_change_and_its_undo():
     ],
     ids=["no stake", "no majority"],
 )
-def test_the_planner_counts_the_remaining_stake(steps):
+def test_plan_is_rejected_if_a_removal_leaves_no_stake_or_no_running_majority(steps):
     with pytest.raises(PlanError):
         plan(steps)
 
 
 @pytest.mark.parametrize(("allow_exec", "names"), [(False, ["compact"]), (True, ["compact", "remove"])])
-def test_the_default_search_has_the_operations_that_may_run(allow_exec, names):
+def test_default_search_includes_command_operations_only_with_allow_exec(allow_exec, names):
     loaded = load(text("{at: 1s, restart: n1}")).scenario
     templates = load_space(None, 3, loaded, allow_exec=allow_exec).templates
     assert [step["request"]["operation"] for step in templates if "request" in step] == names

@@ -33,7 +33,7 @@ def variables(plan):
     }
 
 
-def test_labels_pair_discovered_nodes():
+def test_discovered_nodes_are_grouped_into_participants_by_label():
     nodes = describe_nodes(load(DISCOVERED, file="x.yaml").scenario.network)
     assert {n.name: n.participant for n in nodes} == {"geth": "2", "reth": "1", "prysm": "1", "teku": "2"}
     (problem,) = load(DISCOVERED.replace('number: "2"', "other: x"), file="x.yaml").problems
@@ -48,7 +48,7 @@ def test_labels_pair_discovered_nodes():
         ("driver: docker, deploy: {up: [up], down: [down]}", "find: {labels: {a: b}}, names: [%s1, %s2]"),
     ],
 )
-def test_other_drivers_pair_nodes_by_position(settings, group):
+def test_nodes_are_grouped_into_participants_by_position_without_a_label(settings, group):
     nodes = ", ".join(f"{{group: {name}, {group.replace('%s', name)}}}" for name in ("el", "cl"))
     loaded = load(f"seatrial: 1\nnetwork: {{{settings}, participants: [el, cl], nodes: [{nodes}]}}")
     assert loaded.problems == []
@@ -78,7 +78,7 @@ def test_other_drivers_pair_nodes_by_position(settings, group):
         ({"declared": "[el, cl]", "vc": "env: {A: $participant}"}, 8),
     ],
 )
-def test_mistakes_get_one_error_at_their_line(fields, line):
+def test_invalid_participants_give_one_error_at_their_line(fields, line):
     assert [problem.line for problem in load(text(**fields), file="x.yaml").problems] == [line]
 
 
@@ -97,7 +97,7 @@ PARAMETERS = "parameters: {keys: 4, shift: -2}"
         ("$$(date)", "$(date)"),
     ],
 )
-def test_commands_use_partners_and_arithmetic(written, expanded):
+def test_commands_substitute_partner_variables_and_arithmetic(written, expanded):
     plan = planned(cl=f"env: {{A: '{written}', B: $keys$shift}}", more=PARAMETERS)
     all_variables = variables(plan)
     assert (
@@ -123,7 +123,7 @@ def test_shell_syntax_in_templates_is_left_alone():
         ("of: cl3, but: $name, each: $name", ""),
     ],
 )
-def test_lists_depend_on_the_node_that_receives_them(selector, expanded):
+def test_list_variable_is_evaluated_relative_to_the_node_that_uses_it(selector, expanded):
     plan = planned(cl=f"zones: [eu, us], lists: {{a: {{{selector}}}}}", more="  setup: {run: [a], save: id}")
     choose = partial(select, pool=Pool(plan.nodes, random.Random(0)))
     assert NodeLists(plan.scenario.network.groups[1], "cl3", variables(plan), choose)["a"] == expanded

@@ -64,7 +64,7 @@ def test_built_in_names_need_no_package_metadata():
     assert plugins._entry_points.cache_info().misses == 0
 
 
-def test_a_run_whose_package_is_gone_is_unknown_but_keeps_its_other_results(tmp_path, restart):
+def test_missing_plugin_makes_only_its_own_expectations_unknown_in_a_stored_run(tmp_path, restart):
     install(tmp_path / "site", "extra", PREDICATES, predicates={"below": "Below"})
     ran = valid(DEVNET + "expect: [{always: below}, {always: {not: {below: -1}}}, {always: height < 2}]")
     assert results(ran) == ["held", "held", "violated"]
@@ -123,7 +123,7 @@ def test_a_predicate_file_is_executed_only_with_permission(tmp_path):
         ("limit: int", 'limit: "Undefined"', "Undefined"),
     ],
 )
-def test_an_invalid_predicate_file_gets_one_kind_of_error(tmp_path, old, new, message):
+def test_invalid_predicate_file_is_rejected_with_a_specific_error(tmp_path, old, new, message):
     (tmp_path / "checks.py").write_text(PREDICATES.replace(old, new))
     problems = load(WITH_FILE, allow_exec=True).problems
     assert problems

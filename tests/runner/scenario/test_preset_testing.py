@@ -15,7 +15,7 @@ PRESETS = {
 
 
 @pytest.mark.parametrize("name", PRESETS)
-def test_exactly_the_live_presets_name_a_program_and_its_version(name):
+def test_only_presets_tested_live_name_a_program_and_its_version(name):
     preset = PRESETS[name]
     if preset.tried == "live":
         assert re.search(r"[A-Za-z] v?\d+\.\d+", preset.ran_against), "add 'ran_against: PROGRAM VERSION'"

@@ -15,7 +15,7 @@ from runner.scenario import load
         ("made.conf", ", setup: {run: [touch, made.conf]}", 0),
     ],
 )
-def test_a_missing_template_is_a_problem(tmp_path, source, setup, problems):
+def test_missing_template_file_is_rejected(tmp_path, source, setup, problems):
     (tmp_path / "n1.conf").touch()
     (tmp_path / "s.yaml").write_text(f"""
 seatrial: 1

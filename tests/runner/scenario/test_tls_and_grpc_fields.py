@@ -53,7 +53,7 @@ def test_a_missing_certificate_does_not_disable_tls():
     assert entry_without_credentials(QUERY, 0.5, "", str)["tls"] == {"verify": True}
 
 
-def test_a_source_file_is_not_a_descriptor_set():
+def test_source_file_given_as_a_descriptor_set_is_rejected_with_the_fix():
     (problem,) = grpc_problems([Observe(grpc="a.B/C", descriptors=__file__)], Path())
     assert "--descriptor_set_out" in problem
 
@@ -61,7 +61,7 @@ def test_a_source_file_is_not_a_descriptor_set():
 @pytest.mark.parametrize(
     ("outcome", "responds"), [("relay late", None), ("gRPC query: x", None), ("timeout", False)]
 )
-def test_only_failures_of_the_node_count_as_silence(outcome, responds):
+def test_only_failures_of_the_node_itself_mark_it_as_unresponsive(outcome, responds):
     state = QueryState(QUERY, patience=2)
     state.update({"answers": {"n1": outcome}}, 0.0, lambda node, at: at)
     assert state.answers is responds

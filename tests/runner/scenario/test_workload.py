@@ -180,7 +180,7 @@ def with_value(path, value):
     ("written", "place", "text"),
     [("$word", (), "$word"), ("'a[0].b == v$number'", ("a", 0, "b"), "v$number"), ("$key=1", (), "$key=1")],
 )
-def test_a_lookup_names_the_value_to_compare(written, place, text):
+def test_find_value_is_parsed_into_a_json_path_and_the_expected_text(written, place, text):
     value = loads(with_value("/$key", written))[0].find.value
     assert (value.place, value.text) == (place, text)
 
@@ -189,7 +189,7 @@ def test_a_lookup_names_the_value_to_compare(written, place, text):
     ("path", "value"),
     [("/$key", "data.value"), ("/$key", "a != $word"), ("/$key", "$word.$name"), ("/$height", "$word")],
 )
-def test_a_value_that_cannot_be_compared_is_one_error(path, value):
+def test_invalid_find_value_gives_one_error_at_its_position(path, value):
     text, places = marked(scenario(more=f"workload: {with_value(path, '«' + value)}\n"))
     (problem,) = load(text).problems
     assert ("'value'" in problem.message, places) == (True, [(problem.line, problem.column)])

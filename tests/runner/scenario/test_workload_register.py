@@ -20,7 +20,7 @@ def register(workload):
     return found.scenario.workload[0].register
 
 
-def test_a_preset_takes_overrides():
+def test_register_preset_settings_can_be_overridden():
     own = register("{send: {use: consul-register, ports: {api: 9}}, register: {keys: 7}}")
     assert (own.keys, own.read.ask.ports, own.cas.ask.ports) == (7, {"api": 9}, {"api": 9})
     assert (own.value, own.revision) == ((0, "Value"), (0, "ModifyIndex"))
@@ -28,12 +28,12 @@ def test_a_preset_takes_overrides():
     assert register(f"{{send: etcd-register, register: {{{READ}}}}}").value == ()
 
 
-def test_a_program_gets_all_operations():
+def test_client_program_also_handles_reads_and_compare_and_swap():
     own = register("{send: {program: [client]}, register: {}}")
     assert own.read.program == own.cas.program == ("client",)
 
 
-def test_predicates_choose_the_workloads_that_they_apply_to():
+def test_register_and_unique_key_predicates_can_be_used_together_with_both_workloads():
     assert not loaded("[etcd, etcd-register]", "[linearizable, nothing_lost, no_stale_read, serves]").problems
 
 
@@ -56,6 +56,6 @@ def test_predicates_choose_the_workloads_that_they_apply_to():
         ("{send: etcd-register, register: {keys: 0}}", "no_crash", ">= 1"),
     ],
 )
-def test_one_problem_names_the_mistake(workload, that, word):
+def test_invalid_register_workload_gives_one_specific_error(workload, that, word):
     [problem] = loaded(workload, that).problems
     assert word in str(problem)

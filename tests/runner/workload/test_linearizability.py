@@ -34,7 +34,7 @@ def history(text):
         "0-1 write a; 2-3 cas a b conflict; 4-5 read a; 6-7 read x unknown",
     ],
 )
-def test_linearizable(text):
+def test_linearizable_history_has_no_anomalies(text):
     assert anomalies(history(text)) == []
 
 
@@ -54,7 +54,7 @@ def test_linearizable(text):
         ("0-1 write a; 2-3 read x", "unwritten", [1]),
     ],
 )
-def test_an_anomaly_has_only_the_operations_that_show_it(text, kind, shown):
+def test_anomaly_lists_only_the_operations_that_demonstrate_it(text, kind, shown):
     operations = history(text)
     assert anomalies(operations) == [(kind, tuple(operations[index] for index in shown))]
 
@@ -88,10 +88,10 @@ def test_porcupine_agrees(seeds):
 
 
 @pytest.mark.parametrize(("read", "is_found"), [("4-5", True), ("3-5", False)])
-def test_a_rejection_is_needless_only_if_the_value_was_seen_before_and_after_it(read, is_found):
+def test_cas_rejection_is_unjustified_only_if_the_expected_value_was_seen_before_and_after(read, is_found):
     assert bool(needless_rejection(history(f"0-1 write a; 2-3 cas a b conflict; {read} read a"))) == is_found
 
 
-def test_a_correct_register_has_no_needless_rejection():
+def test_correct_register_has_no_unjustified_cas_rejection():
     histories = (correct_history(random.Random(seed), 60, overlap=seed % 4) for seed in range(300))
     assert not any(map(needless_rejection, histories))

@@ -16,20 +16,20 @@ def rewritten(node, height, t):
     return "other" if node == "n2" and t > 5 and height <= 6 else f"main{height}"
 
 
-def test_the_block_from_before_a_fault_is_read_once_after_it():
+def test_pre_fault_block_is_read_again_once_after_the_fault():
     chains = with_fault(rewritten).run(15)
     assert chains.reported("n1", "confirmed") == chains.reported("n1", "confirmed", 6.2) == [[6, "main6"]]
     assert chains.reported("n2", "confirmed") == []
     assert [6, "other"] in chains.reported("n2")
 
 
-def test_an_anchor_block_is_not_queried_until_a_wiped_node_has_caught_up():
+def test_pre_fault_block_is_not_queried_until_a_wiped_node_has_caught_up():
     chains = with_fault(tip=lambda node, t: 1 if node == "n2" and 4 < t < 20 else int(2 * t))
     assert chains.run(19).reported("n2", "confirmed") == []
     assert chains.run(21).reported("n2", "confirmed") == [[6, "main6"]]
 
 
-def test_prefix_intact_keeps_anchors_under_observation():
+def test_prefix_intact_expectation_keeps_re_reading_pre_fault_blocks():
     chains = with_fault(expect=[{"always": "prefix_intact"}]).run(30)
     assert [6, "main6"] in chains.reported("n1", "confirmed", 28)
 
@@ -51,7 +51,7 @@ def empty(points):
     return [height for height, digest in points if digest == "empty"]
 
 
-def test_a_miss_between_served_blocks_is_an_empty_slot():
+def test_missing_block_between_two_served_blocks_is_recorded_as_an_empty_slot():
     chains = PolledChains(lambda node, h, t: f"x{h}" if h % 2 == (node == "n1") else None, interleaved).run(
         12
     )
@@ -68,7 +68,7 @@ def test_a_miss_between_served_blocks_is_an_empty_slot():
         pytest.param(lambda h, tip, t: h % 2 == 0 and 429, id="rate limit"),
     ],
 )
-def test_other_misses_are_not_empty_slots(failure):
+def test_pruned_blocks_and_query_errors_are_not_recorded_as_empty_slots(failure):
     def block(node, height, t):
         return (node == "n1" and failure(height, interleaved(node, t), t)) or main_chain(node, height, t)
 
@@ -76,7 +76,7 @@ def test_other_misses_are_not_empty_slots(failure):
     assert empty(chains.reported("n1") + chains.audit()["n1"]["points"]) == []
 
 
-def test_the_audit_reads_anchors_and_common_heights_and_names_silent_nodes():
+def test_final_audit_reads_pre_fault_and_common_heights_and_names_unresponsive_nodes():
     chains = with_fault(rewritten, lambda node, t: None if node == "n3" and t > 9 else int(2 * t)).run(500)
     nodes = chains.audit()
     assert {1, 6, 1000} <= dict(nodes["n1"]["points"]).keys()
@@ -85,7 +85,7 @@ def test_the_audit_reads_anchors_and_common_heights_and_names_silent_nodes():
     assert (nodes["n3"]["points"], nodes["n3"]["why"]) == ([], "height 18: refused")
 
 
-def test_a_signal_ends_the_audit(monkeypatch, tmp_path):
+def test_signal_cuts_the_final_audit_short_and_the_heal_still_runs(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, timeline=[{"at": "1s", "for": "2s", "isolate": "n1"}]) as run:
         run.hosts._fetch = lambda **_: run.live.stop.ask("Ctrl-C") or {}
         assert run.end()[0] == "plan"

@@ -152,7 +152,7 @@ def test_rate_is_probed_in_every_measurement_including_after_heal():
     assert [r["rate"] for r in run.requests("measure")] == [1e6] * 4
 
 
-def test_a_flapping_link_is_measured_each_time():
+def test_flapping_link_fault_is_measured_in_every_flap():
     run = Run(step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "5s", "20s", flap=("8s", "4s")))
     run.play(30.0)
     assert [c["trial"] for c in run.events("links_check")] == [None, *["bad"] * 6]
@@ -306,7 +306,7 @@ def test_paths_through_nat_are_checked_once_however_soon_a_partition_ends(length
     "outage", [{"fails": True}, {"unreachable": frozenset("h")}], ids=["error", "host away"]
 )
 @pytest.mark.parametrize(("ends_at", "done"), [(4.7, [False, True]), (7.0, [False, True]), (99.0, [False])])
-def test_the_nat_check_needs_two_samples_of_every_host_and_is_repeated(outage, ends_at, done):
+def test_nat_check_is_retried_until_it_has_two_samples_from_every_host(outage, ends_at, done):
     run = Run(step("apart", "isolate", "n1", "1s", "4s"), step("off", "pause", "n4", "8s", "1s"))
     run.fleet.several = True
     vars(run.fleet).update(outage)
@@ -318,7 +318,7 @@ def test_the_nat_check_needs_two_samples_of_every_host_and_is_repeated(outage, e
     assert [check["done"] for check in run.events("nat_check")] == done
 
 
-def test_the_nat_check_of_a_long_partition_is_done_early():
+def test_nat_check_completes_early_in_a_long_partition():
     run = Run(step("apart", "isolate", "n1", "1s", "60s"))
     run.fleet.several = True
     run.play(7.0)

@@ -22,14 +22,14 @@ def report(at, host="a"):
     return {"event": "log_read", "at": at, "host": host, "nodes": {"n1": 7}, "behind": {}, "absent": ["n2"]}
 
 
-def test_draining_is_done_once_the_agents_have_reached_the_end():
+def test_log_drain_completes_once_the_agents_have_reached_the_end_of_the_logs():
     followed = logs([])
     followed.follow()
     assert (followed.drain(5.0), followed.drain(5.1)) == (True, False)
 
 
 @pytest.mark.parametrize(("attached", "covered"), [(False, {"n1": 7, "n2": 0}), (True, {"n1": 7})])
-def test_a_missing_file_is_coverage_only_for_a_local_node(attached, covered):
+def test_missing_log_file_counts_as_read_only_for_a_local_node(attached, covered):
     journal = []
     logs(journal, attached=attached).handle_event(report(1))
     assert journal == [("log_read", {"t": 1, "nodes": covered, "behind": {}})]
@@ -39,7 +39,7 @@ def test_a_missing_file_is_coverage_only_for_a_local_node(attached, covered):
     ("event", "gaps"),
     [(report(9), []), (report(9, "b"), [(1, 9)]), ({"event": "lost", "at": 9, "host": "a"}, [(1, 9)])],
 )
-def test_dropped_events_and_a_move_from_a_silent_host_are_gaps(event, gaps):
+def test_dropped_events_or_a_node_changing_host_are_journalled_as_a_log_gap(event, gaps):
     journal = []
     followed = logs(journal, attached=True)
     followed.handle_event(report(1))

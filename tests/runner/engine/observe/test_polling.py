@@ -80,7 +80,7 @@ def test_changed_credentials_are_reloaded_after_a_401(observed, tmp_path):
     assert after_restart["fetch"][0]["headers"] != first
 
 
-def test_a_parameter_follows_a_fact_that_is_polled_slowly(tmp_path):
+def test_query_parameter_is_updated_when_its_slowly_polled_fact_changes(tmp_path):
     asks = [
         {"http": "/", "ports": {"r": 1}, "facts": {"height": "h"}},
         {"http": "/epoch", "ports": {"r": 1}, "every": "10s", "facts": {"epoch": "e"}},

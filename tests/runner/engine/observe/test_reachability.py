@@ -14,7 +14,7 @@ def halves():
     return healthy.with_cut(NAMES[:10], NAMES[10:]).with_cut(NAMES[10:], NAMES[:10])
 
 
-def test_every_ordered_pair_of_blocks_has_two_watched_pairs():
+def test_two_node_pairs_are_watched_per_direction_between_and_within_partition_sides():
     pairs = watched_pairs([halves()], NAMES, seed=1)
     left = set(NAMES[:10])
     for sources in (left, set(NAMES) - left):
@@ -42,7 +42,7 @@ def test_watched_pairs_have_distinct_nodes_and_stay_within_the_limit(rules):
     assert all(a != b for a, b in pairs)
 
 
-def test_blocks_count_as_cut_only_if_all_heartbeats_between_them_are_lost():
+def test_node_sets_count_as_cut_only_if_all_heartbeats_between_them_are_lost():
     model = halves()
     pairs = watched_pairs([model], NAMES, seed=1)
     beats = {(a, b): not model.is_cut(a, b) for a, b in pairs}

@@ -6,7 +6,7 @@ from runner.engine.observe.reorg_tracer import ReorgTracer
 from runner.predicates.reorgs import Reorgs
 
 
-def test_a_second_reorg_does_not_end_the_search_for_the_first():
+def test_second_reorg_does_not_cancel_the_ancestor_search_of_the_first():
     tracer = ReorgTracer()
     chain = {4: "a", 5: "b", 6: "new", 7: "newest"}
     for t, tip in enumerate(
@@ -52,7 +52,9 @@ def traced_depth(samples, chain):
     ],
     ids=["same height", "shorter chain", "longer chain"],
 )
-def test_a_block_first_read_after_the_replaced_one_does_not_end_the_search(reorg, block_5, bounds):
+def test_ancestor_search_continues_past_a_block_that_was_first_read_after_the_replaced_block(
+    reorg, block_5, bounds
+):
     # The node skips height 6, so the block that is read there later may be on the new chain already.
     before = [
         ((4, "b4"), []),
@@ -66,7 +68,7 @@ def test_a_block_first_read_after_the_replaced_one_does_not_end_the_search(reorg
     assert traced_depth(before + reorg, chain) == bounds
 
 
-def test_a_block_found_replaced_above_a_running_search_is_traced_afterwards():
+def test_reorg_above_a_running_ancestor_search_is_traced_after_that_search():
     tracer = ReorgTracer()
     for t, tip in enumerate([(4, "a"), (5, "old"), (5, "b"), (6, "c"), (7, "old"), (8, "e")]):
         tracer.saw_tip(tip, t)

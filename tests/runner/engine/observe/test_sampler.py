@@ -308,7 +308,7 @@ def test_derived_fact_can_combine_facts_from_two_queries():
     assert out == {"id": None, "leader": None, "leads": None}
 
 
-def test_connections_that_could_not_be_read_are_not_known(sampler):
+def test_graph_is_unknown_while_the_connections_cannot_be_read(sampler):
     unchanged = {**sample({}), "sockets": None}
     assert take(sampler, sample({}, [("n1", "n2", 5, 5)]))["graph"]["overlay"] == [["n1", "n2"]]
     assert take(sampler, {**unchanged, "unread_s": 0.6}, t=1.5)["graph"] is None
@@ -348,7 +348,7 @@ def test_rarely_polled_facts_and_those_derived_from_them_carry_their_event_time(
     }
 
 
-def test_a_late_response_is_dated_by_its_request():
+def test_late_response_gets_the_timestamp_of_its_request():
     sampler = observing(FAST)
     take(sampler, sample_of([True], n1={"ok": True}))
     assert take(sampler, {**sample_of([True]), "sent": {"n1": 49.5}}, t=2)["nodes"]["n1"] == {
@@ -370,7 +370,7 @@ def test_cached_facts_do_not_survive_a_restart():
     assert entry["facts"] == {"ok": True, "root": None}
 
 
-def test_the_fact_of_a_failed_query_is_not_null():
+def test_derived_fact_treats_a_failed_query_as_unknown_rather_than_null():
     sampler = observing(FAST, SLOW, {"facts": {"clean": "root == null"}})
     assert (
         take(sampler, sample_of([True, True], n1={"ok": 1}, n1_1={}))["nodes"]["n1"]["facts"]["clean"] is True
@@ -380,7 +380,7 @@ def test_the_fact_of_a_failed_query_is_not_null():
 
 @pytest.mark.parametrize("limit", ["too large", "status 429"])
 @pytest.mark.parametrize("ask", [FAST, {**FAST, "rpc": "status"}])
-def test_limits_of_seatrial_are_not_held_against_the_node(ask, limit):
+def test_oversized_or_rate_limited_response_leaves_responsiveness_unknown(ask, limit):
     entry = take(observing(ask), sample_of([limit]))["nodes"]["n1"]
     assert entry["answers"] is None
     assert limit in entry["why"]

@@ -62,18 +62,18 @@ class Run:
         (["4 x", "1 a"], "sealed < 5", "held"),
     ],
 )
-def test_every_log_line_between_two_samples_counts(lines, check, expected):
+def test_facts_from_every_log_line_between_two_samples_are_checked(lines, check, expected):
     run = Run(LOGGED).log("sealed 1 a").sample().log(*(f"sealed {line}" for line in lines)).sample()
     assert run.result(check) == expected
 
 
 @pytest.mark.parametrize(("again", "expected"), [("2 x", "violated"), ("2 b", "held")])
-def test_a_line_just_before_an_exit_counts(again, expected):
+def test_fact_logged_just_before_a_node_exits_is_checked(again, expected):
     run = Run(LOGGED).log("sealed 1 a").sample().log("sealed 2 b").sample(alive=False)
     assert run.log(f"sealed {again}").sample().result({"never_back": "signed"}) == expected
 
 
-def test_dropped_lines_are_a_gap():
+def test_dropped_log_lines_make_the_result_unknown():
     run = Run(LOGGED).log("sealed 1 a").sample().log("sealed 900 z", skipped=True).sample()
     assert run.result({"never_back": "signed"}) == "unknown"
 
@@ -84,7 +84,7 @@ def test_a_height_is_not_paired_with_the_hash_of_an_earlier_line():
     assert run.log("height 2", "hash b", pattern=pattern).sample().result({"never_back": "signed"}) == "held"
 
 
-def test_a_logged_value_does_not_count_if_a_query_provides_the_fact():
+def test_logged_value_is_ignored_if_a_query_provides_the_same_fact():
     run = Run([{"http": "/", "ports": {"api": 80}, "facts": {"sealed": "h"}}, LOGGED[0]]).sample(
         {"n1": {"h": 7}}
     )
@@ -134,32 +134,32 @@ def state(differs, rewritten=lambda height, now: False):
     return lambda node, h, now: f"{node == 'n2' and differs(h, now)}-{rewritten(h, now)}-{h}"
 
 
-def test_a_node_that_rewrites_an_old_hash_by_itself_disagrees():
+def test_agree_is_violated_if_only_one_node_rewrites_an_old_hash():
     assert compared(range(12), state(lambda h, now: h == 6 and now >= 10)) == "violated"
 
 
-def test_nodes_that_all_rewrite_an_old_hash_agree():
+def test_agree_holds_if_all_nodes_rewrite_the_same_old_hash():
     assert compared(range(12), state(lambda h, now: False, lambda h, now: h == 6 and now >= 10)) == "held"
 
 
-def test_a_difference_counts_although_the_node_omits_the_next_height():
+def test_hash_mismatch_violates_agree_even_if_the_node_omits_the_next_height():
     differing = state(lambda h, now: h == 4)
     assert compared(range(10), lambda n, h, now: (n, h) != ("n2", 5) and differing(n, h, now)) == "violated"
 
 
-def test_a_difference_on_a_young_chain_survives_a_reorg_while_it_is_listed():
+def test_hash_mismatch_that_is_still_listed_violates_agree_after_a_later_reorg():
     assert compared(range(9), state(lambda h, now: h == 1, lambda h, now: h == 6 and now >= 7)) == "violated"
 
 
-def test_a_difference_survives_a_replay_that_repeats_it():
+def test_agree_stays_violated_if_a_block_replay_repeats_the_hash_mismatch():
     assert compared([*range(8), 2, 8], state(lambda h, now: h == 4)) == "violated"
 
 
-def test_a_replay_that_repairs_a_difference_agrees():
+def test_agree_holds_if_a_block_replay_repairs_the_hash_mismatch():
     assert compared([*range(8), 2, 8], state(lambda h, now: h == 4 and now < 8)) == "held"
 
 
-def test_a_shallow_reorg_does_not_repair_a_difference_that_is_no_longer_listed():
+def test_agree_is_unknown_after_a_shallow_reorg_if_an_older_mismatch_is_no_longer_listed():
     hashes = state(lambda h, now: h == 2, lambda h, now: h == 14 and now >= 15)
     assert compared(range(17), hashes) == "unknown"
 

@@ -40,11 +40,13 @@ UDP_CASES = {
 
 
 @pytest.mark.parametrize(("flows", "fields", "expected"), UDP_CASES.values(), ids=UDP_CASES)
-def test_udp_traffic_with_unknown_addresses(flows, fields, expected):
+def test_udp_flows_with_unknown_addresses_are_classified_as_bypass_or_external_traffic(
+    flows, fields, expected
+):
     assert is_bypassed(udp(flows, fields)) == expected
 
 
-def test_an_idle_udp_flow_is_an_open_path_unless_a_known_address_blocks_it():
+def test_idle_udp_flow_is_a_bypass_unless_it_uses_a_known_address_that_the_partition_blocks():
     assert is_bypassed(udp(PEERS, {}, packets=(9, 9)))
     assert not is_bypassed(udp(ACROSS, {}, packets=(9, 9)))
     assert not is_bypassed(udp(ACROSS, {}), is_active=False)
@@ -79,13 +81,13 @@ TCP_CASES = {
 
 @pytest.mark.parametrize("ports", [(4001, 4001), (50000, 60000)])
 @pytest.mark.parametrize(("client", "server", "expected"), TCP_CASES.values(), ids=TCP_CASES)
-def test_byte_counts_tell_a_second_tcp_path_from_external_peers(client, server, expected, ports):
+def test_byte_counts_distinguish_a_tcp_bypass_from_external_peers(client, server, expected, ports):
     replies = tcp(client, server, OTHER_TCP, ports)
     assert is_bypassed(replies, unlisted="ab") == expected
     assert not is_bypassed(replies)
 
 
-def test_tcp_traffic_is_a_path_if_the_nodes_use_no_known_address_or_the_same_client_port():
+def test_tcp_flow_is_a_bypass_if_the_nodes_use_no_known_address_or_the_client_ports_match():
     other = [(600, 1100), (950, 2300), (1400, 3050)]
     assert is_bypassed(tcp(BUSY, other, {}, (50000, 60000)))
     assert is_bypassed(tcp(BUSY, other, OTHER_TCP, (50000, 50000)))
@@ -99,11 +101,11 @@ def test_an_idle_connection_does_not_hide_another_with_the_same_ports():
     assert is_bypassed(replies)
 
 
-def test_flows_that_appear_during_the_partition_are_a_fallback_path():
+def test_flow_that_appears_during_the_partition_is_a_bypass():
     assert is_bypassed([KNOWN_UDP, *udp(PEERS, KNOWN_UDP)])
 
 
-def test_short_connections_with_unknown_addresses_need_evidence_that_known_ones_are_used():
+def test_closed_connection_to_an_unknown_address_is_a_bypass_unless_known_addresses_are_in_use():
     unknown, same_side, across = ["b", None, 80], ["b", "c", 80], ["b", "a", 80]
     assert is_bypassed([{"closed": [unknown, same_side]}], unlisted="a")
     assert not is_bypassed([{"closed": [unknown]}])

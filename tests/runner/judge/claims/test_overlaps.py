@@ -89,7 +89,7 @@ def test_a_start_after_the_next_upgrade_does_not_verify_an_upgrade(end):
         (14.0, False, "the agent did not report that n1 was restarted"),
     ],
 )
-def test_a_restart_during_a_replacement_names_the_overlap(at, wipe, reason):
+def test_restart_that_overlaps_an_upgrade_or_wipe_is_unverified_and_names_the_overlap(at, wipe, reason):
     journal = restart(upgraded(13.0), at, wipe=False)
     journal.step("again", "restart", at, at, targets=["n1"], claims=("restarted",))
     for t, done in ((10.2, False), (12.0, True)):

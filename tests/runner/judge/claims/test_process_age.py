@@ -157,7 +157,7 @@ def test_remaining_clock_offset_overrides_a_reported_heal():
     assert "still had a clock offset of +30.000 s" in found.reason
 
 
-def test_skew_measured_during_a_slow_restoration_is_not_left_behind():
+def test_skew_measured_during_a_slow_heal_does_not_count_as_a_failed_heal():
     journal = Journal(World(names(4)), until=30.0)
     state = {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}
     journal.step("ahead", "clock", 10.0, 12.0, targets=["n1"], claims=("clock",))
@@ -169,7 +169,7 @@ def test_skew_measured_during_a_slow_restoration_is_not_left_behind():
     assert (found.effective, found.healed, verdict.exit_code) == (None, True, 3)
 
 
-def test_the_next_kill_may_be_sampled_before_it_is_reported():
+def test_missing_process_does_not_disprove_a_restart_if_a_later_kill_explains_it():
     journal = restarted(looks=lambda t, n: "none" if n == "n1" and t > 10 else "running")
     journal.model(10.5, {"status": {"n1": {"is": "down"}}})
     assert fault(journal)[0].effective is False

@@ -62,7 +62,7 @@ def test_upgrade_is_unverified_without_a_start_of_the_target_version():
 
 
 @pytest.mark.parametrize(("done_at", "verdict"), [(49.0, "held"), (12.0, "violated")])
-def test_a_slow_replacement_is_excused_but_a_slow_start_is_not(done_at, verdict):
+def test_downtime_during_a_slow_container_replacement_is_excused_but_a_slow_start_is_not(done_at, verdict):
     world = World(list(N), lambda t, node: "refused" if node == "n1" and 10 < t < 51 else chain(t))
     journal = started(upgraded(10.0, world, until=60.0, stays=True), done_at + 1, "v2")
     for t, done in ((10.2, False), (done_at, True)):

@@ -63,7 +63,7 @@ class Agent:
         return self.load()
 
 
-def test_the_agent_gets_its_request_once_and_then_needs_no_runner(monkeypatch):
+def test_serialized_request_is_sent_to_the_agent_only_once(monkeypatch):
     agent = Agent(monkeypatch).ready()
     assert agent.requests[0][1]["fetch"][0]["message"] is None
     assert agent.requests[1:] == [("amend", {"of": {"n1": {"message": "CAM=", "stream": False}}})]
@@ -72,13 +72,13 @@ def test_the_agent_gets_its_request_once_and_then_needs_no_runner(monkeypatch):
     assert (len(agent.requests), agent.threads) == (2, [])
 
 
-def test_a_response_that_needed_another_type_is_converted_although_it_is_not_repeated(monkeypatch):
+def test_response_is_decoded_once_its_missing_type_has_been_loaded(monkeypatch):
     agent = Agent(monkeypatch).ready()
     assert agent.sample(message=bytes([18, len(PACKED)]) + PACKED) == (SCHEMA_PENDING, None)
     assert agent.load().sample() == (True, {"height": 0, "key": {"@type": "/crypto.Key", "id": 5}})
 
 
-def test_types_are_loaded_again_after_a_restart_without_a_gap(monkeypatch):
+def test_types_are_reloaded_after_a_node_restart_without_losing_a_sample(monkeypatch):
     agent = Agent(monkeypatch).ready()
     agent.service = agent.service.replace('"height" number: 1', '"height" number: 3')
     assert agent.sample(message=bytes([24, 7]), born={"n1": 1.0})[0] is True
@@ -109,7 +109,7 @@ def test_heights_and_amended_parameters_are_serialized(monkeypatch):
     assert agent.requests[-1][1]["of"]["n1"]["message"] == "CAQ="
 
 
-def test_invalid_parameters_and_messages_are_no_evidence_about_the_node(monkeypatch):
+def test_invalid_parameters_or_undecodable_messages_are_not_blamed_on_the_node(monkeypatch):
     assert Agent(monkeypatch, post={"heigth": 1}).ready().sample(SCHEMA_PENDING)[0] != SCHEMA_PENDING
     outcome, document = Agent(monkeypatch).ready().sample(message=b"\xff")
     assert outcome.startswith(INVALID_CALL)

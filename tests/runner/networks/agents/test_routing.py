@@ -207,7 +207,7 @@ def test_samples_of_a_single_host_pass_through_unchanged():
     assert samples.take("here", merged) == [merged]
 
 
-def test_a_bridged_container_is_known_by_the_unique_addresses_of_its_host():
+def test_bridged_container_is_identified_by_the_unique_addresses_of_its_host():
     host_of = {"a": "east", "b": "west", "c": "west"}.get
     inner = {"a": ["172.17.0.2"], "b": ["172.17.0.2"], "c": ["172.17.0.3"]}
     hosts = {"east": ["172.17.0.1", "192.0.2.1"], "west": ["172.17.0.1", "192.0.2.2"]}

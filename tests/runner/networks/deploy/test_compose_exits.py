@@ -47,40 +47,40 @@ def container(name, state, **fields):
     ("name", "kind"),
     [("migrate", "one_shot"), ("seed", "one_shot"), ("db", "service"), ("exporter", "sidecar")],
 )
-def test_an_exit_is_recorded_once(project, name, kind):
+def test_replayed_exit_event_is_recorded_only_once(project, name, kind):
     for _ in range(2):  # the second is a replay
         project.die(name, 3)
     assert project.finish(container(name, "exited", code=3)) == [(name, kind, 3)]
 
 
-def test_nodes_successes_and_other_output_are_not_recorded(project):
+def test_node_exits_successful_exits_and_non_event_output_are_not_recorded(project):
     project.die("node", 2)
     project.die("migrate", 0)
     project.recorder.read(b"unexpected EOF")
     assert project.finish(container("node", "exited", code=2), container("migrate", "exited")) == []
 
 
-def test_a_retry_is_recorded(project):
+def test_failure_and_successful_retry_of_a_container_are_both_recorded(project):
     project.die("seed", 1)
     project.die("seed", 0, at_s=2)
     failure, success = project.ledger.drain()
     assert (failure["may_retry"], failure["text"], success["failed"]) == (True, "last line", False)
 
 
-def test_the_success_of_a_replacement_is_no_retry(project):
+def test_success_of_a_replacement_container_does_not_count_as_a_retry(project):
     project.die("tracer", 1)
     project.die("new", 0, **{"name": "tracer", SERVICE: "tracer"})
     assert project.finish() == [("tracer", "one_shot", 1)]
 
 
-def test_a_clean_exit_fails_only_a_service_that_always_restarts(project):
+def test_exit_code_0_is_a_failure_only_for_a_service_that_always_restarts(project):
     for name in ("db", "exporter", "seed"):
         project.die(name, 0)
     assert project.finish() == [("db", "service", 0)]
 
 
 @pytest.mark.parametrize("health", ["is_unhealthy", "is_health_pending"])
-def test_a_helper_that_is_not_healthy_has_failed(project, health):
+def test_unhealthy_helper_container_counts_as_failed(project, health):
     found = [container(name, "running", **{health: True}) for name in ("node", "migrate")]
     assert project.finish(*found) == [("migrate", "service", None)]
 
@@ -99,11 +99,11 @@ def test_hooks_and_recreated_replicas_are_named_after_their_service(project):
         (container("db", "running", restarts=1), ("gap", None, None)),
     ],
 )
-def test_a_lost_event_is_noticed(project, found, expected):
+def test_missed_docker_event_is_detected_from_the_final_container_state(project, found, expected):
     assert project.finish(found) == [expected]
 
 
-def test_only_exits_after_its_retirement_are_excused_for_a_replaced_sidecar(project):
+def test_replaced_sidecar_is_excused_only_for_exits_after_its_replacement_began(project):
     project.die("exporter", 1)
     project.recorder.retire([container("exporter", "running", restarts=1)])
     project.die("exporter", 137, at_s=2)
@@ -111,7 +111,9 @@ def test_only_exits_after_its_retirement_are_excused_for_a_replaced_sidecar(proj
 
 
 @pytest.mark.parametrize(("code", "node_at_s", "count"), [(137, 2, 0), (137, 60, 1), (1, 2, 1)])
-def test_the_kernel_kills_a_container_with_the_owner_of_its_pid_namespace(project, code, node_at_s, count):
+def test_container_killed_with_the_owner_of_its_pid_namespace_is_not_a_failure(
+    project, code, node_at_s, count
+):
     project.die("tracer", code)
     project.die("node", 137, at_s=node_at_s)
     assert len(project.finish()) == count
@@ -124,6 +126,6 @@ def test_the_kernel_kills_a_container_with_the_owner_of_its_pid_namespace(projec
         ("no space left", []),
     ],
 )
-def test_an_error_of_compose_counts_if_it_names_a_container(project, error, expected):
+def test_compose_error_is_recorded_as_a_failure_only_if_it_names_a_container(project, error, expected):
     project.recorder.record_failed_start([container("node", "running"), container("db", "running")], error)
     assert project.finish() == expected

@@ -42,7 +42,7 @@ def test_inputs_include_the_files_that_compose_reads(tmp_path, text, expected):
         ("services: [", ""),
     ],
 )
-def test_variables(tmp_path, text, expected):
+def test_variables_referenced_by_compose_and_env_files_are_collected(tmp_path, text, expected):
     files = {
         "compose.yaml": text,
         "more.yaml": "include: [more.yaml]\nservices: {m: {image: $INCLUDED}}",
@@ -55,7 +55,7 @@ def test_variables(tmp_path, text, expected):
     assert sorted(name for name in found if not name.startswith("COMPOSE_")) == expected.split()
 
 
-def test_resolved_inputs_leave_out_the_project_and_the_host(tmp_path):
+def test_resolved_inputs_exclude_the_project_folder_host_paths_and_secrets(tmp_path):
     for name in ("project/build", "keys$"):
         (tmp_path / name).mkdir(parents=True)
     for name in ("node.env", "node.toml", "secret"):

@@ -67,12 +67,12 @@ def test_a_wipe_restores_a_bind_mount_unless_it_is_shared(tmp_path, others, wipe
     assert {file.name for file in copy.iterdir()} == files
 
 
-def test_a_mount_that_was_not_copied_leaves_a_wipe_unverified(tmp_path):
+def test_wipe_is_unverified_if_a_bind_mount_was_not_copied(tmp_path):
     node = Container("", "a", {}, "exited", mounts=(Mount(str(tmp_path), "/data", "", True),))
     assert ComposeStorage(DockerEngine(), tmp_path / "run").wipe(node, []).wiped is None
 
 
-def test_a_copy_of_the_whole_project_leaves_out_the_run_and_the_copies(tmp_path):
+def test_copy_of_the_project_folder_excludes_the_run_directory_and_other_copies(tmp_path):
     for folder in ("runs/this", "state", "config"):
         (tmp_path / folder).mkdir(parents=True)
     copies = MountCopies(DockerEngine(), tmp_path / "state/trial.mounts")
@@ -84,7 +84,7 @@ def test_a_copy_of_the_whole_project_leaves_out_the_run_and_the_copies(tmp_path)
     assert list((tmp_path / "state").iterdir()) == []
 
 
-def test_a_mount_through_a_link_does_not_lead_back_to_the_original(tmp_path):
+def test_symlinked_bind_mount_resolves_to_the_copy_not_the_original(tmp_path):
     for folder in ("home", "chain$"):
         (tmp_path / folder).mkdir()
     (tmp_path / "home/db").symlink_to(tmp_path / "chain$")
@@ -96,7 +96,7 @@ def test_a_mount_through_a_link_does_not_lead_back_to_the_original(tmp_path):
 
 @pytest.mark.root
 @pytest.mark.parametrize("mounted", ["home", "home/tool"])
-def test_copies_keep_owners_and_modes(tmp_path, mounted):
+def test_bind_mount_copies_keep_owners_and_modes(tmp_path, mounted):
     (tmp_path / "home").mkdir(0o710)
     (tmp_path / "home/tool").touch()
     (tmp_path / "home/link").symlink_to("tool")
@@ -126,7 +126,7 @@ def test_exclusive_resources_are_detected(network, service, count):
     assert len(list(exclusive_resources({**model(**service), "networks": {"default": network}}))) == count
 
 
-def test_a_sidecar_follows_the_first_replica_into_its_own_service():
+def test_sidecar_is_attached_to_the_first_replica_when_replicas_become_separate_services():
     written = model(image="old", deploy={"replicas": 2}, pre_start=[{"image": "old"}, {"image": "tools"}])
     written["services"]["proxy"] = {"network_mode": "service:a", "depends_on": {"a": {}}}
     written["services"]["tap"] = {"pid": "service:proxy"}
@@ -152,11 +152,11 @@ def test_a_sidecar_follows_the_first_replica_into_its_own_service():
         ({}, {"network_mode": "service:a"}, None),
     ],
 )
-def test_which_services_are_tasks(service, other, is_task):
+def test_service_is_classified_as_a_task_or_not_from_its_compose_definition(service, other, is_task):
     assert tasks({"services": {"a": service, "b": other}}).get("a") is is_task
 
 
-def test_the_host_names_of_replicas_follow_the_project():
+def test_replica_host_names_are_rewritten_to_the_isolated_project_name():
     peers = {"PEERS": "mine-a-1:80,http://mine-a-2", "OTHER": "not-mine-a-1 mine-a-data"}
     written = model(scale=2, environment=peers, command=["ping", "mine-a-$$i"])
     service = isolate(written, "trial")["services"]["a"]

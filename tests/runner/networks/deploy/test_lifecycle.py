@@ -48,7 +48,7 @@ def deployed(scenario, folder):
         ({"setup": {"run": ["true"]}}, "add 'after: start'"),
     ],
 )
-def test_invalid_input_gets_one_error(read, changes, message):
+def test_invalid_deploy_settings_give_exactly_one_error(read, changes, message):
     (problem,) = read(**changes).problems
     assert message in problem.message
 
@@ -127,7 +127,9 @@ def test_heal_can_be_limited_to_the_deployments_of_one_folder(read, tmp_path):
 
 
 @pytest.mark.parametrize(("resource", "out"), [("a", "other"), ("b", "runs")], ids=["resource", "folder"])
-def test_deployments_with_exclusive_resources_take_turns(read, tmp_path, monkeypatch, resource, out):
+def test_deployments_that_share_an_exclusive_resource_run_one_at_a_time(
+    read, tmp_path, monkeypatch, resource, out
+):
     def deploy(resource, folder, meanwhile):
         driver = drivers.driver_of(read().scenario.network, folder=str(tmp_path))
         monkeypatch.setattr(driver._backend, "exclusive_resources", lambda: [f"{tmp_path}{resource}"])
@@ -158,6 +160,6 @@ def test_a_failed_removal_is_retried_by_heal(read, tmp_path):
     assert next(records.heal_all())[1].undone
 
 
-def test_a_tool_times_out():
+def test_external_tool_that_exceeds_its_timeout_raises_a_network_error():
     with pytest.raises(NetworkError, match="'sleep' timed out"):
         run_tool(["sleep", "600"], within_s=0.01)

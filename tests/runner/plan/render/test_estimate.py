@@ -8,7 +8,7 @@ from tests.builders.plans import CONNECTED, expect, plan, step, times
 SPLIT = step("split", "partition", "halves", "next epoch + 10s", "2 epochs")
 
 
-def test_a_step_at_the_next_epoch_has_the_sides_that_the_run_will_choose():
+def test_estimated_partition_sides_match_those_chosen_at_run_time():
     planned = plan(SPLIT, count=4)
     data = as_json(planned)
     (actual,), (predicted,) = activate(planned, "split", 43.7).occurrences, data["estimated"]["trials"]

@@ -20,7 +20,7 @@ from tests.builders.plans import nodes, scenario, step
         ("crash_point", {"log": "saved"}),
     ],
 )
-def test_the_data_of_an_existing_network_is_never_touched(kind, fields):
+def test_storage_faults_are_rejected_for_the_attach_driver(kind, fields):
     local = scenario(step("x", kind, {"of": "n1", **fields}, "10s", "5s"))
     with pytest.raises(PlanError, match="does not support 'driver: attach'"):
         make(replace(local, network=replace(local.network, driver="attach")), nodes(4), 1)
