@@ -25,6 +25,7 @@ class _Finder:
     def find_spec(
         self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
+        """Return a spec with an aliasing loader if the module moved or has renamed members, else None."""
         if name in MODULES:
             is_package = any(other.startswith(f"{name}.") for other in MODULES)
             return ModuleSpec(name, _MovedLoader(name, ""), is_package=is_package)
@@ -52,33 +53,35 @@ class _MovedLoader(SourceFileLoader):
     """Loads a moved module under its old path."""
 
     def exec_module(self, module: ModuleType) -> None:
-        current = import_module(MODULES[self.name])
-        _add_old_names(current, self.name)
+        """Make the old path an alias of the module at the current path."""
+        current_module = import_module(MODULES[self.name])
+        _add_old_names(current_module, self.name)
         if not hasattr(module, "__path__"):
-            sys.modules[self.name] = current
+            sys.modules[self.name] = current_module
             return
 
         # An old package stays a separate object: its submodules may have moved to different packages.
         def forward(name: str) -> object:
             submodule = f"{self.name}.{name}"
-            return import_module(submodule) if submodule in MODULES else getattr(current, name)
+            return import_module(submodule) if submodule in MODULES else getattr(current_module, name)
 
         vars(module)["__getattr__"] = forward
 
     def get_code(self, fullname: str) -> CodeType:
         """Return the code that ``python -m OLD_PATH`` runs."""
-        run = f"import runpy; runpy.run_module({MODULES[fullname]!r}, run_name='__main__', alter_sys=True)"
-        return compile(run, f"<{fullname}>", "exec")
+        source = f"import runpy; runpy.run_module({MODULES[fullname]!r}, run_name='__main__', alter_sys=True)"
+        return compile(source, f"<{fullname}>", "exec")
 
 
 def _add_old_names(module: ModuleType, old_path: str) -> None:
-    names = NAMES.get(old_path, {})
+    """Give the module a ``__getattr__`` that resolves the old names listed for ``old_path``."""
+    current_names = NAMES.get(old_path, {})
     fallback = vars(module).get("__getattr__")
 
     def resolve(name: str) -> object:
-        if name in names:
-            path, _, current = names[name].rpartition(":")
-            return getattr(import_module(path) if path else module, current)
+        if name in current_names:
+            module_path, _, current_name = current_names[name].rpartition(":")
+            return getattr(import_module(module_path) if module_path else module, current_name)
         if fallback is None:
             raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
         return fallback(name)

@@ -46,10 +46,10 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
     Strings are compared case-insensitively, and sets by their size.
     """
     if bound.op is None:
-        yes = _as_bool(value)
-        if yes is None:
+        truth = _as_bool(value)
+        if truth is None:
             raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a boolean")
-        return Comparison(yes != bound.negated, yes)
+        return Comparison(truth != bound.negated, truth)
     expected: Any = bound.value
     if isinstance(expected, Duration):
         try:
@@ -64,24 +64,25 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
         value = len(items)
     if bound.fact == "clock_error" and isinstance(value, int | float):
         value = abs(value)  # ahead or behind
-    one, other = _coerce(value, expected)
-    if one is None:
+    left, right = _coerce(value, expected)
+    if left is None:
         raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a number")
-    ok = _OPERATORS[bound.op](one, other)
-    countable = not (ok or bound.negated or isinstance(one, str))
-    return Comparison(ok != bound.negated, value, abs(one - other) if countable else 0.0)
+    satisfied = _OPERATORS[bound.op](left, right)
+    has_distance = not (satisfied or bound.negated or isinstance(left, str))
+    return Comparison(satisfied != bound.negated, value, abs(left - right) if has_distance else 0.0)
 
 
 def _coerce(value: Any, expected: int | float | str) -> tuple[Any, Any]:
     """Convert both operands to numbers or to strings. Return (None, None) if that is impossible."""
     if isinstance(expected, str):
-        if expected in ("true", "false") and (yes := _as_bool(value)) is not None:
-            return int(yes), int(expected == "true")
+        if expected in ("true", "false") and (truth := _as_bool(value)) is not None:
+            return int(truth), int(expected == "true")
         return (None, None) if isinstance(value, bool) else (str(value).lower(), expected.lower())
     return (value, expected) if isinstance(value, int | float) else (None, None)
 
 
 def _as_bool(value: Any) -> bool | None:
+    """Convert 0, 1, False or True to a boolean. Return None for any other value."""
     return bool(value) if isinstance(value, int | float) and value in (0, 1) else None
 
 

@@ -35,9 +35,10 @@ def _is_variable(value: Any) -> bool:
     return isinstance(value, str) and "${" in value
 
 
-def _seconds(value: Any) -> Any:
-    number = isinstance(value, int | float) and not isinstance(value, bool)
-    if (number and value > 0) or _is_variable(value):
+def _validate_seconds(value: Any) -> Any:
+    """Accept a positive number of seconds or a ``${variable}``; otherwise raise a validation error."""
+    is_number = isinstance(value, int | float) and not isinstance(value, bool)
+    if (is_number and value > 0) or _is_variable(value):
         return value
     match = re.fullmatch(r"(\d+(?:\.\d+)?) ?(?:s|secs?|seconds?)?", value) if isinstance(value, str) else None
     hint = f" (did you mean {match[1]}?)" if match else ""
@@ -45,7 +46,7 @@ def _seconds(value: Any) -> Any:
     raise problem("seconds", text, v=format_value(value), hint=hint)
 
 
-def _plain_seconds(value: Any) -> Any:
+def _validate_literal_seconds(value: Any) -> Any:
     """Validate seconds in a field where Chaos Toolkit does not substitute variables."""
     if _is_variable(value):
         text = (
@@ -53,24 +54,25 @@ def _plain_seconds(value: Any) -> Any:
             "a number of seconds"
         )
         raise problem("seconds", text, v=format_value(value))
-    return _seconds(value)
+    return _validate_seconds(value)
 
 
-def _timeouts(value: Any) -> Any:
+def _validate_timeouts(value: Any) -> Any:
+    """Validate one timeout, or a list of the connect and read timeouts."""
     if isinstance(value, list) and len(value) == 2:
-        return [_seconds(one) for one in value]
-    return _seconds(value)
+        return [_validate_seconds(timeout) for timeout in value]
+    return _validate_seconds(value)
 
 
 _NUMBER = {"type": "number", "exclusiveMinimum": 0, "examples": [30]}
 _VARIABLE = {"type": "string", "pattern": r"\$\{"}
-Seconds = Annotated[Any, BeforeValidator(_plain_seconds), WithJsonSchema(_NUMBER)]
+Seconds = Annotated[Any, BeforeValidator(_validate_literal_seconds), WithJsonSchema(_NUMBER)]
 SecondsOrVariable = Annotated[
-    Any, BeforeValidator(_seconds), WithJsonSchema({"anyOf": [_NUMBER, _VARIABLE], "examples": [3]})
+    Any, BeforeValidator(_validate_seconds), WithJsonSchema({"anyOf": [_NUMBER, _VARIABLE], "examples": [3]})
 ]
 Timeouts = Annotated[
     Any,
-    BeforeValidator(_timeouts),
+    BeforeValidator(_validate_timeouts),
     WithJsonSchema({"anyOf": [_NUMBER, _VARIABLE, {"type": "array"}], "examples": [3]}),
 ]
 Text = Annotated[str, Field(min_length=1)]
@@ -177,6 +179,7 @@ class ActivityFields(Values):
     @model_validator(mode="wrap")
     @classmethod
     def _keep_raw(cls, value: Any, handler: ModelWrapValidatorHandler[Self]) -> Self:
+        """Validate the fields, and keep a copy of the original mapping to pass to Chaos Toolkit."""
         if isinstance(value, Mapping) and "ref" in value:
             text = "'ref' is not supported in a scenario: write the activity out in full"
             raise problem("ref", text)
@@ -204,16 +207,18 @@ def activity_timeout_s(activity: Mapping[str, Any]) -> float:
     probe).
     """
     pauses = activity.get("pauses") or {}
-    waits = sum(_number(pauses.get(key)) for key in ("before", "after"))
-    if timeout_s := _number(activity.get("timeout")):
-        return timeout_s + waits
-    provided = activity.get("provider", {}).get("timeout")
-    inner = sum(map(_number, provided if isinstance(provided, list) else [provided]))
-    usual = PROBE_S if activity.get("type") == "probe" else ACTION_S
-    return (inner + TIMEOUT_MARGIN_S if inner else usual) + waits
+    pauses_s = sum(_number_or_zero(pauses.get(key)) for key in ("before", "after"))
+    if timeout_s := _number_or_zero(activity.get("timeout")):
+        return timeout_s + pauses_s
+    provider_timeout = activity.get("provider", {}).get("timeout")
+    provider_timeout_s = sum(
+        map(_number_or_zero, provider_timeout if isinstance(provider_timeout, list) else [provider_timeout])
+    )
+    default_s = PROBE_S if activity.get("type") == "probe" else ACTION_S
+    return (provider_timeout_s + TIMEOUT_MARGIN_S if provider_timeout_s else default_s) + pauses_s
 
 
-def _number(value: Any) -> float:
+def _number_or_zero(value: Any) -> float:
     return float(value) if isinstance(value, int | float) and not isinstance(value, bool) else 0.0
 
 
@@ -222,14 +227,14 @@ def describe_activity(activity: Mapping[str, Any], most: int = 100) -> str:
     provider = activity.get("provider", {})
     kind, arguments = provider.get("type"), provider.get("arguments")
     if kind == "python":
-        given = ", ".join(f"{k}: {_format_argument(v)}" for k, v in (arguments or {}).items())
-        called = f".{provider['func']}({given})" if "func" in provider else ""
-        text = f"{provider.get('module')}{called}"
+        argument_text = ", ".join(f"{k}: {_format_argument(v)}" for k, v in (arguments or {}).items())
+        call_text = f".{provider['func']}({argument_text})" if "func" in provider else ""
+        text = f"{provider.get('module')}{call_text}"
     elif kind == "process":
         if isinstance(arguments, Mapping):
             arguments = [word for pair in arguments.items() for word in pair]
-        words = arguments if isinstance(arguments, list) else [arguments or ""]
-        text = " ".join([str(provider.get("path")), *map(str, words)]).strip()
+        argv = arguments if isinstance(arguments, list) else [arguments or ""]
+        text = " ".join([str(provider.get("path")), *map(str, argv)]).strip()
     else:
         text = f"{str(provider.get('method', 'GET')).upper()} {provider.get('url')}"
     text = " ".join(text.split())

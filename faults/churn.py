@@ -42,9 +42,9 @@ class Rate:
         """Return the number of events for ``size`` nodes over ``lasting_s``, rounded half up."""
         if not self.per:
             return amount_to_count(self.amount, size, quorum)
-        of = Fraction(size, 100) if self.amount.kind == "percent" else Fraction(1)
-        exact = Fraction(str(self.amount.value)) * of * Fraction(str(lasting_s))
-        return math.floor(exact / Fraction(str(CLOCK_UNITS[self.per])) + Fraction(1, 2))
+        nodes_per_unit = Fraction(size, 100) if self.amount.kind == "percent" else Fraction(1)
+        nodes_times_seconds = Fraction(str(self.amount.value)) * nodes_per_unit * Fraction(str(lasting_s))
+        return math.floor(nodes_times_seconds / Fraction(str(CLOCK_UNITS[self.per])) + Fraction(1, 2))
 
     def __str__(self) -> str:
         return f"{self.amount}/{self.per}" if self.per else str(self.amount)
@@ -58,8 +58,8 @@ def parse_rate(value: Any) -> Rate:
     """Read ``10%/m``, ``2/m``, ``1/s``, or an amount for a single wave."""
     if isinstance(value, Rate):
         return value
-    if isinstance(value, str) and (m := re.fullmatch(PER, value)):
-        rate = Rate(parse_amount(int(m[1]) if m[1].isdigit() else m[1]), m[2])
+    if isinstance(value, str) and (match := re.fullmatch(PER, value)):
+        rate = Rate(parse_amount(int(match[1]) if match[1].isdigit() else match[1]), match[2])
     elif type(value) is int or (isinstance(value, str) and re.fullmatch(WAVE, value)):
         rate = Rate(parse_amount(value))
     else:
@@ -130,25 +130,25 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         selected = select(self, replace(pool, absent=frozenset()))
         clients = {names[0]: names for names in pool.participants.split(selected)}
         members = list(clients)
-        left = pool.left or frozenset()
-        waiting = [n for n in members if n in pool.absent - left]
+        left_nodes = pool.left or frozenset()
+        waiting = [n for n in members if n in pool.absent - left_nodes]
         present = [n for n in members if n not in pool.absent]
         size = len(members) - len(waiting) or len(members)
         leaves, joins = self._counts(size, pool)
-        departed = [n for n in members if n in left]
+        departed = [n for n in members if n in left_nodes]
         self._check_capacity(leaves, joins, len(present), len(departed) + len(waiting), pool)
-        drawing = _ScheduleBuilder(pool, present, departed, waiting)
-        drawing.run(self._waves(leaves, joins, pool), self._rates(leaves, joins, pool))
+        builder = _ScheduleBuilder(pool, present, departed, waiting)
+        builder.run(self._waves(leaves, joins, pool), self._rates(leaves, joins, pool))
         draws = {
-            event: {client: at for name, at in times.items() for client in clients[name]}
-            for event, times in drawing.draws.items()
+            event: {client: at_s for name, at_s in times.items() for client in clients[name]}
+            for event, times in builder.draws.items()
         }
-        return Chosen(in_order((n for name in drawing.touched() for n in clients[name]), pool), draws=draws)
+        return Chosen(in_order((n for name in builder.touched() for n in clients[name]), pool), draws=draws)
 
     def _check_capacity(self, leaves: int, joins: int, present: int, free: int, pool: Pool) -> None:
         """Reject counts that exceed the available nodes. ``free`` counts departed and waiting nodes."""
-        both = self.leave is not None and self.leave.per and self.join is not None and self.join.per
-        if leaves > present + (joins if both else 0):
+        both_are_rates = self.leave is not None and self.leave.per and self.join is not None and self.join.per
+        if leaves > present + (joins if both_are_rates else 0):
             raise ChoiceError(f"{describe(self)}: {leaves} nodes would leave, but only {present} are present")
         if joins > leaves + free:
             if pool.left is None:
@@ -166,8 +166,10 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
                 raise ChoiceError(f"'{rate}' is a rate: the step needs a finite duration in 'for'")
             count = 0 if rate is None else rate.count(size, pool.lasting_s or 0.0, pool.quorum)
             if rate is not None and not count:
-                long = f" in {pool.lasting_s:g}s" if rate.per else ""
-                raise ChoiceError(f"{describe(self)}: {rate} of {size} nodes{long} rounds to zero nodes")
+                duration_text = f" in {pool.lasting_s:g}s" if rate.per else ""
+                raise ChoiceError(
+                    f"{describe(self)}: {rate} of {size} nodes{duration_text} rounds to zero nodes"
+                )
             counts.append(count)
         if sum(counts) > MAX_EVENTS:
             raise ChoiceError(
@@ -177,6 +179,7 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         return counts[0], counts[1]
 
     def _rates(self, leaves: int, joins: int, pool: Pool) -> tuple[int, int]:
+        """Return how many leaves and joins are spread over the step at a rate. Waves count as 0."""
         return (
             leaves if self.leave is not None and self.leave.per else 0,
             joins if self.join is not None and self.join.per else 0,
@@ -190,22 +193,22 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
             raise ChoiceError(
                 f"'join: {self.join}' comes at the end of the step: the step needs a finite duration in 'for'"
             )
-        at = pool.lasting_s or 0.0 if self.leave is not None else 0.0
-        return (0 if self.leave is None or self.leave.per else leaves), joins, at
+        join_at_s = pool.lasting_s or 0.0 if self.leave is not None else 0.0
+        return (0 if self.leave is None or self.leave.per else leaves), joins, join_at_s
 
     def moments(self, chosen: Chosen) -> Sequence[tuple[Unit, float, float | None]]:
         """Return each node's downtime until its replacement, and a zero-length interval per join."""
         schedule: list[tuple[Unit, float, float | None]] = []
         for node in chosen.targets:
-            steps = sorted(
-                (at, name.split()[0])
-                for name, of in chosen.draws.items()
-                for n, at in of.items()
+            events = sorted(
+                (at_s, event_name.split()[0])
+                for event_name, times_by_node in chosen.draws.items()
+                for n, at_s in times_by_node.items()
                 if n == node
             )
-            for i, (at, action) in enumerate(steps):
-                back = steps[i + 1][0] if i + 1 < len(steps) else None
-                schedule.append((node, at, at if action == "join" else back))
+            for i, (at_s, action) in enumerate(events):
+                next_event_s = events[i + 1][0] if i + 1 < len(events) else None
+                schedule.append((node, at_s, at_s if action == "join" else next_event_s))
         return schedule
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
@@ -218,8 +221,10 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
 
     def claims(self) -> frozenset[str]:
         """Require evidence that leaving nodes stopped and joining nodes started."""
-        left, joined = self.leave is not None, self.join is not None
-        return frozenset(claim for claim, of in (("down", left), ("started", joined)) if of)
+        has_leaves, has_joins = self.leave is not None, self.join is not None
+        return frozenset(
+            claim for claim, required in (("down", has_leaves), ("started", has_joins)) if required
+        )
 
 
 @dataclass
@@ -234,33 +239,34 @@ class _ScheduleBuilder:
     draws: dict[str, dict[str, float]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
+        """Compute the total and the running stake. Departed nodes still count towards the total."""
         self._stake = {n.name: Fraction(str(n.stake)) for n in self.pool.nodes}
         left = self.pool.left or frozenset()
         participants, left = self.pool.participants, frozenset(self.pool.participants.whole(left))
         present = participants.representatives(
             n for n in self._stake if n not in self.pool.absent or n in left
         )
-        self._total = sum((self._stake[n] for n in present), Fraction(0))
-        self._run = sum((self._stake[n] for n in present if n not in left), Fraction(0))
+        self._total_stake = sum((self._stake[n] for n in present), Fraction(0))
+        self._running_stake = sum((self._stake[n] for n in present if n not in left), Fraction(0))
         self._quorum = Fraction(self.pool.quorum).limit_denominator(1000)
 
     def touched(self) -> Iterator[str]:
         """Yield the nodes that left or joined."""
-        for of in self.draws.values():
-            yield from of
+        for times_by_node in self.draws.values():
+            yield from times_by_node
 
     def run(self, waves: tuple[int, int, float], rates: tuple[int, int]) -> None:
         """Schedule the initial leave wave, the rate-based events and the join wave."""
-        leaving, joining, at = waves
-        for _ in range(leaving):
-            self._leave(0.0, self._leaver() or self.pool.rng.choice(self.present))
-        if not at:
-            for _ in range(joining):
+        leave_wave_size, join_wave_size, join_at_s = waves
+        for _ in range(leave_wave_size):
+            self._leave(0.0, self._pick_safe_leaver() or self.pool.rng.choice(self.present))
+        if not join_at_s:
+            for _ in range(join_wave_size):
                 self._join(0.0)
         self._spread(*rates)
-        if at:
-            for _ in range(joining):
-                self._join(at)
+        if join_at_s:
+            for _ in range(join_wave_size):
+                self._join(join_at_s)
 
     def _spread(self, leaves: int, joins: int) -> None:
         """Schedule one event in each of ``leaves + joins`` equal time slots.
@@ -270,7 +276,7 @@ class _ScheduleBuilder:
         rng, count = self.pool.rng, leaves + joins
         for i in range(count):
             at = round((i + EDGE + (1 - 2 * EDGE) * rng.random()) / count * (self.pool.lasting_s or 0.0), 3)
-            leaver = self._leaver()
+            leaver = self._pick_safe_leaver()
             can_join = joins > 0 and bool(self.gone or self.waiting)
             can_leave = leaves > 0 and bool(self.present)
             if can_leave and can_join:
@@ -282,28 +288,39 @@ class _ScheduleBuilder:
                 joins -= 1
                 self._join(at)
 
-    def _leaver(self) -> str | None:
+    def _pick_safe_leaver(self) -> str | None:
         """Pick a node that can leave without breaking the quorum, or return None."""
         order = list(self.present)
         self.pool.rng.shuffle(order)
-        return next((n for n in order if self._run - self._stake[n] > self._total * self._quorum), None)
+        return next(
+            (n for n in order if self._running_stake - self._stake[n] > self._total_stake * self._quorum),
+            None,
+        )
 
     def _leave(self, at: float, node: str) -> None:
         self.present.remove(node)
         self.gone.append(node)
-        self._run -= self._stake[node]
+        self._running_stake -= self._stake[node]
         self._record("leave", node, at)
 
     def _join(self, at: float) -> None:
+        """Replace the node that left first or, if none has left, start a waiting node."""
         if self.gone:
             node = self.gone.pop(0)
         else:
             node = self.waiting.pop(0)
-            self._total += self._stake[node]
+            self._total_stake += self._stake[node]
         self.present.append(node)
-        self._run += self._stake[node]
+        self._running_stake += self._stake[node]
         self._record("join", node, at)
 
     def _record(self, action: str, node: str, at: float) -> None:
-        times = 1 + sum(node in of for name, of in self.draws.items() if name.split()[0] == action)
-        self.draws.setdefault(action if times == 1 else f"{action} {times}", {})[node] = at
+        """Store an event's time in ``draws``: under ``leave`` for a node's first leave, then ``leave 2``,
+        etc.
+        """
+        ordinal = 1 + sum(
+            node in times_by_node
+            for event_name, times_by_node in self.draws.items()
+            if event_name.split()[0] == action
+        )
+        self.draws.setdefault(action if ordinal == 1 else f"{action} {ordinal}", {})[node] = at

@@ -52,22 +52,24 @@ class Clock(Fault, Targets, kind="clock"):
         """Select the targets, and a random offset (s), drift (ppm) and strobe (s) for each."""
         targets = select(self, pool)
         ranges: dict[str, Range | None] = {"offset": self.offset, "drift": self.drift, "strobe": self.strobe}
-        given = {name: r for name, r in ranges.items() if r is not None}
-        return Chosen(targets, draws=sample_ranges(given, targets, pool.rng))
+        configured_ranges = {
+            name: value_range for name, value_range in ranges.items() if value_range is not None
+        }
+        return Chosen(targets, draws=sample_ranges(configured_ranges, targets, pool.rng))
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Add each target's clock skew, measured from the time at which the target became active."""
-        since = hit.since_s
+        since_s = hit.since_s
         for node in hit.targets():
             offset = _value_or_zero(hit, "offset", self.offset, node)
             drift = _value_or_zero(hit, "drift", self.drift, node)
             strobe = _value_or_zero(hit, "strobe", self.strobe, node)
-            half = self.every.seconds() if self.every else 0.0
+            half_period_s = self.every.seconds() if self.every else 0.0
             clock = ClockCondition(
                 offset_s=offset,
-                drifts=((since, drift),) if drift else (),
-                strobes=((since, strobe, half),) if strobe else (),
-                frozen_since=since if self.freeze else None,
+                drifts=((since_s, drift),) if drift else (),
+                strobes=((since_s, strobe, half_period_s),) if strobe else (),
+                frozen_since=since_s if self.freeze else None,
             )
             model = model.with_clock(node, clock)
         return model

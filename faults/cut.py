@@ -16,7 +16,7 @@ from faults.model import NetworkModel
 PORT_NAME = r"[a-z][a-z0-9_]*"
 
 
-def _port(value: object) -> Port:
+def _parse_port(value: object) -> Port:
     if isinstance(value, str) and re.fullmatch(PORT_NAME, value):
         return value
     if isinstance(value, int) and not isinstance(value, bool) and 1 <= value <= 65535:
@@ -32,7 +32,7 @@ _ITEM = {
     ]
 }
 PortsField = Annotated[
-    tuple[Annotated[Port, BeforeValidator(_port)], ...],
+    tuple[Annotated[Port, BeforeValidator(_parse_port)], ...],
     BeforeValidator(as_list),
     Field(min_length=1),
     WithJsonSchema({"anyOf": [*_ITEM["anyOf"], {"type": "array", "items": _ITEM, "minItems": 1}]}),

@@ -17,7 +17,8 @@ HOST = rf"{_LABEL}(?:\.{_LABEL})*\.?"
 MAX_NAME_LENGTH = 253
 
 
-def _host(value: Any) -> str:
+def _parse_host(value: Any) -> str:
+    """Return a host name in lower case without a trailing dot, or raise a validation error."""
     if isinstance(value, str) and not _is_address(value):
         if re.fullmatch(HOST, value) and len(value) <= MAX_NAME_LENGTH:
             return value.lower().removesuffix(".")
@@ -59,7 +60,7 @@ _ITEM = {
     "examples": ["api.example.com"],
 }
 HostsField = Annotated[
-    tuple[Annotated[str, BeforeValidator(_host)], ...],
+    tuple[Annotated[str, BeforeValidator(_parse_host)], ...],
     BeforeValidator(as_list),
     AfterValidator(lambda hosts: tuple(dict.fromkeys(hosts))),
     Field(min_length=1),

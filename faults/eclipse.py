@@ -22,9 +22,9 @@ class Eclipse(Fault, Targets, kind="eclipse"):
     def choose(self, pool: Pool) -> Chosen:
         """Select the targets and the sides ``peers`` and ``rest``."""
         targets = select(self, pool)
-        hit = set(pool.participants.whole(targets))
+        eclipsed = set(pool.participants.whole(targets))
         peers = select(self.peers, pool, avoid_busy=False)
-        rest = tuple(n for n in pool.members if n not in hit and n not in peers)
+        rest = tuple(n for n in pool.members if n not in eclipsed and n not in peers)
         if set(peers) == set(pool.names):
             raise ChoiceError(
                 f"peers: {describe(self.peers)} covers all nodes, so no node would be hidden from "

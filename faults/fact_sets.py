@@ -14,7 +14,7 @@ _SHOWN_MEMBERS, _SHOWN_LENGTH = 3, 24
 
 def encode(items: Iterable[Any]) -> str:
     """Encode JSON values without their order and duplicates."""
-    return f"{_PREFIX}[{','.join(sorted(_texts(items)))}]"
+    return f"{_PREFIX}[{','.join(sorted(_json_texts(items)))}]"
 
 
 def members(value: Any) -> list[Any] | None:
@@ -32,15 +32,19 @@ def difference(value: Any, reference: Any) -> str:
     actual, expected = members(value), members(reference)
     if actual is None or expected is None:
         return ""
-    parts = {"without": _texts(expected) - _texts(actual), "with": _texts(actual) - _texts(expected)}
-    return " and ".join(f"{word} {_listed(sorted(texts))}" for word, texts in parts.items() if texts)
+    parts = {
+        "without": _json_texts(expected) - _json_texts(actual),
+        "with": _json_texts(actual) - _json_texts(expected),
+    }
+    return " and ".join(f"{word} {_abbreviate(sorted(texts))}" for word, texts in parts.items() if texts)
 
 
-def _texts(items: Iterable[Any]) -> set[str]:
+def _json_texts(items: Iterable[Any]) -> set[str]:
     return {json.dumps(item, sort_keys=True) for item in items}
 
 
-def _listed(texts: list[str]) -> str:
+def _abbreviate(texts: list[str]) -> str:
+    """Join the first few members, each truncated, and count the others."""
     shown = [t if len(t) <= _SHOWN_LENGTH else t[:_SHOWN_LENGTH] + "…" for t in texts[:_SHOWN_MEMBERS]]
     more = len(texts) - len(shown)
     return ", ".join(shown) + (f" (+{more} more)" if more else "")

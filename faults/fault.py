@@ -118,6 +118,10 @@ class Fault(Values):
         timed: bool = False,
         **rest: Any,
     ) -> None:
+        """Register a subclass that declares a ``kind``. Raises TypeError if another module has taken it.
+
+        ``short`` names the field that the short form sets, as ``of`` in ``kill: v1``.
+        """
         super().__init_subclass__(**rest)
         if kind:
             if kind in _kinds and _kinds[kind].__module__ != cls.__module__:
@@ -130,6 +134,7 @@ class Fault(Values):
     @model_validator(mode="before")
     @classmethod
     def _expand_short_form(cls, value: Any) -> Any:
+        """Expand the short form, such as ``kill: v1``, to a mapping with the field that ``short`` names."""
         if isinstance(value, dict) or cls.short is None:
             return value
         return {cls.short: value}
@@ -249,6 +254,7 @@ def catalogue() -> Registry[type[Fault]]:
 
 
 def _plugin_class(kind: str, cls: object) -> type[Fault]:
+    """Return a plug-in's object if it is a fault class of this kind. Raises PluginError."""
     if not (isinstance(cls, type) and issubclass(cls, Fault) and cls.kind == kind):
         raise PluginError(f'it must be a subclass of faults.fault.Fault with kind="{kind}"')
     return cls

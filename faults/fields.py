@@ -61,10 +61,10 @@ class Duration:
         """
         if self.unit in CLOCK_UNITS:
             return self.value * CLOCK_UNITS[self.unit]
-        known = units or {}
+        unit_lengths_s = units or {}
         for name in (self.unit, self.unit.removesuffix("s")):
-            if name in known:
-                return self.value * known[name]
+            if name in unit_lengths_s:
+                return self.value * unit_lengths_s[name]
         raise KeyError(self.unit)
 
     def __str__(self) -> str:
@@ -146,24 +146,24 @@ def parse_duration(value: Any) -> Duration:
     if isinstance(value, Duration):
         return value
     if isinstance(value, str):
-        if m := re.fullmatch(rf"({NUMBER})(ms|s|m|h)", value):
-            return Duration(float(m[1]), m[2])
-        m = re.fullmatch(rf"({NUMBER}) ([a-z][a-z_]*)", value)
-        if m is not None and not re.fullmatch(SPELLED_OUT_UNITS, m[2]):
-            if m[2] in {"block", "blocks", "height", "heights"}:
+        if match := re.fullmatch(rf"({NUMBER})(ms|s|m|h)", value):
+            return Duration(float(match[1]), match[2])
+        match = re.fullmatch(rf"({NUMBER}) ([a-z][a-z_]*)", value)
+        if match is not None and not re.fullmatch(SPELLED_OUT_UNITS, match[2]):
+            if match[2] in {"block", "blocks", "height", "heights"}:
                 raise problem(
                     "counted",
                     "{v} counts blocks, which would never elapse on a halted chain: write a duration, or "
                     "'until: height >= N' together with 'for'",
                     v=repr(value),
                 )
-            if m[2] not in {"ms", "s", "m", "h"}:
-                return Duration(float(m[1]), m[2])
+            if match[2] not in {"ms", "s", "m", "h"}:
+                return Duration(float(match[1]), match[2])
     hint = ""
     if isinstance(value, int | float) and not isinstance(value, bool):
         hint = f" (did you mean {value:g}s?)"
-    elif isinstance(value, str) and (m := re.fullmatch(rf"({NUMBER}) ?({SPELLED_OUT_UNITS})", value)):
-        hint = f" (did you mean {m[1]}{'ms' if m[2].startswith(('milli', 'ms')) else m[2][0]}?)"
+    elif isinstance(value, str) and (match := re.fullmatch(rf"({NUMBER}) ?({SPELLED_OUT_UNITS})", value)):
+        hint = f" (did you mean {match[1]}{'ms' if match[2].startswith(('milli', 'ms')) else match[2][0]}?)"
     raise problem(
         "duration",
         "{v} is not a duration: write 500ms, 10s, 2m, 1h or protocol time such as '2 layers'{hint}",
@@ -180,19 +180,23 @@ def parse_moment(value: Any) -> Moment:
     if isinstance(value, Moment):
         return value
     if isinstance(value, str):
-        m = re.fullmatch(rf"(.+?) ([+-]) ({NUMBER}(?:ms|s|m|h| [a-z][a-z_]*))", value)
-        base, sign, plus = (m[1], m[2], parse_duration(m[3])) if m else (value, "+", Duration(0))
-        s: Literal[1, -1] = 1 if sign == "+" else -1
-        if n := re.fullmatch(rf"end of ({NAME}(?:\.\d+)?)", base):
-            return Moment("end", n[1], plus=plus, sign=s)
-        if n := re.fullmatch(r"next ([a-z]+)", base):
-            return Moment("next", n[1], plus=plus, sign=s)
-        if n := re.fullmatch(r"([a-z]+) (\d+)", base):
-            return Moment("nth", n[1], int(n[2]), plus=plus, sign=s)
-        if re.fullmatch(rf"{NAME}(?:\.\d+)?", base):
-            return Moment("start", base, plus=plus, sign=s)
-        if m is None and re.match(r"\d", base):
-            return Moment("steady", plus=parse_duration(base))
+        offset_match = re.fullmatch(rf"(.+?) ([+-]) ({NUMBER}(?:ms|s|m|h| [a-z][a-z_]*))", value)
+        anchor, sign, offset = (
+            (offset_match[1], offset_match[2], parse_duration(offset_match[3]))
+            if offset_match
+            else (value, "+", Duration(0))
+        )
+        direction: Literal[1, -1] = 1 if sign == "+" else -1
+        if anchor_match := re.fullmatch(rf"end of ({NAME}(?:\.\d+)?)", anchor):
+            return Moment("end", anchor_match[1], plus=offset, sign=direction)
+        if anchor_match := re.fullmatch(r"next ([a-z]+)", anchor):
+            return Moment("next", anchor_match[1], plus=offset, sign=direction)
+        if anchor_match := re.fullmatch(r"([a-z]+) (\d+)", anchor):
+            return Moment("nth", anchor_match[1], int(anchor_match[2]), plus=offset, sign=direction)
+        if re.fullmatch(rf"{NAME}(?:\.\d+)?", anchor):
+            return Moment("start", anchor, plus=offset, sign=direction)
+        if offset_match is None and re.match(r"\d", anchor):
+            return Moment("steady", plus=parse_duration(anchor))
     elif isinstance(value, int | float) and not isinstance(value, bool):
         return Moment("steady", plus=parse_duration(value))
     raise problem(
@@ -210,10 +214,10 @@ def parse_amount(value: Any) -> Amount:
     if isinstance(value, int) and not isinstance(value, bool) and value >= 0:
         return Amount("count", value)
     if isinstance(value, str):
-        if m := re.fullmatch(rf"({NUMBER})%", value):
-            if float(m[1]) > 100:
+        if match := re.fullmatch(rf"({NUMBER})%", value):
+            if float(match[1]) > 100:
                 raise problem("amount", "the amount {v} exceeds 100% of the nodes", v=repr(value))
-            return Amount("percent", float(m[1]))
+            return Amount("percent", float(match[1]))
         if value in ("minority", "majority", "f", "f+1", "rest"):
             return Amount(value)  # type: ignore[arg-type]
     raise problem(
@@ -229,16 +233,16 @@ def parse_bound(value: Any) -> Bound:
         inner = parse_bound(value["not"])
         return Bound(inner.fact, inner.op, inner.value, not inner.negated)
     if isinstance(value, str):
-        if m := re.fullmatch(r"([a-z][a-z0-9_]*) *(>=|<=|==|!=|>|<) *([^\s<>=!].*)", value):
-            return Bound(m[1], m[2], _bound_value(m[3].strip()))  # type: ignore[arg-type]
+        if match := re.fullmatch(r"([a-z][a-z0-9_]*) *(>=|<=|==|!=|>|<) *([^\s<>=!].*)", value):
+            return Bound(match[1], match[2], _parse_bound_value(match[3].strip()))  # type: ignore[arg-type]
         if re.fullmatch(r"[a-z][a-z0-9_]*", value):
             return Bound(value)
-        if m := re.fullmatch(r"([a-z][a-z0-9_]*) *= *([^\s<>=!].*)", value):
+        if match := re.fullmatch(r"([a-z][a-z0-9_]*) *= *([^\s<>=!].*)", value):
             raise problem(
                 "bound",
                 "{v} is not a valid comparison: test equality with '==', as in {fixed}",
                 v=format_value(value),
-                fixed=format_value(f"{m[1]} == {m[2]}"),
+                fixed=format_value(f"{match[1]} == {match[2]}"),
             )
     raise problem(
         "bound",
@@ -248,7 +252,8 @@ def parse_bound(value: Any) -> Bound:
     )
 
 
-def _bound_value(text: str) -> int | float | str | Duration:
+def _parse_bound_value(text: str) -> int | float | str | Duration:
+    """Parse the right side of a comparison as an integer, float or duration, or else keep it as text."""
     if quoted := re.fullmatch(r"""(['"])(.+)\1""", text):
         text = quoted[2]
     if re.fullmatch(r"[-+]?\d+", text):
@@ -260,16 +265,24 @@ def _bound_value(text: str) -> int | float | str | Duration:
     return text
 
 
-def _range_parser(one: str, read: Callable[[str], float], code: str, usage: str) -> Callable[[Any], Range]:
+def _range_parser(
+    value_pattern: str, to_number: Callable[[str], float], code: str, usage: str
+) -> Callable[[Any], Range]:
+    """Build a parser for a single value or a range ``LOW..HIGH``.
+
+    Each value must match ``value_pattern``, and ``to_number`` converts it. ``code`` and ``usage`` go into the
+    validation error.
+    """
+
     def parse(value: Any) -> Range:
         if isinstance(value, Range):
             return value
         if isinstance(value, str):
-            if re.fullmatch(one, value):
-                return Range(read(value), read(value))
+            if re.fullmatch(value_pattern, value):
+                return Range(to_number(value), to_number(value))
             ends = value.split("..")
-            if len(ends) == 2 and all(re.fullmatch(one, e) for e in ends):
-                low, high = (read(e) for e in ends)
+            if len(ends) == 2 and all(re.fullmatch(value_pattern, end) for end in ends):
+                low, high = (to_number(end) for end in ends)
                 if low > high:
                     raise problem(code, "the range {v} is empty: write the lower end first", v=repr(value))
                 return Range(low, high)
@@ -283,9 +296,10 @@ DRIFT = rf"[-+]{NUMBER}ppm"
 
 
 def _signed_seconds(text: str) -> float:
-    m = re.fullmatch(rf"([-+])({NUMBER})(ms|s|m|h)", text)
-    assert m
-    return (1 if m[1] == "+" else -1) * float(m[2]) * CLOCK_UNITS[m[3]]
+    """Convert a signed duration such as ``-200ms`` to seconds."""
+    match = re.fullmatch(rf"([-+])({NUMBER})(ms|s|m|h)", text)
+    assert match
+    return (1 if match[1] == "+" else -1) * float(match[2]) * CLOCK_UNITS[match[3]]
 
 
 parse_offset = _range_parser(
@@ -306,21 +320,19 @@ def format_value(value: Any) -> str:
     """Format a scenario value for a message, truncating long values."""
     if value is None:
         return "nothing"
-    text = (
-        {True: "true", False: "false"}[value]
-        if isinstance(value, bool)
-        else (
-            f"'{value}'"
-            if isinstance(value, str)
-            else f"{value}"
-            if isinstance(value, int | float)
-            else "a mapping"
-            if isinstance(value, dict)
-            else "a list"
-            if isinstance(value, list)
-            else str(value)
-        )
-    )
+    if isinstance(value, bool):
+        text = "true" if value else "false"
+    elif isinstance(value, str):
+        text = f"'{value}'"
+    elif isinstance(value, int | float):
+        text = f"{value}"
+    elif isinstance(value, dict):
+        text = "a mapping"
+    elif isinstance(value, list):
+        text = "a list"
+    else:
+        text = str(value)
+    # Keep the message on one line. Only the start of a long value is shown, so only that is scanned.
     text = " ".join(text[:400].splitlines()) if "\n" in text[:400] or "\r" in text[:400] else text
     return text if len(text) <= 60 else text[:57] + ("...'" if text.startswith("'") else "...")
 
@@ -344,14 +356,15 @@ class FieldParser:
         return dict(self.schema)
 
 
-def _pattern(expression: str, example: str) -> dict[str, Any]:
+def _string_schema(expression: str, example: str) -> dict[str, Any]:
     return {"type": "string", "pattern": f"^{expression}$", "examples": [example]}
 
 
-DurationField = Annotated[Duration, FieldParser(parse_duration, _pattern(DURATION, "10s"))]
-MomentField = Annotated[Moment, FieldParser(parse_moment, _pattern(MOMENT, "end of split + 10s"))]
+DurationField = Annotated[Duration, FieldParser(parse_duration, _string_schema(DURATION, "10s"))]
+MomentField = Annotated[Moment, FieldParser(parse_moment, _string_schema(MOMENT, "end of split + 10s"))]
 AmountField = Annotated[
-    Amount, FieldParser(parse_amount, {"anyOf": [{"type": "integer", "minimum": 0}, _pattern(AMOUNT, "30%")]})
+    Amount,
+    FieldParser(parse_amount, {"anyOf": [{"type": "integer", "minimum": 0}, _string_schema(AMOUNT, "30%")]}),
 ]
 BoundField = Annotated[
     Bound,
@@ -359,19 +372,23 @@ BoundField = Annotated[
         parse_bound,
         {
             "anyOf": [
-                _pattern(BOUND, "height >= 100"),
+                _string_schema(BOUND, "height >= 100"),
                 {
                     "type": "object",
                     "required": ["not"],
                     "additionalProperties": False,
-                    "properties": {"not": _pattern(BOUND, "leader")},
+                    "properties": {"not": _string_schema(BOUND, "leader")},
                 },
             ]
         },
     ),
 ]
-OffsetField = Annotated[Range, FieldParser(parse_offset, _pattern(rf"{OFFSET}(?:\.\.{OFFSET})?", "+30s"))]
-DriftField = Annotated[Range, FieldParser(parse_drift, _pattern(rf"{DRIFT}(?:\.\.{DRIFT})?", "+500ppm"))]
+OffsetField = Annotated[
+    Range, FieldParser(parse_offset, _string_schema(rf"{OFFSET}(?:\.\.{OFFSET})?", "+30s"))
+]
+DriftField = Annotated[
+    Range, FieldParser(parse_drift, _string_schema(rf"{DRIFT}(?:\.\.{DRIFT})?", "+500ppm"))
+]
 
 
 parse_strobe = _range_parser(
@@ -381,7 +398,8 @@ parse_strobe = _range_parser(
     "a strobe: write how far the clock jumps, 200ms or a range 100ms..300ms",
 )
 StrobeField = Annotated[
-    Range, FieldParser(parse_strobe, _pattern(rf"{NUMBER}(?:ms|s|m|h)(?:\.\.{NUMBER}(?:ms|s|m|h))?", "200ms"))
+    Range,
+    FieldParser(parse_strobe, _string_schema(rf"{NUMBER}(?:ms|s|m|h)(?:\.\.{NUMBER}(?:ms|s|m|h))?", "200ms")),
 ]
 
 

@@ -45,21 +45,22 @@ def minimum_cut(names: Sequence[str], graph: str, pool: Pool) -> tuple[list[str]
 
     order = [name for name in names if name in adjacency]
     pool.rng.shuffle(order)
-    compiled = _compile(adjacency, order)
-    cut = rx.stoer_wagner_min_cut(compiled)
+    subgraph = _build_subgraph(adjacency, order)
+    cut = rx.stoer_wagner_min_cut(subgraph)
     if cut is None:
         raise ChoiceError(f"'min_cut' needs at least 2 running nodes, not {len(order)}")
-    if not rx.is_connected(compiled):
+    if not rx.is_connected(subgraph):
         raise ChoiceError(
             f"'min_cut' would cut no edge, because the graph '{graph}' of the selected nodes is already "
             "split: start the step when it is connected, or select one component with 'of'"
         )
-    side = {order[index] for index in cut[1]}
+    side = {order[index] for index in cut[1]}  # cut is (weight, the indexes of one side)
     small, big = sorted(([n for n in order if n in side], [n for n in order if n not in side]), key=len)
     return small, big
 
 
 def _read_graph(graph: str, pool: Pool) -> Adjacency:
+    """Return the adjacency of a live graph. Raises Undecided before the step starts, ChoiceError if empty."""
     if pool.graphs is None:
         raise Undecided(f"the graph '{graph}'")
     adjacency = pool.graphs(graph)
@@ -71,27 +72,33 @@ def _read_graph(graph: str, pool: Pool) -> Adjacency:
 
 
 def _scores(adjacency: Adjacency, measure: str) -> Mapping[str, float]:
+    """Score the nodes by degree or betweenness. For ``cut_vertex``, only cut vertices get a score."""
     if measure == "degree":
         return {name: len(peers) for name, peers in adjacency.items()}
     import rustworkx as rx
 
     order = sorted(adjacency)
-    compiled = _compile(adjacency, order)
+    rx_graph = _build_subgraph(adjacency, order)
     if measure == "cut_vertex":
-        return {order[index]: 1 for index in rx.articulation_points(compiled)}
+        return {order[index]: 1 for index in rx.articulation_points(rx_graph)}
     # Use one thread and round, so that the order of floating-point sums cannot break a tie.
-    scores = rx.graph_betweenness_centrality(compiled, parallel_threshold=len(order) + 1)
+    scores = rx.graph_betweenness_centrality(rx_graph, parallel_threshold=len(order) + 1)
     return {order[index]: round(score, 12) for index, score in scores.items()}
 
 
-def _compile(adjacency: Adjacency, order: Sequence[str]) -> rx.PyGraph[Any, None]:
+def _build_subgraph(adjacency: Adjacency, order: Sequence[str]) -> rx.PyGraph[Any, None]:
     """Build the subgraph induced by ``order``, with the positions as indexes."""
     import rustworkx as rx
 
     index = {name: i for i, name in enumerate(order)}
-    compiled: rx.PyGraph[Any, None] = rx.PyGraph()
-    compiled.add_nodes_from(order)
-    compiled.extend_from_edge_list(
-        sorted((i, index[b]) for a, i in index.items() for b in adjacency[a] if index.get(b, -1) > i)
+    subgraph: rx.PyGraph[Any, None] = rx.PyGraph()
+    subgraph.add_nodes_from(order)
+    subgraph.extend_from_edge_list(
+        sorted(
+            (i, index[peer])
+            for node, i in index.items()
+            for peer in adjacency[node]
+            if index.get(peer, -1) > i
+        )
     )
-    return compiled
+    return subgraph

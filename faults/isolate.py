@@ -17,8 +17,8 @@ class Isolate(Fault, Targets, kind="isolate", short="of"):
     def choose(self, pool: Pool) -> Chosen:
         """Select the targets. All other nodes form the side ``rest``."""
         targets = select(self, pool)
-        hit = set(pool.participants.whole(targets))
-        return Chosen(targets, {"rest": tuple(n for n in pool.members if n not in hit)})
+        isolated = set(pool.participants.whole(targets))
+        return Chosen(targets, {"rest": tuple(n for n in pool.members if n not in isolated)})
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Cut all links from and to the targets."""

@@ -32,13 +32,13 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
     """
 
     @model_validator(mode="after")
-    def _links_and_shape(self) -> Link:
-        chosen = [k for k in Targets.model_fields if getattr(self, k) is not None]
-        if self._at_nodes():
+    def _validate_selection_and_shape(self) -> Link:
+        target_fields = [name for name in Targets.model_fields if getattr(self, name) is not None]
+        if self._selects_by_nodes():
             pass
-        elif chosen:
+        elif target_fields:
             raise ValueError(
-                f"'{chosen[0]}' selects all links of those nodes and cannot be combined with 'from', 'to' "
+                f"'{target_fields[0]}' selects all links of those nodes and cannot be combined with 'from', 'to' "
                 "or 'between'"
             )
         else:
@@ -46,12 +46,13 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
         check_shape(self)
         return self
 
-    def _at_nodes(self) -> bool:
+    def _selects_by_nodes(self) -> bool:
+        """Return whether target fields select the links, not ``from``, ``to`` or ``between``."""
         return self.between is None and self.from_ is None and self.to is None
 
     def choose(self, pool: Pool) -> Chosen:
         """Select the two sets or, with target fields, the nodes whose links are affected."""
-        if not self._at_nodes():
+        if not self._selects_by_nodes():
             return super().choose(pool)
         if len(pool.nodes) < 2:
             raise ChoiceError(f"{describe(self)}: a single-node network has no links")
@@ -59,29 +60,31 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:
         """Return the links or, with target fields, the nodes."""
-        return chosen.targets if self._at_nodes() else super().units(chosen)
+        return chosen.targets if self._selects_by_nodes() else super().units(chosen)
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Add the traffic shaping to the active links."""
         condition = self.condition()
-        for sources, targets in self._at(model, hit) if self._at_nodes() else self.links(hit):
+        for sources, targets in (
+            self._links_of_targets(model, hit) if self._selects_by_nodes() else self.links(hit)
+        ):
             model = model.with_link(sources, targets, condition)
         return model
 
-    def _at(self, model: NetworkModel, hit: Hit) -> list[Links]:
+    def _links_of_targets(self, model: NetworkModel, hit: Hit) -> list[Links]:
         """Return the links of the active targets. A link between two targets follows its sender."""
-        inside = frozenset(hit.targets())
-        others = frozenset(model.nodes) - frozenset(hit.chosen.targets)
-        links = hit.chosen.participants.external_links
-        return [*links(inside, model.nodes), *links(others, inside)]
+        active = frozenset(hit.targets())
+        non_targets = frozenset(model.nodes) - frozenset(hit.chosen.targets)
+        external_links = hit.chosen.participants.external_links
+        return [*external_links(active, model.nodes), *external_links(non_targets, active)]
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
         """Return the nodes that count towards the blast radius: the targets, or the smaller node set."""
-        return chosen.targets if self._at_nodes() else super().harmed(chosen)
+        return chosen.targets if self._selects_by_nodes() else super().harmed(chosen)
 
     def side_names(self) -> frozenset[str]:
         """Return the names of the two sets. There are none with target fields."""
-        return frozenset() if self._at_nodes() else super().side_names()
+        return frozenset() if self._selects_by_nodes() else super().side_names()
 
     def added_delay_s(self) -> float:
         """Return the delay plus the jitter."""

@@ -34,16 +34,22 @@ class LinkSetFault(Fault):
 
     def choose(self, pool: Pool) -> Chosen:
         """Select both sets. The targets are their union."""
-        names, first, second = self._sets()
-        one, two = (select(s, pool, avoid_busy=s.pick is not None) for s in (first, second))
-        if one == two and len(one) == 1:
+        side_names, first, second = self._sets()
+        first_nodes, second_nodes = (
+            select(selector, pool, avoid_busy=selector.pick is not None) for selector in (first, second)
+        )
+        if first_nodes == second_nodes and len(first_nodes) == 1:
             raise ChoiceError(
                 f"{describe(first)} and {describe(second)} are one node, which has no link to itself"
             )
-        hit = {*one, *two}
-        return Chosen(tuple(n for n in pool.names if n in hit), {names[0]: one, names[1]: two})
+        selected = {*first_nodes, *second_nodes}
+        return Chosen(
+            tuple(n for n in pool.names if n in selected),
+            {side_names[0]: first_nodes, side_names[1]: second_nodes},
+        )
 
     def _sets(self) -> tuple[tuple[str, str], SetField, SetField]:
+        """Return the names of the two sides, followed by their two node selectors."""
         if self.between is not None:
             return ("a", "b"), *self.between
         assert self.from_ is not None
@@ -52,26 +58,35 @@ class LinkSetFault(Fault):
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:
         """Return the links as (from, to). With ``between``, each pair appears once."""
-        one, two = chosen.sides.values()
+        first_side, second_side = chosen.sides.values()
         links: dict[Unit, None] = {}
-        key = chosen.participants.key if chosen.participants.spares_internal_links(one, two) else str
-        for a in one:
-            for b in two:
-                if key(a) != key(b) and not (self.between is not None and (b, a) in links):
-                    links[(a, b)] = None
+        # A link is skipped if both ends have the same owner: the participant, or else the node itself.
+        owner = (
+            chosen.participants.key
+            if chosen.participants.spares_internal_links(first_side, second_side)
+            else str
+        )
+        for source in first_side:
+            for target in second_side:
+                if owner(source) != owner(target) and not (
+                    self.between is not None and (target, source) in links
+                ):
+                    links[(source, target)] = None
         return tuple(links)
 
     def links(self, hit: Hit) -> list[Links]:
         """Return the currently faulted links as non-overlapping entries."""
-        one, two = (frozenset(side) for side in hit.chosen.sides.values())
+        first_side, second_side = (frozenset(side) for side in hit.chosen.sides.values())
         if hit.units is None:
-            return links_between(one, two, hit.chosen.participants, both_ways=self.between is not None)
+            return links_between(
+                first_side, second_side, hit.chosen.participants, both_ways=self.between is not None
+            )
         by_source: dict[str, set[str]] = {}
-        for a, b in (u for u in hit.units if isinstance(u, tuple)):
-            by_source.setdefault(a, set()).add(b)
+        for source, target in (unit for unit in hit.units if isinstance(unit, tuple)):
+            by_source.setdefault(source, set()).add(target)
             if self.between is not None:
-                by_source.setdefault(b, set()).add(a)
-        return [(frozenset({a}), frozenset(by_source[a])) for a in sorted(by_source)]
+                by_source.setdefault(target, set()).add(source)
+        return [(frozenset({source}), frozenset(by_source[source])) for source in sorted(by_source)]
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
         """Return the nodes that count towards the blast radius: the smaller of the two node sets."""
@@ -89,18 +104,23 @@ class LinkSetFault(Fault):
 def links_between(
     one: Iterable[str], two: Iterable[str], participants: Participants, *, both_ways: bool
 ) -> list[Links]:
-    """Return the links between two sets. Those inside a participant are included only if the sets ask."""
-    a, b = frozenset(one), frozenset(two)
-    links = bidirectional_links(a, b) if both_ways else [(a, b)]
-    if not participants.spares_internal_links(a, b):
+    """Return the links from the node set ``one`` to ``two``, and back if ``both_ways``.
+
+    Links inside a participant are left out if ``Participants.spares_internal_links`` says so.
+    """
+    first, second = frozenset(one), frozenset(two)
+    links = bidirectional_links(first, second) if both_ways else [(first, second)]
+    if not participants.spares_internal_links(first, second):
         return links
     return [external for pair in links for external in participants.external_links(*pair)]
 
 
 def bidirectional_links(one: Iterable[str], two: Iterable[str]) -> list[Links]:
     """Return the links between two sets in both directions, without duplicates if the sets overlap."""
-    a, b = frozenset(one), frozenset(two)
-    pairs = [(a, b), (b - a, a), (a & b, a - b)]
+    first, second = frozenset(one), frozenset(two)
+    # The reverse direction is split in two, to leave out the links within the overlap: the first pair has
+    # them.
+    pairs = [(first, second), (second - first, first), (first & second, first - second)]
     return [(sources, targets) for sources, targets in pairs if sources and targets]
 
 

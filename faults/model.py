@@ -79,8 +79,8 @@ class NetworkModel:
     def with_links(self, sources: Iterable[str], targets: Iterable[str], condition: OnLinks) -> NetworkModel:
         """Return a copy with ``condition`` added to every link from ``sources`` to ``targets``."""
         rule = LinkRule(frozenset(sources), frozenset(targets), condition)
-        known = condition.once and rule in self.rules
-        if known or not rule.sources or not rule.targets or not condition:
+        is_duplicate = condition.once and rule in self.rules
+        if is_duplicate or not rule.sources or not rule.targets or not condition:
             return self
         return replace(self, rules=(*self.rules, rule))
 
@@ -90,8 +90,10 @@ class NetworkModel:
 
     def on_link(self, source: str, target: str, kind: type[AtLink]) -> AtLink | None:
         """Return a link's combined condition of this kind, or None."""
-        conditions = [r.condition for r in self.rules if source in r.sources and target in r.targets]
-        of_kind = [c for c in conditions if isinstance(c, kind)]
+        on_this_link = [
+            rule.condition for rule in self.rules if source in rule.sources and target in rule.targets
+        ]
+        of_kind = [c for c in on_this_link if isinstance(c, kind)]
         return _combine(of_kind) if of_kind and source != target else None
 
     def on_links(self, kind: type[AtLink]) -> tuple[Blocks, dict[Pair, AtLink]]:
@@ -100,8 +102,10 @@ class NetworkModel:
         Unaffected pairs are omitted, and blocks are ordered by their first node. The result is canonical: it
         depends on the links' conditions, not on the rules that produced them.
         """
-        rules = tuple(r for r in self.rules if isinstance(r.condition, kind))
-        return replace(self, rules=rules)._link_blocks(lambda on: _combine(cast(list[AtLink], on)))
+        rules = tuple(rule for rule in self.rules if isinstance(rule.condition, kind))
+        return replace(self, rules=rules)._link_blocks(
+            lambda conditions: _combine(cast(list[AtLink], conditions))
+        )
 
     # -- shortcuts for specific conditions
 
@@ -173,8 +177,13 @@ class NetworkModel:
     def _link_blocks(
         self, combine: Callable[[list[OnLinks]], LinkValue]
     ) -> tuple[Blocks, dict[Pair, LinkValue]]:
-        fine = self.blocks()
-        block_of = {node: i for i, block in enumerate(fine) for node in block}
+        """Group the nodes into the largest blocks whose links have equal values.
+
+        ``combine`` reduces the conditions on one link to a value. Return the blocks, and the value of each
+        pair of blocks that has conditions.
+        """
+        fine_blocks = self.blocks()
+        block_of = {node: i for i, block in enumerate(fine_blocks) for node in block}
         conditions: dict[Pair, list[OnLinks]] = {}
         for rule in self.rules:
             sources, targets = (
@@ -182,35 +191,37 @@ class NetworkModel:
             )
             for i in sources:
                 for j in targets:
-                    if i != j or len(fine[i]) > 1:
+                    if i != j or len(fine_blocks[i]) > 1:
                         conditions.setdefault((i, j), []).append(rule.condition)
         combined = {pair: combine(on_link) for pair, on_link in conditions.items()}
-        table = [[combined.get((i, j)) for j in range(len(fine))] for i in range(len(fine))]
-        groups = group_by_links([len(b) for b in fine], table)
-        blocks = tuple(frozenset().union(*(fine[i] for i in group)) for group in groups)
+        value_matrix = [
+            [combined.get((i, j)) for j in range(len(fine_blocks))] for i in range(len(fine_blocks))
+        ]
+        groups = group_by_links([len(b) for b in fine_blocks], value_matrix)
+        blocks = tuple(frozenset().union(*(fine_blocks[i] for i in group)) for group in groups)
         values = {}
         for i, from_group in enumerate(groups):
             for j, to_group in enumerate(groups):
                 if len(blocks[i]) > 1 or i != j:
-                    value = table[from_group[0]][
-                        to_group[-1]
-                    ]  # if i == j: another block of the group, or itself
+                    # If i == j, this reads the link to another block of the group, or within its only block.
+                    value = value_matrix[from_group[0]][to_group[-1]]
                     if value is not None:
                         values[i, j] = value
         return blocks, values
 
     def blocks(self) -> tuple[frozenset[str], ...]:
         """Return the node sets that all link rules treat identically, ordered by their first node."""
-        keys = dict.fromkeys(self.nodes, 0)
-        for number, rule in enumerate(self.rules):
-            for bit, members in ((1 << 2 * number, rule.sources), (2 << 2 * number, rule.targets)):
+        # A node's signature has two bits per rule: whether it is among the sources, and among the targets.
+        signatures = dict.fromkeys(self.nodes, 0)
+        for rule_index, rule in enumerate(self.rules):
+            for bit, members in ((1 << 2 * rule_index, rule.sources), (2 << 2 * rule_index, rule.targets)):
                 for node in members:
-                    if node in keys:
-                        keys[node] |= bit
-        seen: dict[int, list[str]] = {}
-        for node, key in keys.items():
-            seen.setdefault(key, []).append(node)
-        return tuple(frozenset(members) for members in seen.values())
+                    if node in signatures:
+                        signatures[node] |= bit
+        nodes_by_signature: dict[int, list[str]] = {}
+        for node, signature in signatures.items():
+            nodes_by_signature.setdefault(signature, []).append(node)
+        return tuple(frozenset(members) for members in nodes_by_signature.values())
 
     def cut_blocks(self) -> tuple[tuple[frozenset[str], ...], frozenset[tuple[int, int]]]:
         """Return the maximal blocks with identical cuts, and the ordered index pairs that are cut.
@@ -225,23 +236,26 @@ class NetworkModel:
 
     def _cut_rows(self) -> tuple[tuple[frozenset[str], ...], list[int]]:
         """Return the blocks of ``cut_blocks``, and for each a bitset of the blocks it cannot send to."""
-        fine = self.blocks()
-        rows = [0] * len(fine)
-        at = {node: i for i, block in enumerate(fine) for node in block}
+        fine_blocks = self.blocks()
+        fine_rows = [0] * len(fine_blocks)
+        block_of = {node: i for i, block in enumerate(fine_blocks) for node in block}
         for rule in self.rules:
             if isinstance(rule.condition, LinkCut):
-                cut_from = mask(at[n] for n in rule.targets if n in at)
-                for i in {at[n] for n in rule.sources if n in at}:
-                    rows[i] |= cut_from
-        groups = group_by_cuts([len(b) for b in fine], rows)
-        first = [group[0] for group in groups]
-        blocks = tuple(frozenset().union(*(fine[i] for i in group)) for group in groups)
-        coarse: list[int] = []
+                cut_targets = mask(block_of[n] for n in rule.targets if n in block_of)
+                for i in {block_of[n] for n in rule.sources if n in block_of}:
+                    fine_rows[i] |= cut_targets
+        # Merge the fine blocks that have identical cuts, and renumber the bitsets for the merged blocks.
+        groups = group_by_cuts([len(b) for b in fine_blocks], fine_rows)
+        representatives = [group[0] for group in groups]
+        blocks = tuple(frozenset().union(*(fine_blocks[i] for i in group)) for group in groups)
+        merged_rows: list[int] = []
         for group, block in zip(groups, blocks, strict=True):
-            row = mask(k for k, j in enumerate(first) if j != group[0] and rows[group[0]] >> j & 1)
-            inner = rows[group[0]] >> group[-1] & 1  # whether links within the group are cut
-            coarse.append(row | (inner << len(coarse) if len(block) > 1 else 0))
-        return blocks, coarse
+            row = mask(
+                k for k, j in enumerate(representatives) if j != group[0] and fine_rows[group[0]] >> j & 1
+            )
+            cut_within = fine_rows[group[0]] >> group[-1] & 1  # whether links within the group are cut
+            merged_rows.append(row | (cut_within << len(merged_rows) if len(block) > 1 else 0))
+        return blocks, merged_rows
 
     def reach(self) -> nx.DiGraph[int]:
         """Return the directed reachability graph of blocks. The attribute ``members`` holds the names.
@@ -265,24 +279,24 @@ class NetworkModel:
 
         They are sorted by descending size, then by their first node in network order.
         """
-        chosen = frozenset(self.running() if among is None else among)
-        blocks, rows = self._cut_rows()
-        kept = [i for i, block in enumerate(blocks) if block & chosen]
-        alive = mask(kept)
-        blocked = {i: alive & ~rows[i] for i in kept}
-        into = {i: mask(j for j in kept if blocked[j] >> i & 1) for i in kept}
+        included = frozenset(self.running() if among is None else among)
+        blocks, cut_rows = self._cut_rows()
+        # Sets of blocks are bitsets: bit i stands for blocks[i].
+        block_indexes = [i for i, block in enumerate(blocks) if block & included]
+        all_blocks = mask(block_indexes)
+        successors = {i: all_blocks & ~cut_rows[i] for i in block_indexes}
+        predecessors = {i: mask(j for j in block_indexes if successors[j] >> i & 1) for i in block_indexes}
         components: list[frozenset[str]] = []
-        left = alive
-        for i in kept:
-            if not left >> i & 1:
+        unassigned = all_blocks
+        for i in block_indexes:
+            if not unassigned >> i & 1:
                 continue
-            together = closure(i, blocked) & closure(i, into)
-            left &= ~together
-            members = frozenset().union(*(blocks[j] & chosen for j in bits(together)))
-            if together == 1 << i and rows[i] >> i & 1:
-                components.extend(
-                    frozenset({m}) for m in members
-                )  # cut from each other, with no other block to relay
+            component = closure(i, successors) & closure(i, predecessors)
+            unassigned &= ~component
+            members = frozenset().union(*(blocks[j] & included for j in bits(component)))
+            if component == 1 << i and cut_rows[i] >> i & 1:
+                # The block's members are cut from each other, and no other block can relay.
+                components.extend(frozenset({member}) for member in members)
             else:
                 components.append(members)
         order = {n: i for i, n in enumerate(self.nodes)}
@@ -300,7 +314,11 @@ class NetworkModel:
         state: dict[str, Any] = {}
         for key in kinds():
             if key in node_condition_kinds():
-                section = {n: d for n, c in self.conditions.get(key, {}).items() if (d := c.describe())}
+                section = {
+                    node: description
+                    for node, condition in self.conditions.get(key, {}).items()
+                    if (description := condition.describe())
+                }
             else:
                 section = self._link_fields(link_condition_kinds()[key])
             if section:
@@ -308,17 +326,18 @@ class NetworkModel:
         return state
 
     def _link_fields(self, kind: type[OnLinks]) -> dict[str, Any]:
-        if not any(isinstance(r.condition, kind) for r in self.rules):
+        """Serialise one kind of link condition as blocks and block pairs; empty if no link has it."""
+        if not any(isinstance(rule.condition, kind) for rule in self.rules):
             return {}
         if kind is LinkCut:  # fast path: there may be thousands of pairs, and they have no value
             blocks, rows = self._cut_rows()
             pairs = [[i, j] for i, row in enumerate(rows) for j in bits(row)]
         else:
             blocks, conditions = self.on_links(kind)
-            pairs = [[i, j, c.describe()] for (i, j), c in conditions.items()]
+            pairs = [[i, j, condition.describe()] for (i, j), condition in conditions.items()]
         order = {n: i for i, n in enumerate(self.nodes)}
-        named = [sorted(b, key=order.__getitem__) for b in blocks]
-        return {"blocks": named, kind.pairs: pairs} if pairs else {}
+        block_members = [sorted(block, key=order.__getitem__) for block in blocks]
+        return {"blocks": block_members, kind.pairs: pairs} if pairs else {}
 
     @classmethod
     def from_description(cls, nodes: Iterable[str], described: Mapping[str, Any]) -> NetworkModel:
@@ -330,23 +349,24 @@ class NetworkModel:
         for key, link_kind in link_condition_kinds().items():
             links = described.get(key) or {"blocks": [], link_kind.pairs: []}
             blocks: list[list[str]] = links["blocks"]
-            grouped: dict[tuple[int, str], tuple[list[Any], list[str]]] = {}
+            # (source block, condition as text) → (the condition's fields, the target nodes)
+            targets_by_source: dict[tuple[int, str], tuple[list[Any], list[str]]] = {}
             for i, j, *fields in links[link_kind.pairs]:
-                grouped.setdefault((i, repr(fields)), (fields, []))[1].extend(blocks[j])
-            for (i, _), (fields, targets) in grouped.items():
+                targets_by_source.setdefault((i, repr(fields)), (fields, []))[1].extend(blocks[j])
+            for (i, _), (fields, targets) in targets_by_source.items():
                 model = model.with_links(blocks[i], targets, link_kind.read(*fields))
         return model
 
 
-def _combine(on: Sequence[AtLink]) -> AtLink:
+def _combine(conditions: Sequence[AtLink]) -> AtLink:
     """Combine conditions of one kind, sorting them to make the result independent of order."""
-    return reduce(or_, sorted(on, key=repr)) if len(on) > 1 else on[0]
+    return reduce(or_, sorted(conditions, key=repr)) if len(conditions) > 1 else conditions[0]
 
 
-def _effective_conditions(on: list[OnLinks]) -> tuple[OnLinks, ...]:
+def _effective_conditions(conditions: list[OnLinks]) -> tuple[OnLinks, ...]:
     """Combine a link's conditions by kind. A cut hides all other conditions."""
     by_kind: dict[str, list[OnLinks]] = {}
-    for condition in on:
+    for condition in conditions:
         by_kind.setdefault(condition.key, []).append(condition)
     return (
         (LinkCut(),) if LinkCut.key in by_kind else tuple(_combine(by_kind[key]) for key in sorted(by_kind))

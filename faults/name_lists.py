@@ -10,15 +10,18 @@ def abbreviate(names: Sequence[str], limit: int, rest: str = " and {} more") -> 
 
 
 def ranges(names: Iterable[str], dash: str) -> list[tuple[str, int]]:
-    """Collapse three or more consecutively numbered names to one item. Return each item with its size."""
+    """Collapse three or more consecutively numbered names to one item, such as ``v1`` + ``dash`` + ``v5``.
+
+    Return each item with the number of names that it stands for.
+    """
     runs: list[list[str]] = []
-    expected: object = None
+    next_in_run: object = None  # the (prefix, number) that would continue the current run
     for name in names:
         parts = re.fullmatch(r"(.*?)(\d+)", name)
-        if not parts or (parts[1], int(parts[2])) != expected:
+        if not parts or (parts[1], int(parts[2])) != next_in_run:
             runs.append([])
         runs[-1].append(name)
-        expected = parts and (parts[1], int(parts[2]) + 1)
+        next_in_run = parts and (parts[1], int(parts[2]) + 1)
     return [
         item
         for run in runs

@@ -15,20 +15,20 @@ def mask(indexes: Iterable[int]) -> int:
 
 def bits(members: int) -> list[int]:
     """Return the indexes in a bitset, in ascending order."""
-    digits = bin(members)[:1:-1]
+    digits = bin(members)[:1:-1]  # reversed and without "0b", so that index i is bit i
     return [i for i, digit in enumerate(digits) if digit == "1"]
 
 
 def closure(start: int, edges: Mapping[int, int]) -> int:
     """Return the bitset of blocks reachable from ``start``, including ``start``."""
-    seen = new = 1 << start
-    while new:
+    visited = frontier = 1 << start
+    while frontier:
         reached = 0
-        for i in bits(new):
+        for i in bits(frontier):
             reached |= edges[i]
-        new = reached & ~seen
-        seen |= new
-    return seen
+        frontier = reached & ~visited
+        visited |= frontier
+    return visited
 
 
 def group_by_cuts(sizes: list[int], rows: list[int]) -> list[list[int]]:
@@ -41,18 +41,26 @@ def group_by_cuts(sizes: list[int], rows: list[int]) -> list[list[int]]:
     for i, row in enumerate(rows):
         for j in bits(row):
             columns[j] |= 1 << i
-    groups_by_key: dict[tuple[bool, int, int], list[int]] = {}
-    keys = []
+    blocks_by_key: dict[tuple[bool, int, int], list[int]] = {}
+    candidate_keys = []
     for i, size in enumerate(sizes):
-        itself = 1 << i
-        apart = (True, rows[i] | itself, columns[i] | itself)
-        joined = (False, rows[i] & ~itself, columns[i] & ~itself)
-        keys.append([apart, joined] if size == 1 else [apart] if rows[i] & itself else [joined])
-        for key in keys[i]:
-            groups_by_key.setdefault(key, []).append(i)
+        diagonal = 1 << i
+        key_if_cut = (True, rows[i] | diagonal, columns[i] | diagonal)
+        key_if_connected = (False, rows[i] & ~diagonal, columns[i] & ~diagonal)
+        # A single node has no links within its block, so it can join either kind of group.
+        candidate_keys.append(
+            [key_if_cut, key_if_connected]
+            if size == 1
+            else [key_if_cut]
+            if rows[i] & diagonal
+            else [key_if_connected]
+        )
+        for key in candidate_keys[i]:
+            blocks_by_key.setdefault(key, []).append(i)
+    # Put each block under the candidate key that the most blocks share.
     groups: dict[tuple[bool, int, int], list[int]] = {}
-    for i, possible in enumerate(keys):
-        groups.setdefault(max(possible, key=lambda key: len(groups_by_key[key])), []).append(i)
+    for i, block_keys in enumerate(candidate_keys):
+        groups.setdefault(max(block_keys, key=lambda key: len(blocks_by_key[key])), []).append(i)
     return list(groups.values())
 
 
@@ -63,19 +71,23 @@ def group_by_links(sizes: Sequence[int], table: Sequence[Sequence[Hashable]]) ->
     members of block i, and is ignored for a single node.
     """
     columns = list(zip(*table, strict=True))
-    possible: list[list[Hashable]] = []
-    count: dict[Hashable, int] = {}
+    candidate_keys: list[list[Hashable]] = []
+    blocks_per_key: dict[Hashable, int] = {}
     for i, size in enumerate(sizes):
         row, column = list(table[i]), list(columns[i])
-        others = {v for j, v in enumerate(row) if j != i} & {v for j, v in enumerate(column) if j != i}
+        values_in_both_directions = {v for j, v in enumerate(row) if j != i} & {
+            v for j, v in enumerate(column) if j != i
+        }
         keys: list[Hashable] = []
-        for value in [row[i]] if size > 1 else others:
+        # A single node has no links within its block, so try each value that it could share with a group.
+        for value in [row[i]] if size > 1 else values_in_both_directions:
             row[i] = column[i] = value
             keys.append((value, tuple(row), tuple(column)))
-        possible.append(keys or [i])
-        for key in possible[i]:
-            count[key] = count.get(key, 0) + 1
+        candidate_keys.append(keys or [i])
+        for key in candidate_keys[i]:
+            blocks_per_key[key] = blocks_per_key.get(key, 0) + 1
+    # Put each block under the candidate key that the most blocks share.
     groups: dict[Hashable, list[int]] = {}
-    for i, keys in enumerate(possible):
-        groups.setdefault(max(keys, key=lambda key: count[key]), []).append(i)
+    for i, keys in enumerate(candidate_keys):
+        groups.setdefault(max(keys, key=lambda key: blocks_per_key[key]), []).append(i)
     return list(groups.values())

@@ -19,22 +19,26 @@ def resolve_node_reference(fact: str, facts: Facts, addresses: Mapping[str, str]
     ``facts`` holds the latest facts of responding nodes, ``addresses`` the addresses of all nodes. The result
     is empty if no value refers to a node, which means that the fact is not a node reference.
     """
-    values = {n: node_facts[fact] for n, node_facts in facts.items() if _is_identifier(node_facts.get(fact))}
+    values = {
+        node: node_facts[fact] for node, node_facts in facts.items() if _is_identifier(node_facts.get(fact))
+    }
     by_identifier = _nodes_by_identifier(fact, facts, addresses)
     referents = {
-        n: by_identifier.get(_normalize(value)) or _node_by_address(str(value), addresses)
-        for n, value in values.items()
+        node: by_identifier.get(_normalize(value)) or _node_by_address(str(value), addresses)
+        for node, value in values.items()
     }
     referenced = set(referents.values()) - {None}
     if not referenced:
         return {}
     result = {
-        n: referents.get(n) == n
-        for n, node_facts in facts.items()
-        if node_facts.get(fact) is not None or n not in referenced
+        node: referents.get(node) == node
+        for node, node_facts in facts.items()
+        if node_facts.get(fact) is not None or node not in referenced
     }
     return result | {
-        n: True for n in facts.keys() - result if all(referents.get(o) == n for o in facts if o != n)
+        node: True
+        for node in facts.keys() - result
+        if all(referents.get(other) == node for other in facts if other != node)
     }
 
 
@@ -43,16 +47,16 @@ def _nodes_by_identifier(fact: str, facts: Facts, addresses: Mapping[str, str]) 
     nodes: dict[str, str] = {}
     for key in IDENTITY_FACTS:
         identifiers = {
-            n: _normalize(node_facts[key])
-            for n, node_facts in facts.items()
+            node: _normalize(node_facts[key])
+            for node, node_facts in facts.items()
             if key != fact and _is_identifier(node_facts.get(key))
         }
         nodes |= {
-            identifier: n
-            for n, identifier in identifiers.items()
+            identifier: node
+            for node, identifier in identifiers.items()
             if list(identifiers.values()).count(identifier) == 1
         }
-    return nodes | {n.lower(): n for n in addresses}
+    return nodes | {node.lower(): node for node in addresses}
 
 
 def _node_by_address(text: str, addresses: Mapping[str, str]) -> str | None:

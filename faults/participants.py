@@ -128,13 +128,17 @@ class Participants:
             if own_senders and own_receivers and len(own_senders | own_receivers) > 1:
                 links.append((own_senders, receivers - own_receivers))
                 senders -= own_senders
-        return [(a, b) for a, b in (*links, (senders, receivers)) if a and b]
+        return [
+            (from_nodes, to_nodes)
+            for from_nodes, to_nodes in (*links, (senders, receivers))
+            if from_nodes and to_nodes
+        ]
 
     def spares_internal_links(self, one: Iterable[str], two: Iterable[str]) -> bool:
-        """Return whether a condition between two sets leaves the links inside participants alone.
+        """Return whether a condition between two node sets skips the links inside participants.
 
-        Sets ask for those links if they have no layer in common, or lie within a single participant.
+        Those links are affected only if the sets have no layer in common, or lie within a single participant.
         """
-        a, b = frozenset(one), frozenset(two)
-        shared = set(map(self.layer, a)) & set(map(self.layer, b)) - {""}
-        return bool(shared) and self.count(a | b) > 1
+        first, second = frozenset(one), frozenset(two)
+        shared_layers = set(map(self.layer, first)) & set(map(self.layer, second)) - {""}
+        return bool(shared_layers) and self.count(first | second) > 1

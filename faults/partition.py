@@ -42,16 +42,17 @@ BRIDGE = "bridge"
 RING = "ring"
 
 
-def _side(value: Any, as_set: ValidatorFunctionWrapHandler) -> Any:
+def _parse_side(value: Any, validate_selector: ValidatorFunctionWrapHandler) -> Any:
     """Parse a side as an amount if it looks like an amount, otherwise as a node selector."""
     if isinstance(value, Amount) or not isinstance(value, str | list | tuple | dict | Targets):
         return parse_amount(value)
     if isinstance(value, str) and (value[:1].isdigit() or re.fullmatch(AMOUNT, value)):
         return parse_amount(value)
-    return as_set(as_targets(value))
+    return validate_selector(as_targets(value))
 
 
-def _sides(value: Any) -> Any:
+def _parse_sides(value: Any) -> Any:
+    """Convert a list of sides to a mapping with the names ``a``, ``b``, …, and require at least two."""
     if isinstance(value, list | tuple):
         value = dict(zip(LETTERS, value, strict=False))
     if not isinstance(value, dict) or len(value) < 2:
@@ -87,10 +88,13 @@ if TYPE_CHECKING:
     Sides = dict[str, Amount | Targets]
 else:
     Side = Annotated[
-        Targets, WrapValidator(_side), PlainSerializer(str, return_type=str, when_used="json"), _SideSchema()
+        Targets,
+        WrapValidator(_parse_side),
+        PlainSerializer(str, return_type=str, when_used="json"),
+        _SideSchema(),
     ]
     SideName = Annotated[str, StringConstraints(pattern=rf"^{NAME}$")]
-    Sides = Annotated[dict[SideName, Side], BeforeValidator(_sides), _SidesSchema()]
+    Sides = Annotated[dict[SideName, Side], BeforeValidator(_parse_sides), _SidesSchema()]
 
 
 class Partition(Fault, Targets, kind="partition", short="shape"):
@@ -149,77 +153,85 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     def choose(self, pool: Pool) -> Chosen:
         """Select the sides, whose members are the targets. Partitions may overlap."""
         participants = pool.participants
-        base = participants.representatives(select(self, pool, avoid_busy=self.pick is not None))
+        # Sides are drawn over one node per participant. Its other clients are added at the end.
+        candidates = participants.representatives(select(self, pool, avoid_busy=self.pick is not None))
         layers = selected_layers(self, pool) or frozenset(participants.layers)
-        spared = {n for n in pool.members if participants.layer(n) not in {"", *layers}}
+        in_other_layers = {n for n in pool.members if participants.layer(n) not in {"", *layers}}
 
-        def clients(names: Iterable[str]) -> list[str]:
-            return [n for n in participants.whole(names) if n not in spared]
+        def selected_clients(names: Iterable[str]) -> list[str]:
+            return [n for n in participants.whole(names) if n not in in_other_layers]
 
         if self.shape == "majorities_ring":
-            return self._ring(base, clients, pool)
+            return self._choose_ring(candidates, selected_clients, pool)
         bridge: tuple[str, ...] = ()
         if self.shape == "bridge":
-            bridge = self._bridge(base, pool)
-            base = [n for n in base if n not in participants.whole(bridge)]
+            bridge = self._choose_bridge(candidates, pool)
+            candidates = [n for n in candidates if n not in participants.whole(bridge)]
         if self.shape == "zones":
-            base = clients(base)
+            candidates = selected_clients(candidates)
         sides = (
-            self._explicit_sides(base, pool) if self.sides is not None else self._sides_from_shape(base, pool)
+            self._explicit_sides(candidates, pool)
+            if self.sides is not None
+            else self._sides_from_shape(candidates, pool)
         )
         for name, members in sides.items():
             if not members:
                 raise ChoiceError(
-                    f"side '{name}' would be empty ({len(base)} {participants.noun} to partition)"
+                    f"side '{name}' would be empty ({len(candidates)} {participants.noun} to partition)"
                 )
-        placed = {*participants.whole(chain(bridge, *sides.values())), *spared}
+        placed = {*participants.whole(chain(bridge, *sides.values())), *in_other_layers}
         outside = participants.representatives(n for n in pool.members if n not in placed)
         self._assign_others(outside, sides, pool)
         placed = set(chain(bridge, *sides.values()))
-        ordered = {}
+        final_sides = {}
         for name, members in sides.items():
-            ordered[name] = in_order([*members, *(n for n in clients(members) if n not in placed)], pool)
-            placed.update(ordered[name])
+            final_sides[name] = in_order(
+                [*members, *(n for n in selected_clients(members) if n not in placed)], pool
+            )
+            placed.update(final_sides[name])
+        # Nodes that are on no side reach every side.
         if unplaced := in_order([*bridge, *(n for n in pool.names if n not in placed)], pool):
-            ordered[BRIDGE] = unplaced
-        return Chosen(in_order((n for name in sides for n in ordered[name]), pool), ordered)
+            final_sides[BRIDGE] = unplaced
+        return Chosen(in_order((n for name in sides for n in final_sides[name]), pool), final_sides)
 
     def graphs_needed(self) -> frozenset[str]:
         """Include the graph that ``min_cut`` splits."""
         needed = super().graphs_needed()
         return needed | {self.graph or DEFAULT_GRAPH} if self.shape == "min_cut" else needed
 
-    def _bridge(self, base: Sequence[str], pool: Pool) -> tuple[str, ...]:
+    def _choose_bridge(self, candidates: Sequence[str], pool: Pool) -> tuple[str, ...]:
+        """Return the nodes that reach both sides: those in ``over``, or one random candidate."""
         if self.over is not None:
             return select(self.over, pool, avoid_busy=False)
-        return (pool.rng.choice(base),)
+        return (pool.rng.choice(candidates),)
 
-    def _sides_from_shape(self, base: Sequence[str], pool: Pool) -> dict[str, list[str]]:
-        weights = self._weights(pool)
+    def _sides_from_shape(self, candidates: Sequence[str], pool: Pool) -> dict[str, list[str]]:
+        """Split the candidates into the named sides of ``shape``."""
+        weights = self._stake_weights(pool)
         if self.shape == "minority":
-            small = self._amount(Amount("minority"), base, base, pool)
-            return {"small": small, "big": [n for n in base if n not in small]}
+            small = self._sample_side(Amount("minority"), candidates, candidates, pool)
+            return {"small": small, "big": [n for n in candidates if n not in small]}
         if self.shape == "zones":
-            return _zones(base, pool)
+            return _sides_by_zone(candidates, pool)
         if self.shape == "min_cut":
-            small, big = minimum_cut(base, self.graph or DEFAULT_GRAPH, pool)
+            small, big = minimum_cut(candidates, self.graph or DEFAULT_GRAPH, pool)
             return {"small": small, "big": big}
         if self.shape == "random":
-            order = list(base)
+            order = list(candidates)
             pool.rng.shuffle(order)
-            at = pool.rng.randint(1, len(order) - 1) if len(order) > 1 else 0
-            return {"a": order[:at], "b": order[at:]}
-        count = 3 if self.shape == "thirds" else 2
-        dealt = split_proportionally(base, [Fraction(1, count)] * count, pool.rng, weights)
-        return dict(zip(LETTERS, dealt, strict=False))
+            split_index = pool.rng.randint(1, len(order) - 1) if len(order) > 1 else 0
+            return {"a": order[:split_index], "b": order[split_index:]}
+        side_count = 3 if self.shape == "thirds" else 2
+        parts = split_proportionally(candidates, [Fraction(1, side_count)] * side_count, pool.rng, weights)
+        return dict(zip(LETTERS, parts, strict=False))
 
-    def _explicit_sides(self, base: Sequence[str], pool: Pool) -> dict[str, list[str]]:
-        """Fill the sides: selectors first, then amounts (relative to all of ``base``), then ``rest``."""
+    def _explicit_sides(self, candidates: Sequence[str], pool: Pool) -> dict[str, list[str]]:
+        """Fill the sides: selectors first, then amounts (relative to all candidates), then ``rest``."""
         assert self.sides is not None
         selected = {
-            name: list(select(s, pool, avoid_busy=False))
-            for name, s in self.sides.items()
-            if isinstance(s, Targets)
+            name: list(select(selector, pool, avoid_busy=False))
+            for name, selector in self.sides.items()
+            if isinstance(selector, Targets)
         }
         side_of: dict[str, str] = {}
         for name, members in selected.items():
@@ -230,43 +242,48 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         amounts = {name: a for name, a in self.sides.items() if isinstance(a, Amount) and a.kind != "rest"}
         fractions = [Fraction(str(a.value)) / 100 for a in amounts.values() if a.kind == "percent"]
         assigned = set(pool.participants.whole(side_of))
-        remaining = [n for n in base if n not in assigned]
+        remaining = [n for n in candidates if n not in assigned]
         if not selected and len(fractions) == len(self.sides) and sum(fractions) == 1:
             return dict(
                 zip(
                     self.sides,
-                    split_proportionally(base, fractions, pool.rng, self._weights(pool)),
+                    split_proportionally(candidates, fractions, pool.rng, self._stake_weights(pool)),
                     strict=True,
                 )
             )
         sampled: dict[str, list[str]] = {}
         for name, amount in amounts.items():
-            sampled[name] = self._amount(amount, base, remaining, pool)
+            sampled[name] = self._sample_side(amount, candidates, remaining, pool)
             remaining = [n for n in remaining if n not in sampled[name]]
         rest = next((name for name in self.sides if name not in selected and name not in amounts), None)
         if rest is None and remaining and amounts:
             noun = pool.participants.noun
             raise ChoiceError(
-                f"{len(remaining)} of {len(base)} {noun} would be on no side: make one side 'rest'"
+                f"{len(remaining)} of {len(candidates)} {noun} would be on no side: make one side 'rest'"
             )
         return {
             name: selected.get(name) or sampled.get(name) or (remaining if name == rest else [])
             for name in self.sides
         }
 
-    def _amount(self, amount: Amount, base: Sequence[str], left: Sequence[str], pool: Pool) -> list[str]:
+    def _sample_side(
+        self, amount: Amount, candidates: Sequence[str], remaining: Sequence[str], pool: Pool
+    ) -> list[str]:
+        """Draw one side at random from ``remaining``. Its size is ``amount`` of all ``candidates``."""
         infos = {n.name: n for n in pool.nodes}
-        order = list(left)
-        pool.rng.shuffle(order)
+        shuffled = list(remaining)
+        pool.rng.shuffle(shuffled)
         if self.by == "stake" and amount.kind != "count":
-            return by_stake(amount, [infos[n] for n in order], sum(infos[n].stake for n in base), pool.quorum)
-        count = amount_to_count(amount, len(base), pool.quorum)
-        if count > len(order):
+            return by_stake(
+                amount, [infos[n] for n in shuffled], sum(infos[n].stake for n in candidates), pool.quorum
+            )
+        count = amount_to_count(amount, len(candidates), pool.quorum)
+        if count > len(shuffled):
             raise ChoiceError(
-                f"a side of {amount} needs {count} {pool.participants.noun}, and only {len(order)} of "
+                f"a side of {amount} needs {count} {pool.participants.noun}, and only {len(shuffled)} of "
                 f"{describe(self)} are left"
             )
-        return order[:count]
+        return shuffled[:count]
 
     def _assign_others(self, outside: Sequence[str], sides: dict[str, list[str]], pool: Pool) -> None:
         """Add the nodes outside ``of`` to the sides, according to ``others``."""
@@ -276,22 +293,24 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             sides[list(sides)[-1]] = [*sides[list(sides)[-1]], *outside]
             return
         sizes = [pool.participants.count(members) for members in sides.values()]
-        parts = [Fraction(size, sum(sizes)) for size in sizes]
-        for name, more in zip(list(sides), split_proportionally(outside, parts, pool.rng), strict=True):
-            sides[name] = [*sides[name], *more]
+        fractions = [Fraction(size, sum(sizes)) for size in sizes]
+        for name, added in zip(list(sides), split_proportionally(outside, fractions, pool.rng), strict=True):
+            sides[name] = [*sides[name], *added]
 
-    def _weights(self, pool: Pool) -> Mapping[str, float] | None:
+    def _stake_weights(self, pool: Pool) -> Mapping[str, float] | None:
         return {n.name: n.stake for n in pool.nodes} if self.by == "stake" else None
 
-    def _ring(self, base: Sequence[str], clients: Callable[[Iterable[str]], list[str]], pool: Pool) -> Chosen:
+    def _choose_ring(
+        self, candidates: Sequence[str], selected_clients: Callable[[Iterable[str]], list[str]], pool: Pool
+    ) -> Chosen:
         """Shuffle the nodes into side ``ring``, where each node and its neighbours form a majority."""
-        if len(base) < 4:
+        if len(candidates) < 4:
             raise ChoiceError(
-                f"a ring of majorities needs at least 4 {pool.participants.noun}, not {len(base)}"
+                f"a ring of majorities needs at least 4 {pool.participants.noun}, not {len(candidates)}"
             )
-        order = list(base)
+        order = list(candidates)
         pool.rng.shuffle(order)
-        ring = tuple(clients(order))
+        ring = tuple(selected_clients(order))
         outside = in_order(set(pool.names).difference(ring), pool)
         return Chosen(in_order(ring, pool), {RING: ring} | ({BRIDGE: outside} if outside else {}))
 
@@ -323,40 +342,43 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         """Return the side names and ``bridge``, or None for ``zones``, which depends on the nodes."""
         if self.shape == "zones":
             return None
-        named: Sequence[str] = list(self.sides or ())
+        names: Sequence[str] = list(self.sides or ())
         if self.shape is not None:
-            named = {
+            names = {
                 "thirds": "abc",
                 "minority": ["small", "big"],
                 "min_cut": ["small", "big"],
                 "majorities_ring": [RING],
             }.get(self.shape, "ab")
-        return frozenset(named) | {BRIDGE}
+        return frozenset(names) | {BRIDGE}
 
     def claims(self) -> frozenset[str]:
         """Require evidence that packets are dropped."""
         return frozenset({"cut"})
 
 
-def _zones(base: Sequence[str], pool: Pool) -> dict[str, list[str]]:
-    zone = {n.name: n.zone for n in pool.nodes}
+def _sides_by_zone(candidates: Sequence[str], pool: Pool) -> dict[str, list[str]]:
+    zone_of = {n.name: n.zone for n in pool.nodes}
     sides: dict[str, list[str]] = {}
-    for node in base:
-        if not zone[node]:
+    for node in candidates:
+        if not zone_of[node]:
             raise ChoiceError(f"cannot partition by zones: {node} has no zone")
-        sides.setdefault(zone[node], []).append(node)
+        sides.setdefault(zone_of[node], []).append(node)
     if len(sides) < 2:
         raise ChoiceError(f"cannot partition by zones: all nodes are in one zone, {next(iter(sides))}")
     return sides
 
 
-def _cut_ring(model: NetworkModel, order: Sequence[Sequence[str]], hit: Hit) -> NetworkModel:
-    size = len(order)
+def _cut_ring(model: NetworkModel, ring: Sequence[Sequence[str]], hit: Hit) -> NetworkModel:
+    """Cut each active node from the participants that are not among its neighbours on the ring."""
+    size = len(ring)
     reach = (size // 2 + 1) // 2  # neighbours on each side: 2 * reach + 1 is the least odd majority
-    for i, clients in enumerate(order):
+    for i, clients in enumerate(ring):
         if active := [n for n in clients if hit.includes(n)]:
-            far = [n for d in range(reach + 1, size - reach) for n in order[(i + d) % size]]
-            model = model.with_cut(active, far)
+            distant_nodes = [
+                n for distance in range(reach + 1, size - reach) for n in ring[(i + distance) % size]
+            ]
+            model = model.with_cut(active, distant_nodes)
             if hit.units is not None:
-                model = model.with_cut(far, active)
+                model = model.with_cut(distant_nodes, active)
     return model

@@ -41,6 +41,7 @@ def declared(kind: PluginKind) -> Mapping[str, Sequence[EntryPoint]]:
 
 @cache
 def _entry_points(search_path: tuple[str, ...]) -> Mapping[str, Mapping[str, Sequence[EntryPoint]]]:
+    """Index Seatrial's entry points by group and name, skipping duplicates of the same object."""
     from importlib.metadata import distributions
 
     by_group: dict[str, dict[str, list[EntryPoint]]] = {}

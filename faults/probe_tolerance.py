@@ -10,11 +10,11 @@ from pydantic import BeforeValidator, TypeAdapter, ValidationError, WithJsonSche
 from faults.chaostoolkit_fields import ProviderField
 from faults.fields import format_value, problem
 
-_NEEDS = {"regex": "pattern", "jsonpath": "path", "range": "range", "probe": "provider"}
+_REQUIRED_KEY = {"regex": "pattern", "jsonpath": "path", "range": "range", "probe": "provider"}
 _SCHEMA = {
     "anyOf": [
         {"type": ["boolean", "integer", "string", "array"], "examples": [200]},
-        {"type": "object", "required": ["type"], "properties": {"type": {"enum": sorted(_NEEDS)}}},
+        {"type": "object", "required": ["type"], "properties": {"type": {"enum": sorted(_REQUIRED_KEY)}}},
     ]
 }
 
@@ -36,30 +36,31 @@ def check_tolerance(value: Any) -> Any:
 
 
 def _check_mapping(value: dict[str, Any]) -> None:
+    """Validate a tolerance mapping: its ``type``, and the key that this type requires."""
     kind = value.get("type")
-    if not isinstance(kind, str) or kind not in _NEEDS:
-        known = "regex, jsonpath, range or probe"
+    if not isinstance(kind, str) or kind not in _REQUIRED_KEY:
+        valid_types = "regex, jsonpath, range or probe"
         if kind is None:
-            raise problem("tolerance", "a tolerance with fields needs a 'type': {known}", known=known)
+            raise problem("tolerance", "a tolerance with fields needs a 'type': {known}", known=valid_types)
         raise problem(
-            "type", "{v} is not a tolerance type: expected {known}", v=format_value(kind), known=known
+            "type", "{v} is not a tolerance type: expected {known}", v=format_value(kind), known=valid_types
         )
-    key = _NEEDS[kind]
-    inner = value.get(key)
-    if inner in (None, ""):
+    key = _REQUIRED_KEY[kind]
+    argument = value.get(key)
+    if argument in (None, ""):
         raise problem("type", "a tolerance of type {kind} needs '{key}'", kind=kind, key=key)
     if kind == "range":
-        _check_range(inner)
+        _check_range(argument)
     elif kind == "probe":
-        _check_provider(inner)
-    elif not isinstance(inner, str):
-        raise problem(key, "{v} is not text", v=format_value(inner))
-    elif kind == "regex" and "${" not in inner:
+        _check_provider(argument)
+    elif not isinstance(argument, str):
+        raise problem(key, "{v} is not text", v=format_value(argument))
+    elif kind == "regex" and "${" not in argument:
         try:
-            re.compile(inner)
+            re.compile(argument)
         except re.error as e:
             raise problem(
-                key, "{v} is not a regular expression: {e}", v=format_value(inner), e=str(e)
+                key, "{v} is not a regular expression: {e}", v=format_value(argument), e=str(e)
             ) from None
 
 
@@ -76,15 +77,15 @@ def _check_provider(value: Any) -> None:
     try:
         TypeAdapter(ProviderField).validate_python(value)
     except ValidationError as error:
-        first = error.errors(include_url=False)[0]
-        key = first["loc"][-1] if first["loc"] else ""
-        why = {
+        first_error = error.errors(include_url=False)[0]
+        key = first_error["loc"][-1] if first_error["loc"] else ""
+        reason = {
             "missing": f"'{key}' is missing",
             "extra_forbidden": f"unknown key '{key}'",
             "union_tag_invalid": "'type' must be python, process or http",
             "union_tag_not_found": "'type' must be python, process or http",
-        }.get(first["type"], f"'{key}' cannot be {format_value(first['input'])}")
-        raise problem("provider", "invalid provider in the tolerance probe: {why}", why=why) from None
+        }.get(first_error["type"], f"'{key}' cannot be {format_value(first_error['input'])}")
+        raise problem("provider", "invalid provider in the tolerance probe: {why}", why=reason) from None
     if not isinstance(value.get("arguments"), dict):
         text = "a tolerance probe needs arguments: {value: null}, which receives the result to check"
         raise problem("provider", text)
