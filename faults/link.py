@@ -38,8 +38,8 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
             pass
         elif target_fields:
             raise ValueError(
-                f"'{target_fields[0]}' selects all links of those nodes and cannot be combined with 'from', 'to' "
-                "or 'between'"
+                f"'{target_fields[0]}' selects all links of those nodes and cannot be combined with "
+                "'from', 'to' or 'between'"
             )
         else:
             check_sets(self)

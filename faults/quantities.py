@@ -55,34 +55,36 @@ def read_quantity(text: str) -> Quantity:
 
 def parse_probability(value: Any) -> Quantity:
     """Parse a per-packet probability such as ``0.1%``, below 100%."""
-    read = _single(value, PERCENT, "a percentage of packets: write 5% or 0.1%")
-    if read.value >= 100:
-        why = "it must be below 100%; to drop every packet, use the fault 'cut'"
-        raise problem("chance", "{v} is out of range: {why}", v=f"'{read}'", why=why)
-    return read
+    quantity = _parse_single(value, PERCENT, "a percentage of packets: write 5% or 0.1%")
+    if quantity.value >= 100:
+        reason = "it must be below 100%; to drop every packet, use the fault 'cut'"
+        raise problem("chance", "{v} is out of range: {why}", v=f"'{quantity}'", why=reason)
+    return quantity
 
 
 def parse_duplication(value: Any) -> Quantity:
     """Parse a duplication probability such as ``5%``, at most 100%."""
-    read = _single(value, PERCENT, "a percentage of packets: write 5% or 0.1%")
-    if read.value > 100:
-        raise problem("chance", "{v} is out of range: the maximum is 100%", v=f"'{read}'")
-    return read
+    quantity = _parse_single(value, PERCENT, "a percentage of packets: write 5% or 0.1%")
+    if quantity.value > 100:
+        raise problem("chance", "{v} is out of range: the maximum is 100%", v=f"'{quantity}'")
+    return quantity
 
 
 def parse_bit_rate(value: Any) -> Quantity:
     """Parse a bandwidth limit such as ``10mbit`` (10,000,000 bit/s)."""
-    read = _single(value, BIT_RATE, "a bandwidth: write bits per second as 500kbit, 10mbit or 1gbit")
-    if read.base < 1000:
+    quantity = _parse_single(
+        value, BIT_RATE, "a bandwidth: write bits per second as 500kbit, 10mbit or 1gbit"
+    )
+    if quantity.base < 1000:
         raise problem(
             "rate",
             "the bandwidth {v} is less than 1kbit: to block a link, use the fault 'cut'",
-            v=f"'{read}'",
+            v=f"'{quantity}'",
         )
-    return read
+    return quantity
 
 
-def _single(value: Any, expression: str, usage: str) -> Quantity:
+def _parse_single(value: Any, expression: str, usage: str) -> Quantity:
     """Parse a single quantity. A range gets its own error message."""
     if isinstance(value, Quantity):
         return value
@@ -122,22 +124,27 @@ def _unit_hint(value: Any) -> str:
     return ""
 
 
-def _range_parser(expression: str, usage: str, check: Callable[[float], str]) -> Callable[[Any], Range]:
-    """Create a parser for a per-node quantity or range. It returns a Range in the base unit."""
+def _range_parser(
+    expression: str, usage: str, check_minimum: Callable[[float], str]
+) -> Callable[[Any], Range]:
+    """Create a parser for a per-node quantity or range. It returns a Range in the base unit.
+
+    ``check_minimum`` returns the reason why the lower end is too low, or an empty string.
+    """
 
     def parse(value: Any) -> Range:
         if isinstance(value, Range):
             return value
         if isinstance(value, str):
             ends = value.split("..")
-            if len(ends) <= 2 and all(re.fullmatch(expression, e) for e in ends):
-                low, high = (read_quantity(e).base for e in (ends[0], ends[-1]))
+            if len(ends) <= 2 and all(re.fullmatch(expression, end) for end in ends):
+                low, high = (read_quantity(end).base for end in (ends[0], ends[-1]))
                 if low > high:
                     raise problem(
                         "range", "the range {v} is empty: write the lower end first", v=f"'{value}'"
                     )
-                if why := check(low):
-                    raise problem("range", "{v} is too low: {why}", v=f"'{value}'", why=why)
+                if reason := check_minimum(low):
+                    raise problem("range", "{v} is too low: {why}", v=f"'{value}'", why=reason)
                 return Range(low, high)
         raise problem(
             "quantity", "{v} is not {how}{hint}", v=format_value(value), how=usage, hint=_unit_hint(value)
@@ -181,7 +188,7 @@ def format_bytes(size: float) -> str:
 
 def format_bit_rate(rate: float) -> str:
     """Format bit/s in the largest unit that the rate reaches: ``10mbit``."""
-    unit, factor = [(u, f) for u, f in BIT_RATES.items() if rate >= f or u == "kbit"][-1]
+    unit, factor = [(name, size) for name, size in BIT_RATES.items() if rate >= size or name == "kbit"][-1]
     return f"{rate / factor:.9g}{unit}"
 
 
@@ -193,15 +200,16 @@ FORMATTERS: Mapping[str, Callable[[float], str]] = {
 """Formatters for per-node random values (in base units), by field name."""
 
 
-def _field(parse: Callable[[Any], Any], expression: str, example: str, ranged: bool) -> Any:
+def _field_parser(parse: Callable[[Any], Any], expression: str, example: str, ranged: bool) -> Any:
+    """Pair a parser with its JSON Schema. With ``ranged``, the schema also accepts ``LOW..HIGH``."""
     pattern = rf"^{expression}(?:\.\.{expression})?$" if ranged else f"^{expression}$"
     schema = {"type": "string", "pattern": pattern, "examples": [example]}
     return FieldParser(parse, schema)
 
 
-ProbabilityField = Annotated[Quantity, _field(parse_probability, PERCENT, "0.1%", False)]
-DuplicationField = Annotated[Quantity, _field(parse_duplication, PERCENT, "5%", False)]
-BitRateField = Annotated[Quantity, _field(parse_bit_rate, BIT_RATE, "10mbit", False)]
-CpuField = Annotated[Range, _field(parse_cpu, PERCENT, "20%", True)]
-MemoryField = Annotated[Range, _field(parse_memory, SIZE, "512MiB", True)]
-ByteRateField = Annotated[Range, _field(parse_byte_rate, BYTE_RATE, "1MiB/s", True)]
+ProbabilityField = Annotated[Quantity, _field_parser(parse_probability, PERCENT, "0.1%", False)]
+DuplicationField = Annotated[Quantity, _field_parser(parse_duplication, PERCENT, "5%", False)]
+BitRateField = Annotated[Quantity, _field_parser(parse_bit_rate, BIT_RATE, "10mbit", False)]
+CpuField = Annotated[Range, _field_parser(parse_cpu, PERCENT, "20%", True)]
+MemoryField = Annotated[Range, _field_parser(parse_memory, SIZE, "512MiB", True)]
+ByteRateField = Annotated[Range, _field_parser(parse_byte_rate, BYTE_RATE, "1MiB/s", True)]

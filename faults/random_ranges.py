@@ -16,11 +16,17 @@ def sample_ranges(
 ) -> dict[str, dict[str, float]]:
     """Return field → target → value in the base unit. A fixed value consumes no random number."""
     return {
-        name: {t: r.low if r.is_fixed else round(rng.uniform(r.low, r.high), DECIMALS) for t in targets}
-        for name, r in ranges.items()
+        name: {
+            target: span.low if span.is_fixed else round(rng.uniform(span.low, span.high), DECIMALS)
+            for target in targets
+        }
+        for name, span in ranges.items()
     }
 
 
 def sampled_value(hit: Hit, name: str, asked: Range, node: str) -> float:
-    """Return a node's random value, or the range's lower end if a reused selection lacks it."""
+    """Return the value drawn for a node in the field ``name``.
+
+    If a reused selection has none, return the lower end of the field's range, ``asked``.
+    """
     return hit.chosen.draws.get(name, {}).get(node, asked.low)

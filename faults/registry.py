@@ -36,6 +36,7 @@ class Registry(MutableMapping[str, Class]):
         self._errors: dict[str, str] = {}
 
     def __getitem__(self, name: str) -> Class:
+        """Return the built-in or plug-in with this name, loading a plug-in on first use. Raises KeyError."""
         if name not in self._added and name not in self._errors:
             if name in self.builtin:
                 return self.builtin[name]
@@ -57,6 +58,7 @@ class Registry(MutableMapping[str, Class]):
         return sum(1 for _ in self)
 
     def _load(self, name: str) -> None:
+        """Import and validate a plug-in. A failure is recorded instead of raised."""
         try:
             loaded = plugins.load(self.kind, name)
             self._added[name] = self._validate(name, loaded)
@@ -108,6 +110,7 @@ class LazyRegistry(Mapping[str, Class]):
         self._literal = literal
 
     def __getitem__(self, name: str) -> Class:
+        """Import the module that declares a name, or all modules if none does, and return the class."""
         for module in self._declaring.get(name, ()):
             import_module(module)
         if name not in self._known and not (self._literal and self._declaring):

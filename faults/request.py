@@ -102,9 +102,12 @@ class Request(Fault, Targets, kind="request", momentary=True):
         return self._reversal
 
     def based_on(self, declared: Request) -> Request:
-        """Return an operation with this step's fields. Any selector replaces the declared selector."""
-        kept = declared.model_fields_set - (Targets.model_fields.keys() if has_selector(self) else set())
-        fields = {name: getattr(declared, name) for name in kept}
+        """Return the ``declared`` operation, overridden by this step's fields.
+
+        If the step sets any target field, none of the operation's target fields is inherited.
+        """
+        inherited = declared.model_fields_set - (Targets.model_fields.keys() if has_selector(self) else set())
+        fields = {name: getattr(declared, name) for name in inherited}
         fields |= {name: getattr(self, name) for name in self.model_fields_set}
         return Request.model_construct(**fields)
 

@@ -12,7 +12,8 @@ from faults.fault import Chosen, Unit
 from faults.link_selection import LinkSetFault, check_sets
 from faults.participants import Participants
 
-_PAIRS = ((0, 1), (0, 2), (1, 1), (1, 2))
+_RESET_BLOCK_PAIRS = ((0, 1), (0, 2), (1, 1), (1, 2))
+"""The blocks whose connections are reset. 0 is only in the first set, 1 in both, 2 only in the second."""
 
 
 class Reset(LinkSetFault, kind="reset", momentary=True):
@@ -33,22 +34,28 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
         return self.harmed(chosen)
 
     def event(self, chosen: Chosen) -> dict[str, Any]:
-        """Build the reset event from three blocks: first set only, both sets, second set only."""
-        one, two = sorted(chosen.sides.values(), key=chosen.participants.count)  # stable, as in ``harmed``
-        first = [n for n in one if n in chosen.targets]
-        both = [n for n in first if n in two]
-        blocks = [[n for n in first if n not in both], both, [n for n in two if n not in both]]
-        occupied = [i for i, block in enumerate(blocks) if block]
-        pairs = [p for p in _PAIRS if set(p) <= set(occupied)]
-        pairs = [p for p in pairs if p != (1, 1) or len(both) > 1]
-        if chosen.participants.spares_internal_links(one, two):
+        """Build the event that resets the connections between the two node sets.
+
+        The nodes form three blocks: only in the smaller set, in both sets, and only in the larger set. The
+        event lists the non-empty blocks, and the pairs of them to disconnect.
+        """
+        smaller, larger = sorted(
+            chosen.sides.values(), key=chosen.participants.count
+        )  # stable, as in ``harmed``
+        active = [n for n in smaller if n in chosen.targets]
+        in_both = [n for n in active if n in larger]
+        blocks = [[n for n in active if n not in in_both], in_both, [n for n in larger if n not in in_both]]
+        nonempty = [i for i, block in enumerate(blocks) if block]
+        pairs = [pair for pair in _RESET_BLOCK_PAIRS if set(pair) <= set(nonempty)]
+        pairs = [pair for pair in pairs if pair != (1, 1) or len(in_both) > 1]
+        if chosen.participants.spares_internal_links(smaller, larger):
             blocks, pairs = _between_participants(blocks, chosen.participants)
-            occupied = list(range(len(blocks)))
+            nonempty = list(range(len(blocks)))
         return {
             "do": "reset",
             "pairs": {
-                "blocks": [blocks[i] for i in occupied],
-                "pairs": [[occupied.index(i), occupied.index(j)] for i, j in pairs],
+                "blocks": [blocks[i] for i in nonempty],
+                "pairs": [[nonempty.index(i), nonempty.index(j)] for i, j in pairs],
             },
         }
 
@@ -61,10 +68,15 @@ def _between_participants(
     blocks: Sequence[Sequence[str]], participants: Participants
 ) -> tuple[list[list[str]], list[tuple[int, int]]]:
     """Divide the three blocks by participant, and pair only the parts of different participants."""
-    parts = [(kind, list(part)) for kind, block in enumerate(blocks) for part in participants.split(block)]
+    parts = [
+        (block_index, list(part))
+        for block_index, block in enumerate(blocks)
+        for part in participants.split(block)
+    ]
     pairs = [
         (i, j)
-        for (i, (a, near)), (j, (b, far)) in combinations(enumerate(parts), 2)
-        if (a, b) in _PAIRS and participants.key(near[0]) != participants.key(far[0])
+        for (i, (block_i, nodes_i)), (j, (block_j, nodes_j)) in combinations(enumerate(parts), 2)
+        if (block_i, block_j) in _RESET_BLOCK_PAIRS
+        and participants.key(nodes_i[0]) != participants.key(nodes_j[0])
     ]
     return [part for _, part in parts], pairs

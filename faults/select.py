@@ -22,7 +22,7 @@ from faults.node_references import resolve_node_reference
 
 
 def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str, ...]:
-    """Return the selected names in network order. The result is never empty.
+    """Return the names of the nodes that the selector ``wanted`` selects, in network order; never empty.
 
     Pass ``avoid_busy=False`` for sets that may overlap other steps' targets (``peers``, a side). Raises
     ChoiceError (no match, too few nodes, an unknown name) and Undecided (facts or a graph are needed).
@@ -30,8 +30,8 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
     criterion = graph_criterion(wanted.by)
     if criterion and criterion[0] != "cut_vertex" and wanted.pick is None:
         raise ChoiceError(f"'by: {wanted.by}' ranks the nodes: add 'pick' to set how many to target")
-    named, of = _resolve_names(wanted.of or ("nodes",), pool)
-    nodes = [n for n in pool.nodes if n.name in of and _matches(n, wanted)]
+    named_explicitly, candidates = _resolve_names(wanted.of or ("nodes",), pool)
+    nodes = [n for n in pool.nodes if n.name in candidates and _matches(n, wanted)]
     if wanted.where is not None:
         if not pool.facts:
             raise Undecided(str(wanted.where))
@@ -41,20 +41,20 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
         nodes = [n for n in nodes if n.name not in excluded]
     if not nodes:
         raise ChoiceError(f"{describe(wanted)}: no node matches")
-    nodes = [n for n in nodes if n.name in named or n.name not in pool.absent]
+    nodes = [n for n in nodes if n.name in named_explicitly or n.name not in pool.absent]
     if not nodes:
-        gone = bool(pool.left) and pool.absent <= (pool.left or frozenset())
-        why = "have left the network permanently" if gone else "are still waiting to be started"
-        raise ChoiceError(f"{describe(wanted)}: all matching nodes {why}")
+        all_left = bool(pool.left) and pool.absent <= (pool.left or frozenset())
+        reason = "have left the network permanently" if all_left else "are still waiting to be started"
+        raise ChoiceError(f"{describe(wanted)}: all matching nodes {reason}")
     busy = pool.busy if avoid_busy else frozenset()
     if wanted.pick is None:
-        left = [n for n in nodes if n.name in named or n.name not in busy]
-        if not left:
+        available = [n for n in nodes if n.name in named_explicitly or n.name not in busy]
+        if not available:
             raise ChoiceError(
                 f"{describe(wanted)}: an overlapping step of the same kind already targets all matching nodes"
             )
-        return tuple(_take(wanted, left, None, pool))
-    return _pick(wanted, nodes, named, busy, pool)
+        return tuple(_take(wanted, available, None, pool))
+    return _pick(wanted, nodes, named_explicitly, busy, pool)
 
 
 def _pick(
@@ -67,14 +67,15 @@ def _pick(
     assert selector.pick is not None
     participants, noun = pool.participants, pool.participants.noun
     matching = {n.name: n for n in nodes}
+    # Each participant is represented by one of its matching clients.
     clients = {participants.representatives(names)[0]: names for names in participants.split(matching)}
     nodes = [matching[name] for name in clients]
-    occupied = {name: busy.intersection(names) for name, names in clients.items()}
-    free = [n for n in nodes if not occupied[n.name]]
-    taken = [n for n in nodes if occupied[n.name] and occupied[n.name] <= named]
+    busy_clients = {name: busy.intersection(names) for name, names in clients.items()}
+    free = [n for n in nodes if not busy_clients[n.name]]
+    busy_but_named = [n for n in nodes if busy_clients[n.name] and busy_clients[n.name] <= named]
     pool.rng.shuffle(free)
-    pool.rng.shuffle(taken)
-    candidates = free + taken
+    pool.rng.shuffle(busy_but_named)
+    candidates = free + busy_but_named
     if selector.by == "stake" and selector.pick.kind != "count":
         chosen = by_stake(selector.pick, candidates, sum(n.stake for n in nodes), pool.quorum)
     else:
@@ -97,8 +98,8 @@ def _pick(
         raise ChoiceError(
             f"{describe(selector)}: 'pick' selects all {len(nodes)} {noun}: omit 'pick' to target all nodes"
         )
-    kept = {client for name in chosen for client in clients[name]}
-    return tuple(name for name in matching if name in kept)
+    chosen_clients = {client for name in chosen for client in clients[name]}
+    return tuple(name for name in matching if name in chosen_clients)
 
 
 def _take(selector: Targets, candidates: Sequence[NodeInfo], count: int | None, pool: Pool) -> list[str]:
@@ -121,7 +122,7 @@ def amount_to_count(amount: Amount, size: int, quorum: float = 2 / 3) -> int:
 
     Percentages round half up. ``f`` is the largest number of failures that leaves a quorum.
     """
-    share = _quorum_fraction(quorum)
+    quorum_fraction = _quorum_fraction(quorum)
     if amount.kind == "count":
         return int(amount.value)
     if amount.kind == "percent":
@@ -132,8 +133,8 @@ def amount_to_count(amount: Amount, size: int, quorum: float = 2 / 3) -> int:
         return size // 2 + 1
     if amount.kind == "rest":
         return size
-    f = max(0, math.ceil(size - size * share) - 1)
-    return f + 1 if amount.kind == "f+1" else f
+    tolerated_failures = max(0, math.ceil(size - size * quorum_fraction) - 1)
+    return tolerated_failures + 1 if amount.kind == "f+1" else tolerated_failures
 
 
 def by_stake(amount: Amount, order: Sequence[NodeInfo], total: float, quorum: float = 2 / 3) -> list[str]:
@@ -144,51 +145,55 @@ def by_stake(amount: Amount, order: Sequence[NodeInfo], total: float, quorum: fl
     that is closer. The result is deterministic but not always optimal.
     """
     stakes = [(n.name, _exact(n.stake)) for n in order]
-    exact_total, share = _exact(total), _quorum_fraction(quorum)
+    exact_total, quorum_fraction = _exact(total), _quorum_fraction(quorum)
     if amount.kind == "percent":
-        return _nearest(stakes, exact_total * Fraction(str(amount.value)) / 100)
+        return _nearest_subset(stakes, exact_total * Fraction(str(amount.value)) / 100)
     if amount.kind in ("minority", "f"):
-        limit = exact_total / 2 if amount.kind == "minority" else exact_total * (1 - share)
+        limit = exact_total / 2 if amount.kind == "minority" else exact_total * (1 - quorum_fraction)
         taken, weight = [], Fraction(0)
         for name, stake in stakes:
             if weight + stake < limit:
                 taken.append(name)
                 weight += stake
         return taken
-    bound = exact_total / 2 if amount.kind == "majority" else exact_total * (1 - share)
+    threshold = exact_total / 2 if amount.kind == "majority" else exact_total * (1 - quorum_fraction)
 
-    def enough(weight: Fraction) -> bool:
-        return weight > bound if amount.kind == "majority" else weight >= bound
+    def is_enough(weight: Fraction) -> bool:
+        return weight > threshold if amount.kind == "majority" else weight >= threshold
 
-    return _minimal_subset(stakes, enough)
+    return _minimal_subset(stakes, is_enough)
 
 
-def _nearest(stakes: Sequence[tuple[str, Fraction]], target: Fraction) -> list[str]:
+def _nearest_subset(stakes: Sequence[tuple[str, Fraction]], target: Fraction) -> list[str]:
+    """Take nodes while their stake fits within ``target``, then the lightest other if that is closer."""
     taken, weight = [], Fraction(0)
     for name, stake in stakes:
         if weight + stake <= target:
             taken.append(name)
             weight += stake
-    kept = set(taken)
-    candidates = [(stake, i) for i, (name, stake) in enumerate(stakes) if name not in kept]
-    if candidates and weight + min(candidates)[0] - target < target - weight:
-        taken.append(stakes[min(candidates)[1]][0])
+    taken_names = set(taken)
+    skipped = [(stake, i) for i, (name, stake) in enumerate(stakes) if name not in taken_names]
+    if skipped:
+        lightest_stake, lightest_index = min(skipped)
+        if weight + lightest_stake - target < target - weight:
+            taken.append(stakes[lightest_index][0])
     return taken
 
 
-def _minimal_subset(stakes: Sequence[tuple[str, Fraction]], enough: Any) -> list[str]:
+def _minimal_subset(stakes: Sequence[tuple[str, Fraction]], is_enough: Any) -> list[str]:
+    """Take nodes until their stake is enough, then drop the unnecessary ones. Empty if it never is."""
     taken: list[tuple[str, Fraction]] = []
     weight = Fraction(0)
     for name, stake in stakes:
-        if enough(weight):
+        if is_enough(weight):
             break
         taken.append((name, stake))
         weight += stake
     for name, stake in list(taken):
-        if enough(weight - stake):
+        if is_enough(weight - stake):
             taken.remove((name, stake))
             weight -= stake
-    return [name for name, _ in taken] if enough(weight) else []
+    return [name for name, _ in taken] if is_enough(weight) else []
 
 
 def split_proportionally(
@@ -202,23 +207,25 @@ def split_proportionally(
     Without weights, use the largest remainder method. With weights, assign the heaviest names first, each to
     the side that is furthest below its proportion.
     """
-    order = list(names)
-    rng.shuffle(order)
+    shuffled = list(names)
+    rng.shuffle(shuffled)
     sides: list[list[str]] = [[] for _ in parts]
     if weights is None:
-        exact = [p * len(order) for p in parts]
-        counts = [math.floor(e) for e in exact]
-        for i in sorted(range(len(parts)), key=lambda i: counts[i] - exact[i])[: len(order) - sum(counts)]:
+        exact_counts = [part * len(shuffled) for part in parts]
+        counts = [math.floor(exact_count) for exact_count in exact_counts]
+        for i in sorted(range(len(parts)), key=lambda i: counts[i] - exact_counts[i])[
+            : len(shuffled) - sum(counts)
+        ]:
             counts[i] += 1
         for i, count in enumerate(counts):
-            sides[i], order = order[:count], order[count:]
+            sides[i], shuffled = shuffled[:count], shuffled[count:]
         return sides
-    total = sum(_exact(weights[n]) for n in order)
-    have = [Fraction(0)] * len(parts)
-    for name in sorted(order, key=lambda n: -weights[n]):
-        i = max(range(len(parts)), key=lambda i: parts[i] * total - have[i])
+    total = sum(_exact(weights[n]) for n in shuffled)
+    side_weights = [Fraction(0)] * len(parts)
+    for name in sorted(shuffled, key=lambda n: -weights[n]):
+        i = max(range(len(parts)), key=lambda i: parts[i] * total - side_weights[i])
         sides[i].append(name)
-        have[i] += _exact(weights[name])
+        side_weights[i] += _exact(weights[name])
     return sides
 
 
@@ -323,6 +330,7 @@ def _count_as_bool(value: Any) -> Any:
 
 
 def _exact(number: float) -> Fraction:
+    """Convert a float through its decimal text, so that 0.1 becomes exactly 1/10."""
     return Fraction(str(number))
 
 

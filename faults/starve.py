@@ -56,8 +56,9 @@ class Starve(Fault, Targets, kind="starve"):
         return self
 
     def _ranges(self) -> dict[str, Range]:
-        given = {"cpu": self.cpu, "memory": self.memory, "disk": self.disk}
-        return {name: value for name, value in given.items() if isinstance(value, Range)}
+        """Return the numeric limits that are set, by field name. ``disk: full`` is not numeric."""
+        limits = {"cpu": self.cpu, "memory": self.memory, "disk": self.disk}
+        return {name: value for name, value in limits.items() if isinstance(value, Range)}
 
     def choose(self, pool: Pool) -> Chosen:
         """Select the targets, and random CPU (cores), memory (bytes) and disk (bytes/s) limits."""
@@ -80,9 +81,9 @@ class Starve(Fault, Targets, kind="starve"):
 
     def host_requirements(self) -> tuple[str, ...]:
         """Require the controller of each limit."""
-        disk = "disk_full" if self.disk == FULL else "disk_rate"
-        limits = {"starve_cpu": self.cpu, "starve_memory": self.memory, disk: self.disk}
-        return tuple(need for need, limit in limits.items() if limit is not None)
+        disk_capability = "disk_full" if self.disk == FULL else "disk_rate"
+        limits = {"starve_cpu": self.cpu, "starve_memory": self.memory, disk_capability: self.disk}
+        return tuple(capability for capability, limit in limits.items() if limit is not None)
 
     def claims(self) -> frozenset[str]:
         """Require evidence that the limits are enforced."""

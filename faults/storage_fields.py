@@ -7,7 +7,7 @@ from typing import Annotated
 from pydantic import AfterValidator, Field
 
 
-def _relative(pattern: str) -> str:
+def _require_relative(pattern: str) -> str:
     if pattern.startswith(("/", "$data")) or ".." in pattern.split("/"):
         raise ValueError(
             "'files' must be relative to the node's data folder: write a pattern such as '*.wal'"
@@ -15,5 +15,5 @@ def _relative(pattern: str) -> str:
     return pattern
 
 
-FilesField = Annotated[str, Field(min_length=1, max_length=255), AfterValidator(_relative)]
+FilesField = Annotated[str, Field(min_length=1, max_length=255), AfterValidator(_require_relative)]
 OrdinalField = Annotated[int, Field(strict=True, ge=1)]

@@ -18,14 +18,14 @@ MAX_DELAY_S = 60.0
 def _parse_delay(value: Any) -> Duration:
     if isinstance(value, str) and ".." in value:
         raise problem("delay", "'{v}' is a range: give a single delay, and use 'jitter' to vary it", v=value)
-    read = parse_duration(value)
-    if read.is_protocol:
+    delay = parse_duration(value)
+    if delay.is_protocol:
         raise problem(
-            "delay", "'{v}' is protocol time: write link delays in ms or s, such as 40ms", v=str(read)
+            "delay", "'{v}' is protocol time: write link delays in ms or s, such as 40ms", v=str(delay)
         )
-    if read.seconds() > MAX_DELAY_S:
-        raise problem("delay", "{v} is out of range: a delay must be at most 60s", v=str(read))
-    return read
+    if delay.seconds() > MAX_DELAY_S:
+        raise problem("delay", "{v} is out of range: a delay must be at most 60s", v=str(delay))
+    return delay
 
 
 _DELAY = rf"{NUMBER}(?:{'|'.join(CLOCK_UNITS)})"
@@ -59,17 +59,17 @@ class Shape(Values):
     def condition(self) -> LinkCondition:
         """Convert the fields to the model's link condition."""
 
-        def chance(name: str) -> float:
-            given = getattr(self, name)
-            return 0.0 if given is None else float(given.base)
+        def probability(name: str) -> float:
+            percentage = getattr(self, name)
+            return 0.0 if percentage is None else float(percentage.base)
 
         return LinkCondition(
             delay_s=self.delay.seconds() if self.delay else 0.0,
             jitter_s=self.jitter.seconds() if self.jitter else 0.0,
-            loss=chance("loss"),
-            duplicate=chance("duplicate"),
-            reorder=chance("reorder"),
-            corrupt=chance("corrupt"),
+            loss=probability("loss"),
+            duplicate=probability("duplicate"),
+            reorder=probability("reorder"),
+            corrupt=probability("corrupt"),
             rate_bit_s=self.rate.base if self.rate else None,
         )
 

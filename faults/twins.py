@@ -89,8 +89,11 @@ class Twins(Fault, kind="twins", timed=True):
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Cut the active nodes from the other side, in both directions."""
-        for near, far in (("a", "b"), ("b", "a")):
-            active, others = [n for n in hit.chosen.sides[near] if hit.includes(n)], hit.chosen.sides[far]
+        for side, other_side in (("a", "b"), ("b", "a")):
+            active, others = (
+                [n for n in hit.chosen.sides[side] if hit.includes(n)],
+                hit.chosen.sides[other_side],
+            )
             model = model.with_cut(active, others).with_cut(others, active)
         return model
 

@@ -33,8 +33,8 @@ class Voting:
     @cached_property
     def voters(self) -> frozenset[str]:
         """The running clients of the participants that can vote."""
-        able = filter(self._is_complete, self._participants.split(self._running))
-        return frozenset(name for clients in able for name in clients)
+        complete_participants = filter(self._is_complete, self._participants.split(self._running))
+        return frozenset(name for clients in complete_participants for name in clients)
 
     def stake(self, names: Iterable[str]) -> float:
         """Return the stake with which the participants of these nodes vote."""
@@ -42,62 +42,95 @@ class Voting:
 
     def components(self) -> list[frozenset[str]]:
         """Return the running clients of each strongly connected set of participants, largest first."""
-        key = self._participants.key
-        keys = {position: set(map(key, names)) for position, names in self._positions.items()}
-        linked = set().union(*keys.values())
-        model = NetworkModel(tuple(k for k in dict.fromkeys(map(key, self._running)) if k in linked))
-        for here, sources in keys.items():
-            far = (k for there, targets in keys.items() if not self._sends(here, there) for k in targets)
-            model = model.with_cut(sources, far)
+        participant_of = self._participants.key
+        participants_at = {
+            position: set(map(participant_of, names)) for position, names in self._positions.items()
+        }
+        linked = set().union(*participants_at.values())
+        # Build a model with one node per participant, and cut the links that cannot carry votes.
+        model = NetworkModel(
+            tuple(
+                participant
+                for participant in dict.fromkeys(map(participant_of, self._running))
+                if participant in linked
+            )
+        )
+        for position, sources in participants_at.items():
+            unreachable = (
+                participant
+                for other, targets in participants_at.items()
+                if not self._can_send(position, other)
+                for participant in targets
+            )
+            model = model.with_cut(sources, unreachable)
         running = frozenset(self._running)
-        return [running.intersection(self._participants.whole(part)) for part in model.components()]
+        return [running.intersection(self._participants.whole(component)) for component in model.components()]
 
     def reachable_stake(self) -> dict[str, float]:
         """Return the voting stake to which each running node's participant has two-way links."""
         stakes = {position: self.stake(names) for position, names in self._positions.items()}
         stake_by_node = dict.fromkeys(self._running, 0.0)
-        for here, names in self._positions.items():
-            linked = (
-                s for there, s in stakes.items() if self._sends(here, there) and self._sends(there, here)
+        for position, names in self._positions.items():
+            linked_stakes = (
+                stake
+                for other, stake in stakes.items()
+                if self._can_send(position, other) and self._can_send(other, position)
             )
-            stake_by_node.update(dict.fromkeys(names, sum(linked)))
+            stake_by_node.update(dict.fromkeys(names, sum(linked_stakes)))
         return stake_by_node
 
     def _is_complete(self, running: Sequence[str]) -> bool:
         """Return whether a participant runs one client of each layer, with no cut between any two of them."""
         layer = self._participants.layer
-        needed = set(map(layer, self._participants.clients(running[0])))
-        choices = product(*([name for name in running if layer(name) == one] for one in needed))
-        return any(all(self._talk(*pair) for pair in combinations(choice, 2)) for choice in choices)
+        layers = set(map(layer, self._participants.clients(running[0])))
+        one_client_per_layer = product(
+            *([name for name in running if layer(name) == needed_layer] for needed_layer in layers)
+        )
+        return any(
+            all(self._reach_each_other(*pair) for pair in combinations(choice, 2))
+            for choice in one_client_per_layer
+        )
 
-    def _talk(self, one: str, two: str) -> bool:
-        a, b = self._block.get(one, -1), self._block.get(two, -1)
-        return (a, b) not in self._cut and (b, a) not in self._cut
+    def _reach_each_other(self, first: str, second: str) -> bool:
+        """Return whether neither direction of the link between two nodes is cut."""
+        first_block, second_block = self._block.get(first, -1), self._block.get(second, -1)
+        return (first_block, second_block) not in self._cut and (second_block, first_block) not in self._cut
 
     @cached_property
     def _positions(self) -> Mapping[_Position, list[str]]:
-        """The running nodes by position. A participant whose consensus layer is down has none."""
+        """The running nodes, grouped by the layers and blocks through which their participant is linked.
+
+        A participant whose consensus layer is down is omitted.
+        """
         participants, by_position = self._participants, dict[_Position, list[str]]()
         layer, consensus = participants.layer, participants.consensus
         for running in participants.split(self._running):
-            clients, up = participants.clients(running[0]), set(map(layer, running))
+            clients, running_layers = participants.clients(running[0]), set(map(layer, running))
             if consensus and consensus in map(layer, clients):
-                ends = [name for name in running if layer(name) == consensus]
-            else:  # a stopped layer keeps its place, or its participant would bridge a cut of that layer
-                ends = [name for name in clients if name in running or layer(name) not in up]
-            if ends:
-                position = frozenset((layer(name), self._block.get(name, -1)) for name in ends)
+                link_ends = [name for name in running if layer(name) == consensus]
+            else:  # a stopped layer still counts, or its participant would bridge a cut of that layer
+                link_ends = [name for name in clients if name in running or layer(name) not in running_layers]
+            if link_ends:
+                position = frozenset((layer(name), self._block.get(name, -1)) for name in link_ends)
                 by_position.setdefault(position, []).extend(running)
         return by_position
 
-    def _sends(self, here: _Position, there: _Position) -> bool:
-        """Return whether participants at one position can send to those at another."""
-        links = [(a, b) for a, i in here for b, j in there if (i, j) not in self._cut]
-        if not links or len(here) == len(there) == 1:
-            return bool(links)
-        shared = {a for a, _ in here} & {b for b, _ in there}
-        open_layers = {a for a, b in links if a == b}
-        return not shared or (bool(open_layers) if self._lenient else open_layers == shared)
+    def _can_send(self, sender: _Position, receiver: _Position) -> bool:
+        """Return whether participants at one position can send to those at another.
+
+        If they share several layers, all must be uncut; when lenient, one uncut layer suffices.
+        """
+        open_links = [
+            (from_layer, to_layer)
+            for from_layer, from_block in sender
+            for to_layer, to_block in receiver
+            if (from_block, to_block) not in self._cut
+        ]
+        if not open_links or len(sender) == len(receiver) == 1:
+            return bool(open_links)
+        shared_layers = {from_layer for from_layer, _ in sender} & {to_layer for to_layer, _ in receiver}
+        open_layers = {from_layer for from_layer, to_layer in open_links if from_layer == to_layer}
+        return not shared_layers or (bool(open_layers) if self._lenient else open_layers == shared_layers)
 
 
 def components(

@@ -42,19 +42,20 @@ class ClockCondition(OnNodes, key="clocks"):
 
     def error_at(self, t: float) -> float:
         """Return the seconds by which the node's clock is ahead at timeline time ``t``."""
-        at = t if self.frozen_since is None else min(t, self.frozen_since)
-        error = self.offset_s + sum(max(0.0, at - since) * ppm * 1e-6 for since, ppm in self.drifts)
-        for since, amplitude, half in self.strobes:
-            if int(max(0.0, at - since) / half + 1e-9) % 2:  # 1.0 // 0.1 is 9, so add an epsilon
+        until = t if self.frozen_since is None else min(t, self.frozen_since)
+        error = self.offset_s + sum(max(0.0, until - since) * ppm * 1e-6 for since, ppm in self.drifts)
+        for since, amplitude, half_period in self.strobes:
+            if int(max(0.0, until - since) / half_period + 1e-9) % 2:  # 1.0 // 0.1 is 9, so add an epsilon
                 error += amplitude
-        return error - (t - at)
+        return error - (t - until)
 
     def differs(self, other: ClockCondition, start: float, end: float) -> bool:
         """Return whether this clock differs from ``other`` in the interval [``start``, ``end``)."""
         strobes = (*self.strobes, *other.strobes)
-        jumps = [since + half_period for since, amplitude, half_period in strobes if amplitude]
-        last = min(end, max([start, *jumps]) + 3600) - EPSILON_S
-        times = [t for t in (start, last, *jumps) if start <= t <= last]
+        first_jumps = [since + half_period for since, amplitude, half_period in strobes if amplitude]
+        # Sample both ends and each strobe's first jump. The hour bounds an interval that has no end.
+        last_time = min(end, max([start, *first_jumps]) + 3600) - EPSILON_S
+        times = [t for t in (start, last_time, *first_jumps) if start <= t <= last_time]
         return any(abs(self.error_at(t) - other.error_at(t)) >= EPSILON_S for t in times)
 
     def describe(self) -> dict[str, Any]:
@@ -74,17 +75,22 @@ class ClockCondition(OnNodes, key="clocks"):
         return cls(
             float(data.get("offset_s") or 0.0),
             tuple((float(since), float(ppm)) for since, ppm in data.get("drifts") or ()),
-            tuple((float(since), float(a), float(half)) for since, a, half in data.get("strobes") or ()),
+            tuple(
+                (float(since), float(amplitude), float(half_period))
+                for since, amplitude, half_period in data.get("strobes") or ()
+            ),
             data.get("frozen_since"),
         )
 
     @classmethod
     def moved(cls, data: Mapping[str, Any], move: Callable[[float], float]) -> dict[str, Any]:
-        """Convert the start times of drifts, strobes and the freeze to another clock."""
+        """Convert the start times of drifts, strobes and the freeze to another clock, using ``move``."""
         frozen = data["frozen_since"]
         return {
             **data,
             "drifts": [[move(since), ppm] for since, ppm in data["drifts"]],
-            "strobes": [[move(since), amplitude, half] for since, amplitude, half in data["strobes"]],
+            "strobes": [
+                [move(since), amplitude, half_period] for since, amplitude, half_period in data["strobes"]
+            ],
             "frozen_since": None if frozen is None else move(frozen),
         }

@@ -52,11 +52,11 @@ class NodeStatus(OnNodes, key="status"):
         """Return ``{"is": "down" or "paused", "signal", "wipe"}`` and any ``disk``, or ``{}`` if running."""
         if self.status is Status.RUNNING:
             return {}
-        disk = {"disk": [asdict(one) for one in sorted(self.disk)]} if self.disk else {}
+        disk = {"disk": [asdict(operation) for operation in sorted(self.disk)]} if self.disk else {}
         return {"is": self.status.name.lower(), "signal": self.signal, "wipe": self.wipe, **disk}
 
     @classmethod
     def read(cls, data: Mapping[str, Any]) -> NodeStatus:
         """Parse the output of ``describe``. Journals may omit ``signal`` and ``wipe``."""
-        disk = frozenset(DiskOperation(**one) for one in data.get("disk", ()))
+        disk = frozenset(DiskOperation(**operation) for operation in data.get("disk", ()))
         return cls(Status[data["is"].upper()], data.get("signal", "kill"), data.get("wipe", False), disk)

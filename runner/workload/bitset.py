@@ -12,11 +12,11 @@ def parse_ranges(text: str) -> Iterator[tuple[int, int]]:
     """Parse ``1200-1248,1250`` into inclusive (first, last) ranges. Raise ValueError if invalid."""
     for part in text.split(",") if text else ():
         first, _, last = part.partition("-")
-        a = int(first)
-        b = int(last) if last else a
-        if not 0 <= a <= b:
+        low = int(first)
+        high = int(last) if last else low
+        if not 0 <= low <= high:
             raise ValueError(f"{part!r} is not a valid range of numbers")
-        yield a, b
+        yield low, high
 
 
 class Bitset:
@@ -30,8 +30,8 @@ class Bitset:
     def add(self, first: int, last: int) -> None:
         """Add the numbers from ``first`` to ``last``, inclusive."""
         for block in range(first // BITS, last // BITS + 1):
-            a, b = max(first - block * BITS, 0), min(last - block * BITS, BITS - 1)
-            bits = self._blocks.get(block, 0) | ((1 << (b - a + 1)) - 1) << a
+            low_bit, high_bit = max(first - block * BITS, 0), min(last - block * BITS, BITS - 1)
+            bits = self._blocks.get(block, 0) | ((1 << (high_bit - low_bit + 1)) - 1) << low_bit
             self._blocks[block] = FULL if bits == FULL else bits
 
     def __len__(self) -> int:
@@ -51,17 +51,17 @@ class Bitset:
                 bits ^= lowest
 
     def __sub__(self, other: Bitset) -> Bitset:
-        return self._made((n, bits & ~other._blocks.get(n, 0)) for n, bits in self._blocks.items())
+        return self._from_blocks((n, bits & ~other._blocks.get(n, 0)) for n, bits in self._blocks.items())
 
     def __and__(self, other: Bitset) -> Bitset:
-        return self._made((n, bits & other._blocks.get(n, 0)) for n, bits in self._blocks.items())
+        return self._from_blocks((n, bits & other._blocks.get(n, 0)) for n, bits in self._blocks.items())
 
     def __or__(self, other: Bitset) -> Bitset:
-        both = self._blocks.keys() | other._blocks.keys()
-        return self._made((n, self._blocks.get(n, 0) | other._blocks.get(n, 0)) for n in both)
+        block_indexes = self._blocks.keys() | other._blocks.keys()
+        return self._from_blocks((n, self._blocks.get(n, 0) | other._blocks.get(n, 0)) for n in block_indexes)
 
     @staticmethod
-    def _made(blocks: Iterable[tuple[int, int]]) -> Bitset:
+    def _from_blocks(blocks: Iterable[tuple[int, int]]) -> Bitset:
         result = Bitset()
         result._blocks = {n: FULL if bits == FULL else bits for n, bits in blocks if bits}
         return result

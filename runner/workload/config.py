@@ -75,14 +75,14 @@ class RequestTemplate:
     @property
     def by_height(self) -> bool:
         """Whether the request fetches blocks in sequence instead of individual keys."""
-        ask: Any = (self.ask.http, self.ask.sent, self.ask.params, self.ask.command, self.body)
-        return "$height" in str(ask) or "$hash" in str(ask)
+        request_parts: Any = (self.ask.http, self.ask.sent, self.ask.params, self.ask.command, self.body)
+        return "$height" in str(request_parts) or "$hash" in str(request_parts)
 
     @property
     def about(self) -> str:
         """A short description of the request."""
-        if words := self.program or self.ask.command:
-            return " ".join(words)
+        if argv := self.program or self.ask.command:
+            return " ".join(argv)
         method = self.method or ("POST" if self.ask.sent or self.body else "GET")
         return self.ask.rpc or f"{method} {self.ask.http}"
 
@@ -126,8 +126,8 @@ class Workload:
     @property
     def requests(self) -> tuple[RequestTemplate, ...]:
         """All request templates."""
-        shared = (self.register.read, self.register.cas) if self.register else ()
-        return tuple(filter(None, (self.send, self.find, self.read, *shared)))
+        register_requests = (self.register.read, self.register.cas) if self.register else ()
+        return tuple(filter(None, (self.send, self.find, self.read, *register_requests)))
 
     @property
     def about(self) -> str:

@@ -35,6 +35,7 @@ class BypassWatch:
 
 
 def _version(path: str) -> tuple[int, int] | None:
+    """Return a file's modification time and size, which change when it is written; None if it is gone."""
     try:
         status = os.stat(path)
     except OSError:

@@ -19,19 +19,24 @@ _BLOCK = 1 << 20
 
 
 def damage_file(data: str, how: str, pattern: str, count: int, seed: int) -> dict[str, Any]:
-    """Apply ``truncate`` or ``flip`` to the last modified matching file that has data. Raises OSError."""
+    """Damage the last modified matching file that has data, in the data directory ``data``.
+
+    ``how`` is ``truncate`` (by ``count`` bytes) or ``flip`` (``count`` bits). Raises OSError.
+    """
     for path, status in sorted(_regular_files(data), key=lambda file: (-file[1].st_mtime_ns, file[0])):
         name = matching_name(path, data, pattern)
         if name is None or status.st_nlink > 1:
             continue
-        file = os.open(path, os.O_RDWR | os.O_NOFOLLOW)
+        fd = os.open(path, os.O_RDWR | os.O_NOFOLLOW)
         try:
-            if used := _used_bytes(file):
-                outcome = _flip(file, used, count, seed) if how == "flip" else _truncate(file, used, count)
-                os.fsync(file)
+            if used_bytes := _used_bytes(fd):
+                outcome = (
+                    _flip(fd, used_bytes, count, seed) if how == "flip" else _truncate(fd, used_bytes, count)
+                )
+                os.fsync(fd)
                 return {**outcome, "file": name, "why": f"{name}: {outcome['why']}"}
         finally:
-            os.close(file)
+            os.close(fd)
     return {"verified": None, "why": f"no file with data matches {pattern!r} (links are skipped)"}
 
 
@@ -55,6 +60,7 @@ def _backup_of(data: str) -> str:
 
 
 def _replace(source: str, target: str, verb: str) -> dict[str, Any]:
+    """Replace the contents of ``target`` with a copy of ``source``, and verify the copy by checksums."""
     wipe(target)
     copy(source, target)
     copied = _digests(target)
@@ -63,47 +69,50 @@ def _replace(source: str, target: str, verb: str) -> dict[str, Any]:
     return {"verified": True, "why": f"files {verb}: {len(copied)}"}
 
 
-def _truncate(file: int, used: int, count: int) -> dict[str, Any]:
-    size = max(0, used - count)
-    os.ftruncate(file, size)
-    why = f"truncated from {used} to {size} bytes"
-    return {"verified": os.fstat(file).st_size == size, "why": why, "offsets": [size]}
+def _truncate(fd: int, used_bytes: int, count: int) -> dict[str, Any]:
+    """Cut ``count`` bytes off the used part of a file, and verify the new size."""
+    size = max(0, used_bytes - count)
+    os.ftruncate(fd, size)
+    summary = f"truncated from {used_bytes} to {size} bytes"
+    return {"verified": os.fstat(fd).st_size == size, "why": summary, "offsets": [size]}
 
 
-def _flip(file: int, used: int, count: int, seed: int) -> dict[str, Any]:
+def _flip(fd: int, used_bytes: int, count: int, seed: int) -> dict[str, Any]:
+    """Flip one bit in each of ``count`` random bytes of the used part of a file, and read them back."""
     rng = random.Random(seed)
-    offsets = sorted(rng.sample(range(used), min(count, used)))
-    flipped = {at: bytes([os.pread(file, 1, at)[0] ^ (1 << rng.randrange(8))]) for at in offsets}
-    for at, byte in flipped.items():
-        os.pwrite(file, byte, at)
-    verified = all(os.pread(file, 1, at) == byte for at, byte in flipped.items())
-    why = f"bits flipped: {len(offsets)}, the first at offset {offsets[0]}"
-    return {"verified": verified, "why": why, "offsets": offsets}
+    offsets = sorted(rng.sample(range(used_bytes), min(count, used_bytes)))
+    flipped = {offset: bytes([os.pread(fd, 1, offset)[0] ^ (1 << rng.randrange(8))]) for offset in offsets}
+    for offset, byte in flipped.items():
+        os.pwrite(fd, byte, offset)
+    verified = all(os.pread(fd, 1, offset) == byte for offset, byte in flipped.items())
+    summary = f"bits flipped: {len(offsets)}, the first at offset {offsets[0]}"
+    return {"verified": verified, "why": summary, "offsets": offsets}
 
 
-def _used_bytes(file: int) -> int:
+def _used_bytes(fd: int) -> int:
     """Return the size without trailing zeros. Damage to a log's preallocated space would test nothing."""
-    for start in reversed(range(0, os.fstat(file).st_size, _BLOCK)):
-        block = os.pread(file, _BLOCK, start)
+    for start in reversed(range(0, os.fstat(fd).st_size, _BLOCK)):
+        block = os.pread(fd, _BLOCK, start)
         if block != bytes(len(block)):
             return start + len(block.rstrip(b"\0"))
     return 0
 
 
-def _regular_files(data: str) -> Iterator[tuple[str, os.stat_result]]:
-    for folder, _, names in os.walk(data):
+def _regular_files(data_dir: str) -> Iterator[tuple[str, os.stat_result]]:
+    for folder, _, names in os.walk(data_dir):
         for name in names:
             path = os.path.join(folder, name)
             if stat.S_ISREG((status := os.lstat(path)).st_mode):
                 yield path, status
 
 
-def _digests(data: str) -> dict[str, bytes]:
+def _digests(data_dir: str) -> dict[str, bytes]:
+    """Return the SHA-256 of each regular file, by its path relative to the directory."""
     digests = {}
-    for path, _ in _regular_files(data):
+    for path, _ in _regular_files(data_dir):
         digest = hashlib.sha256()
         with open(path, "rb") as file:
             while block := file.read(_BLOCK):
                 digest.update(block)
-        digests[os.path.relpath(path, data)] = digest.digest()
+        digests[os.path.relpath(path, data_dir)] = digest.digest()
     return digests

@@ -39,12 +39,14 @@ class Interceptor:
         return install
 
     def _accept(self, receiver: socket.socket) -> None:
+        """Receive a new process's seccomp listener, and start serving it."""
         name, listeners, _, _ = socket.recv_fds(receiver, 4096, 1)
         for listener in listeners:
             os.set_inheritable(listener, False)
             self._loop.when_readable(listener, partial(self._serve, name.decode(), listener))
 
     def _serve(self, name: str, listener: int) -> None:
+        """Pass a listener's next intercepted call to ``on_call``, or close it once its processes exit."""
         poll = select.poll()  # receiving would block after a hang-up
         poll.register(listener, select.POLLIN)
         for _, events in poll.poll(0):

@@ -23,7 +23,7 @@ class LogWatch:
         self._files: dict[str, tuple[int, int]] = {}
         """Node → the log's descriptor and its inotify watch."""
         self._unfinished: dict[str, bytes] = {}
-        self._behind: set[str] = set()
+        self._with_backlog: set[str] = set()
 
     def follow(self, logs: Mapping[str, str]) -> None:
         """Watch exactly these logs (node → path), new ones from their current end. Raises OSError."""
@@ -33,26 +33,27 @@ class LogWatch:
             self._inotify = syscalls.inotify_init()
             self._loop.when_readable(self._inotify, partial(self._on_change, self._inotify))
         for name in self._files.keys() - logs.keys():
-            file, watch = self._files.pop(name)
+            fd, watch = self._files.pop(name)
             syscalls.inotify_remove(self._inotify, watch)
-            os.close(file)
+            os.close(fd)
         for name in logs.keys() - self._files.keys():
-            file = os.open(logs[name], os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, 0o644)
+            fd = os.open(logs[name], os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, 0o644)
             try:
-                self._files[name] = file, syscalls.inotify_watch_writes(self._inotify, logs[name])
+                self._files[name] = fd, syscalls.inotify_watch_writes(self._inotify, logs[name])
             except OSError:
-                os.close(file)
+                os.close(fd)
                 raise
-            os.lseek(file, 0, os.SEEK_END)
+            os.lseek(fd, 0, os.SEEK_END)
             self._unfinished[name] = b""
 
     def _on_change(self, inotify: int) -> None:
         os.read(inotify, _CHUNK)  # reading every log also covers an overflow of the event queue
-        for name in self._files.keys() - self._behind:
+        for name in self._files.keys() - self._with_backlog:
             self._read(name)
 
     def _read(self, name: str) -> None:
-        self._behind.discard(name)
+        """Deliver the complete lines of a log's next chunk. If more may follow, continue on the next tick."""
+        self._with_backlog.discard(name)
         chunk = os.read(self._files[name][0], _CHUNK) if name in self._files else b""
         if not chunk:
             return
@@ -60,5 +61,5 @@ class LogWatch:
         self._unfinished[name] = rest[-_CHUNK:]
         self._on_lines(name, lines)
         if len(chunk) == _CHUNK:
-            self._behind.add(name)
+            self._with_backlog.add(name)
             self._loop.after(0, partial(self._read, name))

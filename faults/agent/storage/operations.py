@@ -35,14 +35,16 @@ class _Job(NamedTuple):
 
 def check_operations(node: Node, operations: Iterable[Operation]) -> None:
     """Raise ValueError or KeyError unless the operations can be performed on this node."""
-    for one in operations:
-        if one["do"] not in _ORDER:
-            raise ValueError(f"unknown disk operation {one['do']!r}")
-        if one["do"] in ("truncate", "flip") and not (isinstance(one["count"], int) and one["count"] > 0):
-            raise ValueError(f"'count' must be a positive integer, not {one['count']!r}")
+    for operation in operations:
+        if operation["do"] not in _ORDER:
+            raise ValueError(f"unknown disk operation {operation['do']!r}")
+        if operation["do"] in ("truncate", "flip") and not (
+            isinstance(operation["count"], int) and operation["count"] > 0
+        ):
+            raise ValueError(f"'count' must be a positive integer, not {operation['count']!r}")
         if node.place.found or not node.spec.data:
             raise ValueError(f"{node.name} has no data folder that this run created")
-        if one["do"] == POWER_LOSS and not (node.spec.disk or {}).get("slow"):
+        if operation["do"] == POWER_LOSS and not (node.spec.disk or {}).get("slow"):
             raise ValueError(f"{node.name} cannot lose power: its data folder is not on a loop device")
 
 
@@ -62,8 +64,10 @@ class DiskOperations:
 
     def perform(self, node: Node) -> None:
         """Begin the requested operations. The node must have no processes."""
-        for one in sorted(self._requested.pop(node.name, ()), key=lambda one: _ORDER.index(one["do"])):
-            self.when_idle(node.name, partial(self._begin, node, one))
+        for operation in sorted(
+            self._requested.pop(node.name, ()), key=lambda operation: _ORDER.index(operation["do"])
+        ):
+            self.when_idle(node.name, partial(self._begin, node, operation))
 
     def is_busy(self, name: str) -> bool:
         """Return whether an operation on the node's data is in progress."""
@@ -84,44 +88,47 @@ class DiskOperations:
         return self._volumes.keep()
 
     def _begin(self, node: Node, operation: Operation) -> None:
+        """Start an operation in a child process, or report why it could not be started."""
         action = operation["do"]
         try:
             warning = misplaced_data(node) if action == POWER_LOSS else None
             pid, pipe = _in_child(partial(self._execute, node, operation))
-        except OSError as problem:
-            self._emit("storage", node=node.name, what=action, verified=False, why=str(problem))
+        except OSError as error:
+            self._emit("storage", node=node.name, what=action, verified=False, why=str(error))
             return
         self._jobs[node.name] = _Job(pid, pipe, action, warning, [])
         self._loop.when_readable(pipe, partial(self._finish, node.name))
 
     def _execute(self, node: Node, operation: Operation) -> dict[str, Any]:
+        """Perform an operation, in the child process, and return the fields of its ``storage`` event."""
         if not node.started_at:
             return {"verified": None, "why": "the node has never been started"}
-        action, data = operation["do"], str(node.spec.data)
-        if os.path.islink(data):
+        action, data_dir = operation["do"], str(node.spec.data)
+        if os.path.islink(data_dir):
             return {"verified": False, "why": "the data folder is a link to data that the run did not create"}
         if action == POWER_LOSS:
             return cut_power(self._volumes[node.name])
         from faults.agent.storage import damage  # imported lazily to speed up the agent's start
 
         if action == "backup":
-            return damage.back_up(data)
+            return damage.back_up(data_dir)
         if action == "restore":
-            outcome = damage.restore(data)
+            outcome = damage.restore(data_dir)
             self._volumes.sync(node.name)
             return outcome
-        return damage.damage_file(data, action, operation["files"], operation["count"], operation["seed"])
+        return damage.damage_file(data_dir, action, operation["files"], operation["count"], operation["seed"])
 
     def _finish(self, name: str) -> None:
+        """Collect the outcome of a node's operation, report it, and run the callbacks that waited for it."""
         job = self._jobs.pop(name)
         self._loop.forget(job.pipe)
         output = result_of(job.pipe)
         os.close(job.pipe)
-        failed = os.waitpid(job.pid, 0)[1]
+        exit_status = os.waitpid(job.pid, 0)[1]
         outcome: dict[str, Any] = {"verified": False, "why": "the operation was interrupted"}
-        if output and not failed:
+        if output and not exit_status:
             outcome = json.loads(output)
-        if outcome["verified"] and job.doubt:
+        if outcome["verified"] and job.doubt:  # a warning from before the operation overrides its success
             outcome["verified"], outcome["why"] = job.doubt
         self._emit("storage", node=name, what=job.what, **outcome)
         for callback in job.waiting:

@@ -47,11 +47,14 @@ def cut_power(volume: Volume) -> dict[str, Any]:
         fcntl.ioctl(canary.fileno(), _EXT4_IOC_SHUTDOWN, struct.pack("I", _NO_LOG_FLUSH))
     _unmount(volume.folder)
     volume.mount_root()
-    kept, leaked = _survived(os.path.join(volume.folder, SYNCED_CANARY)), _survived(unsynced)
+    synced_survived, unsynced_survived = (
+        _survived(os.path.join(volume.folder, SYNCED_CANARY)),
+        _survived(unsynced),
+    )
     volume.mount_data()
     fate = {True: "survived", False: "was lost"}
-    why = f"the synced canary {fate[kept]} and the unsynced canary {fate[leaked]}"
-    return {"verified": kept and not leaked, "why": why}
+    summary = f"the synced canary {fate[synced_survived]} and the unsynced canary {fate[unsynced_survived]}"
+    return {"verified": synced_survived and not unsynced_survived, "why": summary}
 
 
 def require_own_device(file: os.stat_result, device: int | None) -> None:
@@ -68,6 +71,7 @@ def require_own_device(file: os.stat_result, device: int | None) -> None:
 
 
 def _unmount(folder: str) -> None:
+    """Unmount a folder, retrying for a few seconds while it is busy."""
     deadline = time.monotonic() + _BUSY_S
     while True:
         try:

@@ -18,11 +18,11 @@ from faults.agent.workload.outcomes import ACKED, REFUSED, ResponseClassifier
 PRESENT, ABSENT, ERROR, FAILED = "present", "absent", "error", "failed"
 """``ERROR`` is a response that nodes give both for a future height and when they are unhealthy."""
 
-_MOST_BYTES = 64 << 20
-_SHORT = 4096
+_MAX_BLOCK_BYTES = 64 << 20
+_MAX_NULL_BYTES = 4096
 """A longer response is not null."""
-_LEAST_TIMEOUT_S = 10.0
-_ERRORS = frozenset({400, 422, 500})
+_MIN_TIMEOUT_S = 10.0
+_AMBIGUOUS_STATUSES = frozenset({400, 422, 500})
 _NO_BLOCK = re.compile(r"(?i)skipped|null round|empty slot|no (such )?block|(block|slot)\b.{0,24}not found")
 
 
@@ -41,18 +41,18 @@ class BlockSource:
     def __init__(
         self, loop: MonitorLoop, asker: QueryRouter, described: Mapping[str, Any], timeout: float
     ) -> None:
-        self._loop, self._router, self._timeout = loop, asker, max(timeout, _LEAST_TIMEOUT_S)
+        self._loop, self._router, self._timeout = loop, asker, max(timeout, _MIN_TIMEOUT_S)
         described = {**described, "key": described.get("node"), "value": None}
         self._entry = Entry(described)
-        hashed = described.get("hash")
-        self._hash = Entry({**described, "post": hashed}) if hashed is not None else None
+        hash_request = described.get("hash")
+        self._hash_entry = Entry({**described, "post": hash_request}) if hash_request is not None else None
         """The request for a block's hash, if blocks are fetched by hash."""
         self.node = self._entry.node
-        if not (self._entry.by_height and (self._hash is None or self._hash.by_height)):
+        if not (self._entry.by_height and (self._hash_entry is None or self._hash_entry.by_height)):
             raise Refused(f"node {self.node}: the query that reads blocks must contain $height")
         parts = [described.get(part) for part in ("path", "post", "body", "command")]
         self._in_hex = f"0x{HEIGHT}" in json.dumps(parts)
-        self._judge, self._hash_judge = (
+        self._classifier, self._hash_classifier = (
             ResponseClassifier(described, finding=True),
             ResponseClassifier({"rpc": True}, finding=True),
         )
@@ -62,37 +62,42 @@ class BlockSource:
     def fetch(self, height: int, done: Callable[[Reply], None]) -> None:
         """Request the block at a height, and call ``done`` once."""
 
-        def by_hash(reply: Reply) -> None:
+        def fetch_by_hash(reply: Reply) -> None:
             if reply.state != PRESENT:
                 done(reply)
                 return
             try:
-                digest = str(json.loads(reply.body)["result"])
+                block_hash = str(json.loads(reply.body)["result"])
             except (ValueError, LookupError, TypeError):
                 done(Reply(FAILED, reply.sent, why="the response has no block hash"))
                 return
-            self._request(self._entry, digest, self._judge, done)
+            self._request(self._entry, block_hash, self._classifier, done)
 
-        if self._hash is None:
-            self._request(self._entry, f"{height:x}" if self._in_hex else height, self._judge, done)
+        if self._hash_entry is None:
+            self._request(self._entry, f"{height:x}" if self._in_hex else height, self._classifier, done)
         else:
-            self._request(self._hash, height, self._hash_judge, by_hash)
+            self._request(self._hash_entry, height, self._hash_classifier, fetch_by_hash)
 
     def _request(
-        self, entry: Entry, subject: int | str, classifier: ResponseClassifier, done: Callable[[Reply], None]
+        self,
+        entry: Entry,
+        height_or_hash: int | str,
+        classifier: ResponseClassifier,
+        done: Callable[[Reply], None],
     ) -> None:
-        query, sent_at = entry.of(subject), monotonic()
+        """Send the query for a height or hash, and pass the classified reply to ``done`` on a later tick."""
+        query, sent_at = entry.of(height_or_hash), monotonic()
         if isinstance(query, HttpQuery):
-            query = replace(query, most=_MOST_BYTES)
+            query = replace(query, most=_MAX_BLOCK_BYTES)
 
-        def responded(result: QueryResult) -> None:
+        def on_response(result: QueryResult) -> None:
             self._exchange = None
             if self._timer is not None:
                 self._timer.cancel()
-            self._timer = self._loop.at(0.0, lambda: done(_reply(result, classifier, sent_at)))
+            self._timer = self._loop.at(0.0, lambda: done(_to_reply(result, classifier, sent_at)))
 
-        exchange = self._router.ask(query, self._timeout, responded)
-        if exchange.done is not None:
+        exchange = self._router.ask(query, self._timeout, on_response)
+        if exchange.done is not None:  # still in flight
             self._exchange = exchange
             self._timer = self._loop.at(monotonic() + self._timeout, exchange.expire)
 
@@ -104,16 +109,21 @@ class BlockSource:
             self._exchange.drop()
 
 
-def _reply(got: QueryResult, judge: ResponseClassifier, sent: float) -> Reply:
-    if not got.status:
-        return Reply(ERROR if got.code == 1 else FAILED, sent, why=got.why)
-    if got.status // 100 == 2 and len(got.body) < _SHORT and got.body.strip() in (b"", b"null"):
-        return Reply(ABSENT, sent)
-    kind, why = judge.judge(got.status, got.body)
+def _to_reply(result: QueryResult, classifier: ResponseClassifier, sent_at: float) -> Reply:
+    """Classify the result of a block query as present, absent, an ambiguous error, or failed."""
+    if not result.status:  # no HTTP status: the request failed, or a command exited with an error
+        return Reply(ERROR if result.code == 1 else FAILED, sent_at, why=result.why)
+    if (
+        result.status // 100 == 2
+        and len(result.body) < _MAX_NULL_BYTES
+        and result.body.strip() in (b"", b"null")
+    ):
+        return Reply(ABSENT, sent_at)
+    kind, reason = classifier.judge(result.status, result.body)
     if kind == ACKED:
-        return Reply(PRESENT, sent, got.body)
+        return Reply(PRESENT, sent_at, result.body)
     if kind == REFUSED:
-        return Reply(ABSENT, sent, why=why)
-    if got.status // 100 != 2 and got.status not in _ERRORS:
-        return Reply(FAILED, sent, why=why)
-    return Reply(ABSENT if _NO_BLOCK.search(why) else ERROR, sent, why=why)
+        return Reply(ABSENT, sent_at, why=reason)
+    if result.status // 100 != 2 and result.status not in _AMBIGUOUS_STATUSES:
+        return Reply(FAILED, sent_at, why=reason)
+    return Reply(ABSENT if _NO_BLOCK.search(reason) else ERROR, sent_at, why=reason)

@@ -30,10 +30,10 @@ _AUDIT_S = 10.0
 """The audit may take this long after the deadline, or as long as the wait before it."""
 _AUDIT_PAUSE_S = 5.0
 _RETRIES, _RETRY_S = 3, 0.2
-_AHEAD = (2, 3, 4, 5, 6, 7, 8, 12, 16, 24, 32, 64, 128)
+_PROBE_DISTANCES = (2, 3, 4, 5, 6, 7, 8, 12, 16, 24, 32, 64, 128)
 """Distances at which to probe for a block beyond a run of empty slots."""
 _FAR_FUTURE = 10**9
-_PRUNED = 8
+_PRUNED_THRESHOLD = 8
 """More missing blocks than this at the start of the chain are taken as pruned, not as empty slots."""
 _BLOCKS_PER_EVENT = 200
 
@@ -91,28 +91,28 @@ class ChainReader:
         self._loop, self._finder = loop, finder
         self._source = BlockSource(loop, asker, described, timeout)
         self.node = self._source.node
-        self._first, self._behind = (
+        self._first_height, self._confirmation_depth = (
             _integer_field(described, "from", 1),
             _integer_field(described, "behind", 0),
         )
-        self._tip = self._confirmed = self._first - 1
-        self._finds = FoundKeys(self.node)
+        self._tip = self._confirmed = self._first_height - 1
+        self._found_keys = FoundKeys(self.node)
         self._sightings: dict[int, _Sighting] = {}
         self._absent_at: dict[int, float] = {}
-        self._ahead = cycle(_AHEAD)
-        self._not_yet: str | None = None
+        self._probe_distances = cycle(_PROBE_DISTANCES)
+        self._future_block_error: str | None = None
         """The signature of the node's error for a future height; None until that control has run."""
         self._failure = ""
-        self._wanted: Mapping[int, Sequence[range]] | None = None
-        self._deadline = self._limit = self._retry_at = inf
-        self._audits = 0
+        self._expected_keys: Mapping[int, Sequence[range]] | None = None
+        self._deadline = self._give_up_at = self._retry_at = inf
+        self._audit_attempts = 0
         self._audit: _Audit | None = None
         self._result: bool | str | None = None
         self._timer: MonitorTimer | None = None
         self._steps = self._run()
 
     def step(self, reply: Reply | None = None) -> None:
-        """Resume reading blocks from the node."""
+        """Run the reading coroutine until it waits: for a block, which is then requested, or for a pause."""
         try:
             request = self._steps.send(reply)
         except StopIteration:
@@ -124,19 +124,22 @@ class ChainReader:
 
     def audit(self, wanted: Mapping[int, Sequence[range]], within: float) -> None:
         """Start the final re-read of the chain, waiting up to ``within`` seconds for the written keys."""
-        self._wanted, self._deadline = wanted, monotonic() + within
-        self._limit, self._retry_at = self._deadline + max(within, _AUDIT_S), monotonic() + _AUDIT_PAUSE_S
+        self._expected_keys, self._deadline = wanted, monotonic() + within
+        self._give_up_at, self._retry_at = (
+            self._deadline + max(within, _AUDIT_S),
+            monotonic() + _AUDIT_PAUSE_S,
+        )
 
     def result(self) -> bool | str | None:
         """Return True once the final re-read of the chain is complete, the reason if it failed, else None."""
-        if self._result is None and monotonic() >= self._limit:
+        if self._result is None and monotonic() >= self._give_up_at:
             self.close()
             self._result = "the blocks could not all be read again in time"
         return self._result
 
     def report(self, now: float) -> list[dict[str, Any]]:
         """Return the fields of the new ``found`` events."""
-        update = self._finds.report()
+        update = self._found_keys.report()
         events = [{k: v for k, v in update.items() if k != "twice"}] if update else []
         audit, self._audit = self._audit, None
         if audit is not None:
@@ -144,8 +147,12 @@ class ChainReader:
             events.append({**(audit.finds.report() or {}), "audit": True, "unconfirmed": unconfirmed})
             # Ages, not times: only the time of the event is converted to the runner's clock.
             blocks = [
-                [None if seen.after == -inf else round(now - seen.after, 3), round(now - seen.by, 3), keys]
-                for seen, keys in audit.timings
+                [
+                    None if sighting.after == -inf else round(now - sighting.after, 3),
+                    round(now - sighting.by, 3),
+                    keys,
+                ]
+                for sighting, keys in audit.timings
             ]
             for start in range(0, len(blocks), _BLOCKS_PER_EVENT):
                 events.append({"node": self.node, "blocks": blocks[start : start + _BLOCKS_PER_EVENT]})
@@ -159,80 +166,95 @@ class ChainReader:
             self._timer.cancel()
 
     def _run(self) -> Steps[None]:
+        """Poll the chain for new blocks and, once the audit is requested, try it until there is a result."""
         while self._result is None:
-            request, expired = self._wanted, monotonic() >= self._deadline
+            expected_keys, expired = self._expected_keys, monotonic() >= self._deadline
             try:
-                yield from self._control()
+                yield from self._probe_future_block()
                 yield from self._follow(thorough=expired)
-                if request is not None:
-                    is_ready = not self._audits and self._finds.has(request)
+                if expected_keys is not None:
+                    is_ready = not self._audit_attempts and self._found_keys.has(expected_keys)
                     if is_ready or expired or monotonic() >= self._retry_at:
-                        yield from self._try_audit(request, last=expired)
+                        yield from self._try_audit(expected_keys, last=expired)
             except _Unreadable as error:
                 if expired:
                     self._result = str(error)
             yield _Pause(max(0.0, min(_POLL_S, self._deadline - monotonic())))
 
-    def _control(self) -> Steps[None]:
+    def _probe_future_block(self) -> Steps[None]:
         """Request a far-future block once, to learn how the node reports a block that does not exist."""
-        if self._not_yet is None:
-            reply = yield self._first + _FAR_FUTURE
+        if self._future_block_error is None:
+            reply = yield self._first_height + _FAR_FUTURE
             if reply.state == PRESENT:
                 raise _Unreadable("the node returns a block for any height; add 'ok' to 'find'")
             if self._sightings:  # an error of a node that is still starting must not be learnt
-                self._not_yet = signature(reply.why) if reply.state == ERROR else ""
+                self._future_block_error = signature(reply.why) if reply.state == ERROR else ""
 
     def _follow(self, *, thorough: bool) -> Steps[None]:
-        """Read up to the tip, and record the keys of the blocks that have enough others above them."""
+        """Read up to the tip, and record the keys of the blocks that have reached the confirmation depth.
+
+        With ``thorough``, probe all distances beyond empty slots while keys are missing; otherwise only one.
+        """
         while True:
             distances = (
-                _AHEAD if thorough and not self._finds.has(self._wanted or {}) else (next(self._ahead),)
+                _PROBE_DISTANCES
+                if thorough and not self._found_keys.has(self._expected_keys or {})
+                else (next(self._probe_distances),)
             )
             block = yield from self._next_block(self._tip + 1, (1, *distances))
             if block is None:
                 break
             thorough = thorough and block.height == self._tip + 1
             self._tip = block.height
-            while self._confirmed < self._tip - self._behind:
+            while self._confirmed < self._tip - self._confirmation_depth:
                 height = self._confirmed + 1
                 if height == block.height:
-                    _record(self._finds, block)
-                elif self._behind and (reply := (yield from self._fetch(height))).state == PRESENT:
-                    _record(self._finds, (yield from self._parse(height, reply)))
-                self._finds.height = self._confirmed = height
+                    _record_keys(self._found_keys, block)
+                elif (
+                    self._confirmation_depth and (reply := (yield from self._fetch(height))).state == PRESENT
+                ):
+                    _record_keys(self._found_keys, (yield from self._parse(height, reply)))
+                self._found_keys.height = self._confirmed = height
         if not self._sightings:
-            problem = f"the node returned no block at or above height {self._first}, where read-back starts"
+            problem = (
+                f"the node returned no block at or above height {self._first_height}, where read-back starts"
+            )
             raise _Unreadable(problem + (self._failure and f": {self._failure}"))
 
-    def _try_audit(self, request: Mapping[int, Sequence[range]], *, last: bool) -> Steps[None]:
-        """Read the chain again; keep the result if it has every key or the deadline has passed."""
-        began, self._audits = monotonic(), self._audits + 1
-        self._retry_at = began + _POLL_S
+    def _try_audit(self, expected_keys: Mapping[int, Sequence[range]], *, last: bool) -> Steps[None]:
+        """Read the chain again. Keep the result if it has every key, or if this is the ``last`` attempt."""
+        started_at, self._audit_attempts = monotonic(), self._audit_attempts + 1
+        self._retry_at = started_at + _POLL_S
         audit = yield from self._read_again()
         if audit.finds.has_duplicates:  # a reorg during the pass may have moved a key ahead of it
             audit = yield from self._read_again()
-        complete = audit.finds.has(request)
+        complete = audit.finds.has(expected_keys)
         if not complete:
-            self._retry_at = monotonic() + _POLL_S + 4 * (monotonic() - began)
-            if audit.lowest is not None and audit.lowest > min(*self._sightings, self._first + _PRUNED):
+            self._retry_at = monotonic() + _POLL_S + 4 * (monotonic() - started_at)
+            if audit.lowest is not None and audit.lowest > min(
+                *self._sightings, self._first_height + _PRUNED_THRESHOLD
+            ):
                 raise _Unreadable(f"the blocks below height {audit.lowest} are not served (pruned?)")
         if complete or last:
             self._audit, self._result = audit, True
 
     def _read_again(self) -> Steps[_Audit]:
-        audit, top = _Audit(FoundKeys(self.node)), self._first - 1
-        while top < self._tip:
-            block = yield from self._next_block(top + 1, (1, *_AHEAD, max(1, self._tip - top - 1)))
+        """Read all blocks from the first height to the tip, and collect their keys and arrival times."""
+        audit, last_height = _Audit(FoundKeys(self.node)), self._first_height - 1
+        while last_height < self._tip:
+            block = yield from self._next_block(
+                last_height + 1, (1, *_PROBE_DISTANCES, max(1, self._tip - last_height - 1))
+            )
             if block is None:  # the chain has become shorter
                 break
-            top = block.height
-            audit.lowest = top if audit.lowest is None else audit.lowest
+            last_height = block.height
+            audit.lowest = last_height if audit.lowest is None else audit.lowest
             audit.unconfirmed.append(block)
-            while audit.unconfirmed and audit.unconfirmed[0].height <= top - self._behind:
-                _record(audit.finds, audit.unconfirmed.popleft())
+            while audit.unconfirmed and audit.unconfirmed[0].height <= last_height - self._confirmation_depth:
+                _record_keys(audit.finds, audit.unconfirmed.popleft())
             if block.keys:
-                audit.timings.append((self._sightings[top], number_ranges.by_stream(block.keys)))
-        audit.finds.height = top - self._behind
+                audit.timings.append((self._sightings[last_height], number_ranges.by_stream(block.keys)))
+        audit.finds.height = last_height - self._confirmation_depth
         return audit
 
     def _next_block(self, height: int, distances: Iterable[int]) -> Steps[_Block | None]:
@@ -256,10 +278,17 @@ class ChainReader:
         raise _Unreadable(f"block {height + distance} disappeared while it was read")
 
     def _fetch(self, height: int, *, below_tip: bool = False) -> Steps[Reply]:
-        """Request a block. An unexplained error passes for "no block yet" only above the tip."""
+        """Request a block, with retries. Raises _Unreadable if all attempts fail.
+
+        An unexplained error may mean "no block yet", so it is returned above the tip, and retried below it.
+        """
         for _ in range(_RETRIES):
             reply: Reply = yield height
-            if reply.state == ERROR and self._not_yet and signature(reply.why) == self._not_yet:
+            if (
+                reply.state == ERROR
+                and self._future_block_error
+                and signature(reply.why) == self._future_block_error
+            ):
                 reply = reply._replace(state=ABSENT)
             if reply.state == ABSENT:
                 self._absent_at[height] = reply.sent
@@ -270,30 +299,31 @@ class ChainReader:
 
     def _parse(self, height: int, reply: Reply) -> Steps[_Block]:
         """Extract a block's keys, and record when this version of the block appeared."""
-        block, seen = _Block(height, [], []), monotonic()
-        pause_at = seen + _SLICE_S
+        block, appeared_by = _Block(height, [], []), monotonic()
+        pause_at = appeared_by + _SLICE_S
         for key, intact in self._finder.transactions(reply.body):
             (block.keys if intact else block.wrong).append(key)
             if monotonic() >= pause_at:
+                # Yield to the event loop, so that a large block does not delay the workload's requests.
                 yield _Pause(1e-6)
                 pause_at = monotonic() + _SLICE_S
-        digest, after = sum(map(hash, block.keys)), self._absent_at.pop(height, -inf)
-        known = self._sightings.get(height)
-        if known is not None and known.digest == digest:
-            after, seen = known.after, known.by
-        elif known is not None:
-            after = max(after, known.last)
-        elif height > self._tip and self._tip in self._sightings:
-            after = max(after, self._sightings[self._tip].after)
-        self._sightings[height] = _Sighting(digest, after, seen, reply.sent)
+        digest, appeared_after = sum(map(hash, block.keys)), self._absent_at.pop(height, -inf)
+        previous = self._sightings.get(height)
+        if previous is not None and previous.digest == digest:  # the same block as before
+            appeared_after, appeared_by = previous.after, previous.by
+        elif previous is not None:  # a reorg replaced the block since it was last seen
+            appeared_after = max(appeared_after, previous.last)
+        elif height > self._tip and self._tip in self._sightings:  # a new block is not older than the tip
+            appeared_after = max(appeared_after, self._sightings[self._tip].after)
+        self._sightings[height] = _Sighting(digest, appeared_after, appeared_by, reply.sent)
         return block
 
 
-def _record(finds: FoundKeys, block: _Block) -> None:
+def _record_keys(found_keys: FoundKeys, block: _Block) -> None:
     for key in block.keys:
-        finds.record_found(key)
+        found_keys.record_found(key)
     for key in block.wrong:
-        finds.note("wrong", key)
+        found_keys.note("wrong", key)
 
 
 def _integer_field(described: Mapping[str, Any], name: str, default: int) -> int:

@@ -15,7 +15,7 @@ from faults.agent.workload.keys import Key
 from faults.agent.workload.outcomes import REFUSED, UNKNOWN, UNSENT, ClientFailure, Outcome
 from faults.agent.workload.request_template import RandomWords, substitute
 
-_MOST = 64
+_MAX_CONCURRENT = 64
 """Maximum number of concurrent commands per node."""
 
 
@@ -33,32 +33,40 @@ class CommandTransport:
     ) -> None:
         self._compare = compare
         self._command = read_command(str(described["node"]), described)
-        self._commands, self._argv, self._done = Commands(loop, nodes), words, done
+        self._commands, self._random_words, self._done = Commands(loop, nodes), words, done
         self._running = 0
         self._waiting: deque[tuple[Key, NodeCommand, float]] = deque()
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
-        """Queue the command for this request."""
-        previous, word = self._command, self._argv.of(*asked)
-        words = tuple(substitute(text, key, asked[1], word) for text in previous.words)
-        self._waiting.append((asked, NodeCommand(previous.node, words, previous.env, previous.cwd), until))
-        self._start()
+        """Queue the command for a request, with its placeholders filled in.
 
-    def _start(self) -> None:
-        while self._waiting and self._running < _MOST:
+        ``asked`` is the request's stream and number, ``key`` its key as text, and ``until`` its deadline.
+        """
+        template, random_word = self._command, self._random_words.of(*asked)
+        argv = tuple(substitute(text, key, asked[1], random_word) for text in template.words)
+        self._waiting.append((asked, NodeCommand(template.node, argv, template.env, template.cwd), until))
+        self._start_queued()
+
+    def _start_queued(self) -> None:
+        """Start queued commands, up to the concurrency limit."""
+        while self._waiting and self._running < _MAX_CONCURRENT:
             key, command, deadline = self._waiting.popleft()
             self._running += 1
-            self._commands.ask(command, max(0.01, deadline - monotonic()), self._ended(key))
+            self._commands.ask(command, max(0.01, deadline - monotonic()), self._exit_callback(key))
 
-    def _ended(self, key: Key) -> Callable[[QueryResult], None]:
-        def ended(result: QueryResult) -> None:
+    def _exit_callback(self, key: Key) -> Callable[[QueryResult], None]:
+        """Return the callback that reports the outcome of a request's command and starts the next one."""
+
+        def on_exit(result: QueryResult) -> None:
             self._running -= 1
             self._done(
-                key, result.at, self._compare(key, result.body) if result.code == 0 else _failure(result)
+                key,
+                result.at,
+                self._compare(key, result.body) if result.code == 0 else _failure_outcome(result),
             )
-            self._start()
+            self._start_queued()
 
-        return ended
+        return on_exit
 
     def look(self, now: float) -> None:
         """Fail queued requests whose deadline has passed."""
@@ -76,9 +84,10 @@ class CommandTransport:
         self._commands.close()
 
 
-def _failure(got: QueryResult) -> Outcome:
-    if got.code == 1:
-        return REFUSED, got.why
-    if got.start_failed:
-        return UNSENT, ClientFailure(got.why)
-    return UNSENT if got.why == "unreachable" else UNKNOWN, got.why
+def _failure_outcome(result: QueryResult) -> Outcome:
+    """Classify a failed command: refused (exit code 1), never sent, or with an unknown outcome."""
+    if result.code == 1:
+        return REFUSED, result.why
+    if result.start_failed:
+        return UNSENT, ClientFailure(result.why)
+    return UNSENT if result.why == "unreachable" else UNKNOWN, result.why

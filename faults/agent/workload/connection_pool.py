@@ -22,19 +22,19 @@ from faults.agent.monitor.queries.model import HttpQuery
 from faults.agent.monitor.queries.socket_errors import REASONS, reason_of
 from faults.agent.reply import Refused
 
-_BLOCK = 1 << 14
+_READ_SIZE = 1 << 14
 _IDLE_S = 1.5
 """Idle timeout. Many servers close a connection after 2 s, and a request that races with the close is
 lost.
 """
-_CONNECTING_S = 1.0
+_CONNECT_TIMEOUT_S = 1.0
 """Connect timeout. A new attempt avoids the kernel's exponential SYN backoff."""
-_PAUSE_S = 0.01  # after an attempt that failed
-_AT_ONCE = 4
+_BACKOFF_S = 0.01  # after an attempt that failed
+_MAX_CONNECTING = 4
 """Maximum concurrent connection attempts; a few connections usually drain a burst quickly."""
-_HEADS = 256  # size of the response header cache
+_HEADER_CACHE_SIZE = 256  # size of the response header cache
 _NONE_FREE = "no connection was free"
-_LENGTH = b"\r\ncontent-length:"
+_CONTENT_LENGTH = b"\r\ncontent-length:"
 
 ResponseCallback = Callable[[Any, float, int, bytes], None]
 """Callback with the request's token and the response's arrival time, status and body."""
@@ -67,7 +67,7 @@ class Connection:
         self._unsent = b""
         self.token: Any = None
         self.until = self.used = monotonic()
-        pool.loop.watch(sock.fileno(), select.EPOLLOUT, self._ready)
+        pool.loop.watch(sock.fileno(), select.EPOLLOUT, self._on_socket_event)
 
     @property
     def connecting(self) -> bool:
@@ -75,7 +75,10 @@ class Connection:
         return not self._connected
 
     def ask(self, token: Any, data: bytes, until: float) -> bool:
-        """Send a request; return False if the connection is broken and nothing was sent."""
+        """Send a request with the deadline ``until``; return False if the connection is broken.
+
+        ``token`` identifies the request in the pool's callbacks. If False is returned, nothing was sent.
+        """
         try:
             sent = self.send(data)
         except BlockingIOError:
@@ -88,26 +91,28 @@ class Connection:
             self._pool.loop.change(self._sock.fileno(), select.EPOLLIN | select.EPOLLOUT)
         return True
 
-    def _ready(self, events: int) -> None:
+    def _on_socket_event(self, events: int) -> None:
+        """Continue any connecting or sending, then read the response."""
         if (not self._connected or self._unsent) and not self._write(events):
             return
         try:
-            data = self.recv(_BLOCK)
+            data = self.recv(_READ_SIZE)
         except BlockingIOError:
             return
         except OSError as error:
             self._pool.broken(self, reason_of(error))
             return
+        # Fast path: a complete response with cached headers needs no parsing. ``cached`` is (status, size).
         if self._response is None and self.token is not None:
-            stop = data.find(b"\r\n\r\n") + 4
-            known = self._pool.heads.get(data[:stop])
-            if known is not None and known[1] == len(data):
+            header_end = data.find(b"\r\n\r\n") + 4
+            cached = self._pool.heads.get(data[:header_end])
+            if cached is not None and cached[1] == len(data):
                 self.used = now = monotonic()
                 token, self.token = self.token, None
-                self._pool.answered(token, now, known[0], data[stop:])
+                self._pool.answered(token, now, cached[0], data[header_end:])
                 self._pool.free(self)
                 return
-        self._read(data)
+        self._parse_response(data)
 
     def _write(self, events: int) -> bool:
         """Continue connecting or sending; return whether the socket may be readable."""
@@ -126,25 +131,27 @@ class Connection:
         return bool(events & ~select.EPOLLOUT)
 
     def _establish(self) -> None:
+        """Advance the TLS handshake, if any, and hand the connection to the pool once it is complete."""
         try:
-            awaited = self._handshake() if self._handshake else 0
+            awaited_events = self._handshake() if self._handshake else 0
         except OSError as error:
             self._pool.unreachable(self, reason_of(error))
             return
-        self._pool.loop.change(self._sock.fileno(), awaited or select.EPOLLIN)
+        self._pool.loop.change(self._sock.fileno(), awaited_events or select.EPOLLIN)
         self.used = monotonic()
-        if not awaited:
+        if not awaited_events:
             self._connected = True
             self._pool.connected(self)
 
-    def _read(self, data: bytes) -> None:
+    def _parse_response(self, data: bytes) -> None:
+        """Parse received bytes (empty at EOF). Deliver a complete response, then reuse or drop the socket."""
         if self.token is None:  # between requests, only EOF is valid
             self._pool.broken(self, "reset")
             return
-        first = self._response is None
-        answer = self._response = self._response or Response(MAX_BODY)
+        is_first_read = self._response is None
+        response = self._response = self._response or Response(MAX_BODY)
         try:
-            complete = answer.feed(data) if data else answer.end()
+            complete = response.feed(data) if data else response.end()
         except MalformedResponse as error:
             self._pool.broken(self, str(error))
             return
@@ -154,11 +161,11 @@ class Connection:
             return
         self._response, self.used = None, monotonic()
         token, self.token = self.token, None
-        keep = answer.keep and bool(data) and not self._unsent
-        if first and keep:
-            self._pool.cache_headers(data, answer.status)
-        self._pool.answered(token, self.used, answer.status, answer.body)
-        if keep:
+        keep_alive = response.keep and bool(data) and not self._unsent
+        if is_first_read and keep_alive:
+            self._pool.cache_headers(data, response.status)
+        self._pool.answered(token, self.used, response.status, response.body)
+        if keep_alive:
             self._pool.free(self)
         else:
             self._pool.broken(self, "")
@@ -185,11 +192,11 @@ class Pool:
         self.answered, self._failed = answered, failed
         self.heads: dict[bytes, tuple[int, int]] = {}
         """Response headers with a Content-Length → status and total response size in bytes."""
-        self._all: list[Connection] = []
+        self._connections: list[Connection] = []
         self._idle: list[Connection] = []
         self._connecting = 0
         self._waiting: deque[tuple[Any, bytes, float]] = deque()
-        self._pause = 0.0
+        self._backoff_until = 0.0
         self._failure = _NONE_FREE
 
     def ask(self, token: Any, data: bytes, until: float) -> None:
@@ -199,16 +206,16 @@ class Pool:
             connection = idle.pop()
             if connection.ask(token, data, until):
                 return
-            self._forget(connection)
+            self._discard(connection)
         self._waiting.append((token, data, until))
         self._connect()
 
     def _connect(self) -> None:
         """Open another connection if one is needed."""
         if (
-            self._connecting >= min(len(self._waiting), _AT_ONCE)
-            or len(self._all) >= self._max_connections
-            or self._pause
+            self._connecting >= min(len(self._waiting), _MAX_CONNECTING)
+            or len(self._connections) >= self._max_connections
+            or self._backoff_until
         ):
             return
         endpoint = self._endpoint
@@ -217,18 +224,18 @@ class Pool:
             family = socket.AF_INET6 if ":" in endpoint.host else socket.AF_INET
             sock = self._nodes.open(node, family, socket.SOCK_STREAM)
         except (Refused, OSError) as error:
-            self._give_up("unreachable" if isinstance(error, Refused) else str(error.strerror))
+            self._connect_failed("unreachable" if isinstance(error, Refused) else str(error.strerror))
             return
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        secured = endpoint.tls.wrap(sock, endpoint.host) if endpoint.tls else None
-        sock = secured or sock
+        tls_socket = endpoint.tls.wrap(sock, endpoint.host) if endpoint.tls else None
+        sock = tls_socket or sock
         code = sock.connect_ex((endpoint.host, endpoint.port))
         if code not in (0, errno.EINPROGRESS):
             sock.close()
-            self._give_up(REASONS.get(code, "unreachable"))
+            self._connect_failed(REASONS.get(code, "unreachable"))
             return
         self._connecting += 1
-        self._all.append(Connection(self, sock, secured.handshake if secured else None))
+        self._connections.append(Connection(self, sock, tls_socket.handshake if tls_socket else None))
 
     def connected(self, connection: Connection) -> None:
         """Put a newly established connection to use."""
@@ -239,22 +246,22 @@ class Pool:
 
     def unreachable(self, connection: Connection, why: str) -> None:
         """Discard a connection that could not be established."""
-        self._forget(connection)
-        self._give_up(why)
+        self._discard(connection)
+        self._connect_failed(why)
 
-    def _give_up(self, why: str) -> None:
+    def _connect_failed(self, reason: str) -> None:
         """Back off after a failed attempt; fail the queued requests if no connection is established."""
-        self._failure = why
-        if len(self._all) == self._connecting:
+        self._failure = reason
+        if len(self._connections) == self._connecting:
             waiting, self._waiting = self._waiting, deque()
             for token, _, _ in waiting:
-                self._failed(token, False, why)
-        if not self._pause:
-            self._pause = monotonic() + _PAUSE_S
-            self.loop.at(self._pause, self._reconnect)
+                self._failed(token, False, reason)
+        if not self._backoff_until:
+            self._backoff_until = monotonic() + _BACKOFF_S
+            self.loop.at(self._backoff_until, self._reconnect)
 
     def _reconnect(self) -> None:
-        self._pause = 0.0
+        self._backoff_until = 0.0
         self._connect()
 
     def free(self, connection: Connection) -> None:
@@ -264,61 +271,62 @@ class Pool:
         elif connection.ask(*self._waiting[0]):
             self._waiting.popleft()
         else:
-            self._forget(connection)
+            self._discard(connection)
             self._connect()
 
     def broken(self, connection: Connection, why: str) -> None:
         """Discard a connection and fail its request in flight, if any."""
         token, connection.token = connection.token, None
-        self._forget(connection)
+        self._discard(connection)
         if token is not None:
             self._failed(token, True, why)
         self._connect()
 
     def cache_headers(self, answer: bytes, status: int) -> None:
         """Cache the headers of a response that arrived in one read."""
-        stop = answer.find(b"\r\n\r\n") + 4
-        if _LENGTH in answer[:stop].lower():
-            if len(self.heads) >= _HEADS:
+        header_end = answer.find(b"\r\n\r\n") + 4
+        if _CONTENT_LENGTH in answer[:header_end].lower():
+            if len(self.heads) >= _HEADER_CACHE_SIZE:
                 self.heads.clear()
-            self.heads[answer[:stop]] = status, len(answer)
+            self.heads[answer[:header_end]] = status, len(answer)
 
     def look(self, now: float) -> None:
         """Expire overdue requests and connections; call this several times a second."""
+        # A queued request is (token, data, deadline).
         waiting = self._waiting
         while waiting and waiting[0][2] <= now:
             self._failed(waiting.popleft()[0], False, self._failure)
-        busy = len(self._idle) < len(self._all)
-        for connection in self._all[:] if busy else ():
+        any_busy = len(self._idle) < len(self._connections)
+        for connection in self._connections[:] if any_busy else ():
             if connection.connecting:
-                if now - connection.used > _CONNECTING_S:
+                if now - connection.used > _CONNECT_TIMEOUT_S:
                     self._failure = "timeout"
-                    self._forget(connection)
+                    self._discard(connection)
             elif connection.token is not None and connection.until <= now:
                 self.broken(connection, "timeout")
         while self._idle and now - self._idle[0].used > _IDLE_S:
-            self._forget(self._idle[0])
+            self._discard(self._idle[0])
         if waiting:
             self._connect()
 
-    def _forget(self, connection: Connection) -> None:
+    def _discard(self, connection: Connection) -> None:
         if connection.connecting:
             self._connecting -= 1
         if connection in self._idle:
             self._idle.remove(connection)
-        self._all.remove(connection)
+        self._connections.remove(connection)
         connection.close()
 
     def reset(self, why: str) -> None:
         """Close all connections and fail the requests in flight. Queued requests stay queued."""
-        for connection in self._all[:]:
+        for connection in self._connections[:]:
             token, connection.token = connection.token, None
-            self._forget(connection)
+            self._discard(connection)
             if token is not None:
                 self._failed(token, True, why)
 
     def close(self) -> None:
         """Close all connections without invoking callbacks."""
         self._waiting.clear()
-        for connection in self._all[:]:
-            self._forget(connection)
+        for connection in self._connections[:]:
+            self._discard(connection)

@@ -14,9 +14,10 @@ class CpuPressure:
 
     def __init__(self, path: str = PATH) -> None:
         self._path = path
-        self._at, self._total = monotonic(), self._read()
+        self._read_at, self._stalled_s = monotonic(), self._read_stalled_s()
 
-    def _read(self) -> float | None:
+    def _read_stalled_s(self) -> float | None:
+        """Return the total seconds for which a task has waited for a CPU, or None if PSI is unavailable."""
         try:
             with open(self._path) as file:
                 match = _TOTAL.match(file.readline())
@@ -26,8 +27,8 @@ class CpuPressure:
 
     def fraction(self) -> float | None:
         """Return the pressure since the last call, from 0 to 1, or None if it is unavailable."""
-        before, since = self._total, self._at
-        self._at, self._total = monotonic(), self._read()
-        if before is None or self._total is None or self._at <= since:
+        previous_stalled_s, previous_at = self._stalled_s, self._read_at
+        self._read_at, self._stalled_s = monotonic(), self._read_stalled_s()
+        if previous_stalled_s is None or self._stalled_s is None or self._read_at <= previous_at:
             return None
-        return min(1.0, max(0.0, (self._total - before) / (self._at - since)))
+        return min(1.0, max(0.0, (self._stalled_s - previous_stalled_s) / (self._read_at - previous_at)))

@@ -9,7 +9,7 @@ from typing import Any
 from faults.agent.workload import number_ranges
 from faults.agent.workload.keys import Key
 
-_PAGE = 1 << 14
+_PAGE_SIZE = 1 << 14
 
 
 class FoundKeys:
@@ -22,13 +22,13 @@ class FoundKeys:
         self._notes: dict[str, list[Key]] = {}
         self.height: int | None = None
         """The highest height read, if keys are read back from blocks."""
-        self._reported: int | None = None
+        self._reported_height: int | None = None
 
     def record_found(self, key: Key, twice: bool = False) -> None:
         """Record a key as found; ``twice`` means that the node itself reported a duplicate."""
         stream, number = key
-        page = self._pages.setdefault((stream, number // _PAGE), bytearray(_PAGE))
-        offset = number % _PAGE
+        page = self._pages.setdefault((stream, number // _PAGE_SIZE), bytearray(_PAGE_SIZE))
+        offset = number % _PAGE_SIZE
         if page[offset] or twice:
             self.note("twice", key)
         if not page[offset]:
@@ -46,14 +46,15 @@ class FoundKeys:
 
     def has(self, of: Mapping[int, Iterable[range]]) -> bool:
         """Return whether all these keys (stream → ranges of numbers) were found."""
-        return all(self._has(stream, numbers) for stream, parts in of.items() for numbers in parts)
+        return all(self._has_range(stream, numbers) for stream, ranges in of.items() for numbers in ranges)
 
-    def _has(self, stream: int, numbers: range) -> bool:
+    def _has_range(self, stream: int, numbers: range) -> bool:
+        """Return whether all these numbers of a stream were found, checking one page at a time."""
         first, stop = numbers.start, numbers.stop
         while first < stop:
-            page = self._pages.get((stream, first // _PAGE))
-            start = first % _PAGE
-            end = min(_PAGE, start + stop - first)
+            page = self._pages.get((stream, first // _PAGE_SIZE))
+            start = first % _PAGE_SIZE
+            end = min(_PAGE_SIZE, start + stop - first)
             if page is None or page.count(1, start, end) < end - start:
                 return False
             first += end - start
@@ -61,10 +62,10 @@ class FoundKeys:
 
     def report(self) -> dict[str, Any] | None:
         """Return the fields of a ``found`` event, or None if nothing is new."""
-        if not self._new and not self._notes and self.height == self._reported:
+        if not self._new and not self._notes and self.height == self._reported_height:
             return None
         new, notes = self._new, self._notes
-        self._new, self._notes, self._reported = {}, {}, self.height
+        self._new, self._notes, self._reported_height = {}, {}, self.height
         fields: dict[str, Any] = {
             "node": self.node,
             "of": {

@@ -28,7 +28,7 @@ from faults.agent.workload.transports import TransportFactory
 _REPORT_INTERVAL_S = 1.0
 _TIMEOUT_CHECK_S = 0.1
 """Interval between timeout checks."""
-_LEAST_EVERY_S = 1e-5
+_MIN_INTERVAL_S = 1e-5
 _REPLACED = "its network namespace was replaced"
 
 Emit = Callable[[dict[str, Any]], None]
@@ -49,64 +49,68 @@ class Workload:
     ) -> None:
         fields = request.fields
         self.name = str(fields["load"])
-        self._loop, self._turns, self._emit = loop, turns, emit
+        self._loop, self._scheduler, self._emit = loop, turns, emit
         self._prefix = validate_prefix(fields["prefix"])
         self._timeout = request.seconds("timeout", 5.0)
         self._router, self._pressure = QueryRouter(loop, nodes), CpuPressure()
         self._seed = int(request.number("seed", 0, -(2**63), 2**64))
         words = RandomWords(self._seed)
-        self._means = TransportFactory(loop, nodes, words, self._prefix, most)
+        self._transports = TransportFactory(loop, nodes, words, self._prefix, most)
         self._streams: list[Stream] = []
-        self._walks: list[ChainReader] = []
-        self._searches: list[KeyReadBack] = []
-        self._finds: list[FoundKeys] = []
+        self._chain_readers: list[ChainReader] = []
+        self._key_read_backs: list[KeyReadBack] = []
+        self._found_keys: list[FoundKeys] = []
         self._timers: list[MonitorTimer] = []
-        self._settled: list[Callable[[], None]] = []
-        self._on_read_back: Callable[[], None] | None = None
-        self._find = Lookup("find", self._means)
+        self._settled_callbacks: list[Callable[[], None]] = []
+        self._poll_read_back: Callable[[], None] | None = None
+        self._find_lookup = Lookup("find", self._transports)
         self._controls: list[Control] = []
         self._reads = Reads(self._prefix, self._timeout, own_writes=bool(fields.get("own_writes")))
         self._fanout = int(request.number("fanout", 1, 1, MAX_FANOUT))
         try:
-            at = request.number("at", monotonic(), 0, monotonic() + 3600)
-            every = request.number("every", 1.0, _LEAST_EVERY_S, 1e6)
-            for described in fields.get("streams") or ():
-                self._streams.append(self._stream(described, at, every))
+            start_at = request.number("at", monotonic(), 0, monotonic() + 3600)
+            interval_s = request.number("every", 1.0, _MIN_INTERVAL_S, 1e6)
+            for spec in fields.get("streams") or ():
+                self._streams.append(self._create_stream(spec, start_at, interval_s))
             self._open_lookups(fields)
         except BaseException:
             self.close()
             raise
         for stream in self._streams:
-            turns.add(stream.first + stream.sent * every, stream.send)
-        for walk in self._walks:
-            self._timers.append(loop.at(at, walk.step))
+            turns.add(stream.first + stream.sent * interval_s, stream.send)
+        for chain_reader in self._chain_readers:
+            self._timers.append(loop.at(start_at, chain_reader.step))
         turns.max_lag(self.name)  # start measuring scheduling lag
-        self._every(_REPORT_INTERVAL_S, self.report)
-        self._every(_TIMEOUT_CHECK_S, self._poll)
+        self._repeat(_REPORT_INTERVAL_S, self.report)
+        self._repeat(_TIMEOUT_CHECK_S, self._poll)
 
     def _open_lookups(self, fields: Mapping[str, Any]) -> None:
-        def report(result: dict[str, Any]) -> None:
+        """Open the read-after-write readers, the lookup self-tests and the block readers. Raises Refused."""
+
+        def report_control(result: dict[str, Any]) -> None:
             self._emit({"event": "load_control", "at": monotonic(), "load": self.name, **result})
 
-        read = Lookup("read", self._means)
-        self._reads.add(read, fields.get("reads") or ())
-        for lookup, part in ((self._find, "finds"), (read, "reads")):
-            for described in fields.get(part) or ():
-                self._controls.append(Control(lookup, described, self._prefix, self._timeout, report))
-        for described in fields.get("walks") or ():
-            self._walks.append(
-                ChainReader(self._loop, self._router, self._finder(described), described, self._timeout)
+        read_lookup = Lookup("read", self._transports)
+        self._reads.add(read_lookup, fields.get("reads") or ())
+        for lookup, field_name in ((self._find_lookup, "finds"), (read_lookup, "reads")):
+            for spec in fields.get(field_name) or ():
+                self._controls.append(Control(lookup, spec, self._prefix, self._timeout, report_control))
+        for spec in fields.get("walks") or ():
+            self._chain_readers.append(
+                ChainReader(self._loop, self._router, self._create_key_finder(spec), spec, self._timeout)
             )
-        if len({walk.node for walk in self._walks}) < len(self._walks):
+        if len({chain_reader.node for chain_reader in self._chain_readers}) < len(self._chain_readers):
             raise Refused("a workload has two block readers for the same node")
 
-    def _finder(self, described: Mapping[str, Any]) -> KeyFinder:
-        value, coded = value_of(described), described.get("coded")
+    def _create_key_finder(self, spec: Mapping[str, Any]) -> KeyFinder:
+        """Create the finder of keys in blocks. If a value is expected, it also verifies the payload."""
+        value, encoding = value_of(spec), spec.get("coded")
         if value is None or value.text == "$key":
-            return KeyFinder(self._prefix, coded)
-        return KeyFinder(self._prefix, coded, lambda key: self._means.fill(key, value.text).encode())
+            return KeyFinder(self._prefix, encoding)
+        return KeyFinder(self._prefix, encoding, lambda key: self._transports.fill(key, value.text).encode())
 
-    def _stream(self, spec: Mapping[str, Any], at: float, every: float) -> Stream:
+    def _create_stream(self, spec: Mapping[str, Any], at: float, interval_s: float) -> Stream:
+        """Validate a stream's settings, and create the stream with its transport. Raises Refused."""
         node, stream_id, phase = str(spec["node"]), spec["stream"], spec.get("phase", 0.0)
         if isinstance(stream_id, bool) or not isinstance(stream_id, int) or not 0 <= stream_id <= 9999:
             raise Refused(
@@ -114,25 +118,28 @@ class Workload:
             )
         if any(stream.node == node for stream in self._streams):
             raise Refused(f"node {node} has two request streams in one workload")
-        number = spec.get("number", 0)
-        if isinstance(number, bool) or not isinstance(number, int) or number < 0:
-            raise Refused(f"node {node}: a stream must start at a valid request number, not {number!r:.50}")
-        timing = {"first": at + float(phase), "every": every, "timeout": self._timeout}
-        stream = Stream(node, stream_id, self._prefix, number=number, **timing)
-        done, readers, controls = stream.done, self._reads.readers, self._controls
+        first_number = spec.get("number", 0)
+        if isinstance(first_number, bool) or not isinstance(first_number, int) or first_number < 0:
+            raise Refused(
+                f"node {node}: a stream must start at a valid request number, not {first_number!r:.50}"
+            )
+        timing = {"first": at + float(phase), "every": interval_s, "timeout": self._timeout}
+        stream = Stream(node, stream_id, self._prefix, number=first_number, **timing)
+        record_outcome, readers, controls = stream.done, self._reads.readers, self._controls
 
-        def responded(key: Key, at: float, outcome: Outcome) -> None:
-            done(key, at, outcome)
+        def on_response(key: Key, at: float, outcome: Outcome) -> None:
+            record_outcome(key, at, outcome)
             if outcome is DONE and (readers or controls):
                 self._look_up(key, node, self._fanout)
 
         if spec.get("register") is None:
-            stream.way = self._means.create(spec, responded)
+            stream.way = self._transports.create(spec, on_response)
         else:
-            stream.way = RegisterClient(self._means, spec, self._seed, done)
+            stream.way = RegisterClient(self._transports, spec, self._seed, record_outcome)
         return stream
 
     def _look_up(self, key: Key, writer: str, fanout: int) -> None:
+        """Read an acknowledged key at ``fanout`` nodes, and offer it to the lookup self-tests."""
         self._reads.ask(key, writer, fanout)
         for control in self._controls:
             control.offer(key)
@@ -145,9 +152,10 @@ class Workload:
                 self._look_up((int(stream), int(number)), writer, MAX_FANOUT)
 
     def _clients(self) -> list[Stream | KeyReadBack | Reader | Control]:
-        return [*self._streams, *self._searches, *self._reads.readers, *self._controls]
+        """Return every object that owns a transport to a node."""
+        return [*self._streams, *self._key_read_backs, *self._reads.readers, *self._controls]
 
-    def _every(self, seconds: float, call: Callable[[], None]) -> None:
+    def _repeat(self, seconds: float, call: Callable[[], None]) -> None:
         """Call ``call`` at this interval until the workload is closed."""
         position = len(self._timers)
         due = monotonic() + seconds
@@ -161,6 +169,7 @@ class Workload:
         self._timers.append(self._loop.at(due, repeat))
 
     def _poll(self) -> None:
+        """Expire overdue requests, advance the self-tests, and complete a pending stop or read-back."""
         now = monotonic()
         for client in self._clients():
             client.way.look(now)
@@ -170,15 +179,15 @@ class Workload:
                 control.way.close()
                 self._controls.remove(control)
         if (
-            self._settled
+            self._settled_callbacks
             and all(stream.settled for stream in self._streams)
             and not any(reader.in_flight for reader in self._reads.readers)
         ):
-            calls, self._settled = self._settled, []
-            for settled in calls:
-                settled()
-        if self._on_read_back is not None:
-            self._on_read_back()
+            callbacks, self._settled_callbacks = self._settled_callbacks, []
+            for callback in callbacks:
+                callback()
+        if self._poll_read_back is not None:
+            self._poll_read_back()
 
     def report(self) -> None:
         """Emit events for the results since the last report."""
@@ -188,32 +197,36 @@ class Workload:
             if isinstance(stream.way, RegisterClient) and (operations := stream.way.report()):
                 by_node[stream.node]["operations"] = operations
         if by_node:
-            fields = {"load": self.name, "late_s": round(self._turns.max_lag(self.name), 4), "nodes": by_node}
-            busy = self._pressure.fraction()
-            if busy is not None:
-                fields["busy"] = round(busy, 3)
+            fields = {
+                "load": self.name,
+                "late_s": round(self._scheduler.max_lag(self.name), 4),
+                "nodes": by_node,
+            }
+            cpu_pressure = self._pressure.fraction()
+            if cpu_pressure is not None:
+                fields["busy"] = round(cpu_pressure, 3)
             self._emit({"event": "load", "at": at, **fields})
         for reader in self._reads.readers:
-            if read := reader.report():
-                self._emit({"event": "read", "at": at, "load": self.name, **read})
-        for found_keys in self._finds:
+            if read_results := reader.report():
+                self._emit({"event": "read", "at": at, "load": self.name, **read_results})
+        for found_keys in self._found_keys:
             if report := found_keys.report():
                 self._emit({"event": "found", "at": at, "load": self.name, **report})
-        for walk in self._walks:
-            for report in walk.report(at):
+        for chain_reader in self._chain_readers:
+            for report in chain_reader.report(at):
                 self._emit({"event": "found", "at": at, "load": self.name, **report})
 
     def hand_over(self, of: Mapping[str, Any]) -> None:
-        """Hand these nodes (node → first request number) over to another host's load generator.
+        """Hand the nodes in ``of`` (node → first request number) over to another host's load generator.
 
         That generator also reads their blocks. Nodes that this workload does not serve are ignored.
         """
         for stream in self._streams:
             if stream.node in of:
                 stream.end = min(stream.end, int(of[stream.node]))
-        for walk in [walk for walk in self._walks if walk.node in of]:
-            walk.close()
-            self._walks.remove(walk)
+        for chain_reader in [chain_reader for chain_reader in self._chain_readers if chain_reader.node in of]:
+            chain_reader.close()
+            self._chain_readers.remove(chain_reader)
         self.report()
         for reader in [reader for reader in self._reads.readers if reader.node in of]:
             reader.way.close()
@@ -224,59 +237,67 @@ class Workload:
 
     def stop(self, done: Callable[[dict[str, Any]], None]) -> None:
         """Stop sending; call ``done`` with the request counts once every outcome is reported."""
-        self._turns.remove({stream.send for stream in self._streams})
+        self._scheduler.remove({stream.send for stream in self._streams})
 
-        def settled() -> None:
+        def on_settled() -> None:
             self.report()
             done({"sent": {stream.node: stream.sent for stream in self._streams}})
 
-        self._settled.append(settled)
+        self._settled_callbacks.append(on_settled)
 
     def read_back(
         self, of: Ranges, within: float, asked: Sequence[Mapping[str, Any]], done: Callable[[Any], None]
     ) -> None:
-        """Read these keys back, from blocks or by lookup, and call ``done`` with each node's result.
+        """Read back the keys in ``of``, waiting ``within`` seconds, and call ``done`` with each node's
+        result.
 
-        Raises Refused.
+        ``asked`` holds one key lookup per node. If it is empty, the keys are read from blocks. Raises
+        Refused.
         """
-        if self._on_read_back is not None:
+        if self._poll_read_back is not None:
             raise Refused(f"the read-back of workload {self.name} is already running")
-        if len({str(one["node"]) for one in asked}) < len(asked):
+        if len({str(spec["node"]) for spec in asked}) < len(asked):
             raise Refused("the read-back lists a node twice for the same keys")
         results: dict[str, bool | str] = {}
-        until = monotonic() + within
-        for walk in self._walks if not asked else ():
-            walk.audit(of, within)
+        deadline = monotonic() + within
+        for chain_reader in self._chain_readers if not asked else ():
+            chain_reader.audit(of, within)
 
-        def on_read_back() -> None:
+        def collect_results() -> None:
             """Collect finished block audits, and call ``done`` once every node has a result."""
-            for walk in self._walks if not asked else ():
-                result = None if walk.node in results else walk.result()
+            for chain_reader in self._chain_readers if not asked else ():
+                result = None if chain_reader.node in results else chain_reader.result()
                 if result is not None:
-                    results[walk.node] = result
-            if len(results) == len(asked or self._walks):
-                self._on_read_back = None
+                    results[chain_reader.node] = result
+            if len(results) == len(asked or self._chain_readers):
+                self._poll_read_back = None
                 self.report()
                 done({"nodes": results})
 
-        searches = []
-        for described in asked:
-            node = str(described["node"])
-            finds = FoundKeys(node)
+        read_backs = []
+        for spec in asked:
+            node = str(spec["node"])
+            found_keys = FoundKeys(node)
 
             def on_result(result: bool | str, node: str = node) -> None:
                 results[node] = result
 
-            search = KeyReadBack(
-                self._loop, self._prefix, of, finds, until=until, timeout=self._timeout, done=on_result
+            read_back = KeyReadBack(
+                self._loop,
+                self._prefix,
+                of,
+                found_keys,
+                until=deadline,
+                timeout=self._timeout,
+                done=on_result,
             )
-            search.way = self._find.open_transport(described, search.settled)
-            searches.append(search)
-            self._finds.append(finds)
-        self._searches = searches
-        self._on_read_back = on_read_back
-        for search in searches:
-            search.advance()
+            read_back.way = self._find_lookup.open_transport(spec, read_back.settled)
+            read_backs.append(read_back)
+            self._found_keys.append(found_keys)
+        self._key_read_backs = read_backs
+        self._poll_read_back = collect_results
+        for read_back in read_backs:
+            read_back.advance()
 
     def moved(self, names: frozenset[str]) -> None:
         """Reset the transports to nodes whose network namespace was replaced or removed."""
@@ -286,13 +307,13 @@ class Workload:
 
     def close(self) -> None:
         """Stop immediately and release all resources."""
-        self._turns.remove({stream.send for stream in self._streams})
+        self._scheduler.remove({stream.send for stream in self._streams})
         for timer in self._timers:
             timer.cancel()
         for client in self._clients():
             client.way.close()
-        for walk in self._walks:
-            walk.close()
-        for search in self._searches:
-            search.close()
+        for chain_reader in self._chain_readers:
+            chain_reader.close()
+        for read_back in self._key_read_backs:
+            read_back.close()
         self._router.close()

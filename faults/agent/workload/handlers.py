@@ -15,7 +15,7 @@ from faults.agent.workload import number_ranges
 from faults.agent.workload.generator import Workload
 from faults.agent.workload.scheduler import RequestScheduler
 
-_MOST_CONNECTIONS = 256
+_MAX_CONNECTIONS = 256
 """Connection limit per node and workload; lowered to fit RLIMIT_NOFILE."""
 
 
@@ -26,10 +26,10 @@ class WorkloadServer:
         self._loop = loop
         self._link = AgentStream(loop, connection, self._handle_line, loop.stop)
         self._nodes = WatchedNodes()
-        self._turns = RequestScheduler(loop)
-        self._loads: dict[str, Workload] = {}
-        self._nodes.on_change(self._moved)
-        self._known: dict[str, Callable[[Request], None]] = {
+        self._scheduler = RequestScheduler(loop)
+        self._workloads: dict[str, Workload] = {}
+        self._nodes.on_change(self._on_namespaces_replaced)
+        self._handlers: dict[str, Callable[[Request], None]] = {
             "nodes": self._do_nodes,
             "load": self._do_load,
             "unload": self._do_unload,
@@ -40,60 +40,71 @@ class WorkloadServer:
         }
 
     def _handle_line(self, line: bytes) -> None:
-        dispatch_request(self._link, line, self._known, "the load generator")
+        dispatch_request(self._link, line, self._handlers, "the load generator")
 
     def _do_nodes(self, request: Request) -> None:
         self._nodes.put(request.fields["nodes"])
         request.ok({})
 
     def _do_load(self, request: Request) -> None:
+        """Start a workload, sharing half of the open-file limit among its streams and readers."""
         name = str(request.fields["load"])
-        if name in self._loads:
+        if name in self._workloads:
             raise Refused(f"the workload {name!r} already exists")
-        streams = len(request.fields.get("streams") or ()) + len(request.fields.get("reads") or ()) + 1
-        files = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 2
-        max_connections = max(4, min(_MOST_CONNECTIONS, files // streams))
-        self._loads[name] = Workload(
-            self._loop, self._nodes, self._turns, self._link.send, request, max_connections
+        transport_count = (
+            len(request.fields.get("streams") or ()) + len(request.fields.get("reads") or ()) + 1
+        )
+        descriptor_budget = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 2
+        max_connections = max(4, min(_MAX_CONNECTIONS, descriptor_budget // transport_count))
+        self._workloads[name] = Workload(
+            self._loop, self._nodes, self._scheduler, self._link.send, request, max_connections
         )
         request.ok({})
 
-    def _moved(self, names: frozenset[str]) -> None:
-        for load in self._loads.values():
-            load.moved(names)
+    def _on_namespaces_replaced(self, names: frozenset[str]) -> None:
+        for workload in self._workloads.values():
+            workload.moved(names)
 
-    def _load(self, request: Request) -> Workload:
+    def _workload_of(self, request: Request) -> Workload:
         name = str(request.fields["load"])
-        load = self._loads.get(name)
-        if load is None:
+        workload = self._workloads.get(name)
+        if workload is None:
             raise Refused(f"there is no workload {name!r}", "missing")
-        return load
+        return workload
 
     def _do_unload(self, request: Request) -> None:
-        self._load(request).stop(request.ok)
+        """Stop a workload's requests, and reply once all their outcomes are reported."""
+        self._workload_of(request).stop(request.ok)
 
     def _do_hand_over(self, request: Request) -> None:
-        self._load(request).hand_over(request.fields["of"])
+        self._workload_of(request).hand_over(request.fields["of"])
         request.ok({})
 
     def _do_acknowledged(self, request: Request) -> None:
-        self._load(request).relayed(request.fields["keys"])
+        """Look up the keys that were acknowledged on other hosts."""
+        self._workload_of(request).relayed(request.fields["keys"])
         request.ok({})
 
     def _do_seek(self, request: Request) -> None:
-        of = {int(stream): number_ranges.read(text) for stream, text in request.fields["of"].items()}
-        within = request.seconds("within", 30.0)
-        self._load(request).read_back(of, within, request.fields.get("streams") or (), request.ok)
+        """Start the final read-back of the listed keys, and reply when it has finished."""
+        keys_by_stream = {
+            int(stream): number_ranges.read(text) for stream, text in request.fields["of"].items()
+        }
+        within_s = request.seconds("within", 30.0)
+        self._workload_of(request).read_back(
+            keys_by_stream, within_s, request.fields.get("streams") or (), request.ok
+        )
 
     def _do_drop(self, request: Request) -> None:
-        load = self._loads.pop(str(request.fields["load"]), None)
-        if load is not None:
-            load.close()
+        """Close and forget a workload, if it exists."""
+        workload = self._workloads.pop(str(request.fields["load"]), None)
+        if workload is not None:
+            workload.close()
         request.ok({})
 
     def close(self) -> None:
         """Close all workloads and release their resources."""
-        for load in self._loads.values():
-            load.close()
-        self._turns.close()
+        for workload in self._workloads.values():
+            workload.close()
+        self._scheduler.close()
         self._nodes.close()

@@ -16,12 +16,12 @@ from faults.agent.workload.keys import Key, stream_prefix
 from faults.agent.workload.outcomes import ACKED, REFUSED, TWICE, UNKNOWN, UNSENT, WRONG, Outcome
 from faults.agent.workload.transports import Transport
 
-_LAST_S = 1.0
+_FINAL_ROUND_S = 1.0
 """The last round may take this long, or as long as the wait before it."""
 _GIVE_UP_S = 5.0
 """The last round ends early if the node gives no definite response for this long."""
-_LATE = "not all keys could be read back in time"
-_AT_ONCE = 16
+_TOO_LATE = "not all keys could be read back in time"
+_MAX_IN_FLIGHT = 16
 _PAUSE_S = 0.3
 
 
@@ -42,19 +42,21 @@ class KeyReadBack:
         timeout: float,
         done: Callable[[bool | str], None],
     ) -> None:
-        self._loop, self._finds, self._until, self._timeout = loop, finds, until, timeout
-        self._end_by = until + max(_LAST_S, until - monotonic())
+        self._loop, self._found_keys, self._deadline, self._timeout = loop, finds, until, timeout
+        self._end_by = until + max(_FINAL_ROUND_S, until - monotonic())
         self._done, self.node = done, finds.node
-        self._beginning = {stream: stream_prefix(prefix, stream) for stream in of}
-        self._left: Iterator[Key] = ((s, n) for s, parts in of.items() for numbers in parts for n in numbers)
+        self._key_prefixes = {stream: stream_prefix(prefix, stream) for stream in of}
+        self._remaining: Iterator[Key] = (
+            (stream, number) for stream, ranges in of.items() for numbers in ranges for number in numbers
+        )
         self._retries: list[Key] = []
         self._in_flight = 0
-        self._last = self._ended = False  # _last: the final round has begun
+        self._is_final_round = self._ended = False
         self._failure = ""  # why the latest lookup failed
         self._last_response_at = until
-        self._stuck = False  # a lookup failed, so the remaining keys wait for the next round
+        self._round_failed = False  # a lookup failed, so the remaining keys wait for the next round
         self._timer: MonitorTimer | None = None
-        self._deadline_timer = loop.at(self._end_by, lambda: self._end(self._failure or _LATE))
+        self._deadline_timer = loop.at(self._end_by, lambda: self._finish(self._failure or _TOO_LATE))
         self.way: Transport
 
     def advance(self) -> None:
@@ -63,50 +65,54 @@ class KeyReadBack:
             return
         self._timer = None
         now = monotonic()
-        if not self._last and now >= self._until:
-            self._last, self._left = True, chain(self._retries, self._left)
+        if not self._is_final_round and now >= self._deadline:
+            self._is_final_round, self._remaining = True, chain(self._retries, self._remaining)
             self._retries = []
-        while not self._stuck and self._in_flight < _AT_ONCE:
-            key = next(self._left, None)
+        while not self._round_failed and self._in_flight < _MAX_IN_FLIGHT:
+            key = next(self._remaining, None)
             if key is None:
-                self._left = iter(())
+                self._remaining = iter(())
                 break
             self._in_flight += 1
-            self.way.ask(key, self._beginning[key[0]] + b"%09d" % key[1], now + self._timeout)
+            self.way.ask(key, self._key_prefixes[key[0]] + b"%09d" % key[1], now + self._timeout)
         if not self._in_flight:
-            self._pause(now)
+            self._end_round(now)
 
-    def _pause(self, now: float) -> None:
+    def _end_round(self, now: float) -> None:
         """End a round: finish the search or schedule a retry."""
-        if not self._stuck and not self._retries:
-            self._end(True)
+        if not self._round_failed and not self._retries:
+            self._finish(True)
         elif now > self._last_response_at + _GIVE_UP_S:
-            self._end(self._failure or _LATE)
+            self._finish(self._failure or _TOO_LATE)
         else:  # keys that keep failing go last, so that they do not hide the others
-            self._left, self._retries, self._stuck = chain(self._left, self._retries), [], False
-            at = now + _PAUSE_S if self._last else min(now + _PAUSE_S, self._until)
+            self._remaining, self._retries, self._round_failed = (
+                chain(self._remaining, self._retries),
+                [],
+                False,
+            )
+            at = now + _PAUSE_S if self._is_final_round else min(now + _PAUSE_S, self._deadline)
             self._timer = self._loop.at(at, self.advance)
 
     def settled(self, key: Key, at: float, outcome: Outcome) -> None:
         """Record the outcome of one lookup."""
         self._in_flight -= 1
-        kind, why = outcome
-        self._stuck = self._stuck or kind in (UNKNOWN, UNSENT)
-        self._failure = why if kind in (UNKNOWN, UNSENT) else ""
+        kind, reason = outcome
+        self._round_failed = self._round_failed or kind in (UNKNOWN, UNSENT)
+        self._failure = reason if kind in (UNKNOWN, UNSENT) else ""
         if not self._failure:
             self._last_response_at = max(self._last_response_at, at)
         if kind in (ACKED, TWICE):
-            self._finds.record_found(key, twice=kind == TWICE)
-        elif kind in (REFUSED, WRONG) and self._last:
-            self._finds.note("missing", key)
+            self._found_keys.record_found(key, twice=kind == TWICE)
+        elif kind in (REFUSED, WRONG) and self._is_final_round:
+            self._found_keys.note("missing", key)
             if kind == WRONG:
-                self._finds.note("wrong", key)
+                self._found_keys.note("wrong", key)
         else:
             self._retries.append(key)
         if self._timer is None:
             self._timer = self._loop.at(0.0, self.advance)
 
-    def _end(self, result: bool | str) -> None:
+    def _finish(self, result: bool | str) -> None:
         self.close()
         self._done(result)
 

@@ -61,14 +61,14 @@ class KeyFinder:
         if coded is not None and coded not in CODES:
             raise Refused(f"'coded' must be one of {', '.join(CODES)}, not {coded!r:.50}")
         self._payload = payload
-        self._key = re.compile(prefix.encode() + rb"s([0-9]{4})n([0-9]{9})")
-        self._hex = self._packed = None
+        self._plain_key = re.compile(prefix.encode() + rb"s([0-9]{4})n([0-9]{9})")
+        self._hex_key = self._base64_string = None
         if coded == "hex":
             start = f"{prefix}s".encode().hex().encode()
-            self._hex = re.compile(rb"(?i:%b)((?:3[0-9]){4})6[eE]((?:3[0-9]){9})" % start)
+            self._hex_key = re.compile(rb"(?i:%b)((?:3[0-9]){4})6[eE]((?:3[0-9]){9})" % start)
         elif coded == "base64":
             min_length = (len(prefix) + 15) * 4 // 3
-            self._packed = re.compile(rb'"([A-Za-z0-9+/_-]{%d,}=*)"' % min_length)
+            self._base64_string = re.compile(rb'"([A-Za-z0-9+/_-]{%d,}=*)"' % min_length)
 
     def transactions(self, block: bytes) -> Iterator[tuple[Key, bool]]:
         """Yield each transaction's key, and whether its payload is intact.
@@ -84,48 +84,60 @@ class KeyFinder:
                 yield key, True
         yield from ((key, False) for key in mentions if key not in intact)
         if any(count > 1 for count in mentions.values()):
-            for key, copies in self._copies(block).items():
+            for key, copies in self._count_copies(block).items():
                 yield from [(key, key in intact)] * (copies - 1)
 
     def _mentions(self, text: bytes) -> Iterator[tuple[Key, bool]]:
-        yield from self._plain(text)
-        if self._hex is not None:
-            for match in self._hex.finditer(text):
+        """Yield each key in a text, plain or encoded, and whether the payload that was sent is there."""
+        yield from self._plain_mentions(text)
+        if self._hex_key is not None:
+            for match in self._hex_key.finditer(text):
+                # The ASCII digit d is "3d" in hex, so every second character is the digit itself.
                 key = int(match[1][1::2]), int(match[2][1::2])
-                sent = binascii.b2a_hex(self._payload(key)) if self._payload else b""
-                yield key, text[match.start() : match.start() + len(sent)].lower() == sent
-        if self._packed is not None:
+                expected_hex = binascii.b2a_hex(self._payload(key)) if self._payload else b""
+                yield key, text[match.start() : match.start() + len(expected_hex)].lower() == expected_hex
+        if self._base64_string is not None:
             for escaped, plain in _ESCAPED if b"\\" in text else ():
                 text = text.replace(escaped, plain)
-            for match in self._packed.finditer(text):
-                yield from self._plain(_unpacked(match[1]))
+            for match in self._base64_string.finditer(text):
+                yield from self._plain_mentions(_decode_base64(match[1]))
 
-    def _plain(self, text: bytes) -> Iterator[tuple[Key, bool]]:
-        for match in self._key.finditer(text):
+    def _plain_mentions(self, text: bytes) -> Iterator[tuple[Key, bool]]:
+        """Yield each unencoded key in a text, and whether the payload that was sent is there."""
+        for match in self._plain_key.finditer(text):
             key = int(match[1]), int(match[2])
-            sent = self._payload(key) if self._payload else match[0]
-            end = match.start() + len(sent)
-            continues = end > match.end() and text[end - 1 : end + 1].isdigit() and end < len(text)
-            yield key, text.startswith(sent, match.start()) and not continues
+            payload = self._payload(key) if self._payload else match[0]
+            end = match.start() + len(payload)
+            # A payload that ends in a digit is not intact if another digit follows it.
+            number_continues = end > match.end() and text[end - 1 : end + 1].isdigit() and end < len(text)
+            yield key, text.startswith(payload, match.start()) and not number_continues
 
-    def _copies(self, block: bytes) -> dict[Key, int]:
+    def _count_copies(self, block: bytes) -> dict[Key, int]:
         """Count, for each key, the elements of the transaction list that mention it.
 
         That list is the one with a usual name; otherwise the least nested one, with the fewest mentions.
         """
-        lists: dict[Key, dict[tuple[str, ...], set[tuple[int, ...]]]] = {}
+        # key → path of a list → the indexes of the elements that mention the key
+        elements_by_key: dict[Key, dict[tuple[str, ...], set[tuple[int, ...]]]] = {}
         try:
             for text, path, indexes in _strings(json.loads(block), (), (), ()):
                 for key, _ in self._mentions(b'"%b"' % text.encode(errors="replace")):
-                    lists.setdefault(key, {}).setdefault(path, set()).add(indexes)
+                    elements_by_key.setdefault(key, {}).setdefault(path, set()).add(indexes)
         except (ValueError, RecursionError):  # not JSON: nothing tells transactions apart
             return Counter(key for key, _ in self._mentions(block))
+        # Rank each key's lists: usual name first, then inside a list, then least nested, then fewest
+        # elements. The last item of the best rank is its number of elements.
         return {
             key: min(
-                (not (path and _TRANSACTIONS.fullmatch(path[-1])), () in at, len(min(at)), len(at))
-                for path, at in found.items()
+                (
+                    not (path and _TRANSACTIONS.fullmatch(path[-1])),
+                    () in elements,
+                    len(min(elements)),
+                    len(elements),
+                )
+                for path, elements in elements_by_list.items()
             )[-1]
-            for key, found in lists.items()
+            for key, elements_by_list in elements_by_key.items()
         }
 
 
@@ -146,7 +158,8 @@ def _strings(
             yield from _strings(item, path, *position)
 
 
-def _unpacked(text: bytes) -> bytes:
+def _decode_base64(text: bytes) -> bytes:
+    """Decode standard or URL-safe base64, with or without padding. Return b"" if it is invalid."""
     text = text.rstrip(b"=").translate(_URL_SAFE)
     try:
         return binascii.a2b_base64(text + b"=" * (-len(text) % 4))

@@ -13,24 +13,27 @@ from faults.agent.workload.transports import Done, Transport, TransportFactory
 _NEVER_SENT: Key = (0, number_ranges.MOST)
 _ROUNDS = 3
 """An error counts as "not found" if it comes this often in a row, each time after a written key was found."""
-_RETRY_S, _SLOWEST_S = 0.1, 2.0
+_RETRY_S, _MAX_RETRY_S = 0.1, 2.0
 
 
 class Lookup:
     """One kind of lookup (``find`` or ``read``), with the errors by which it reports a missing key."""
 
     def __init__(self, name: str, means: TransportFactory) -> None:
-        self.name, self._means = name, means
+        self.name, self._transports = name, means
         self.not_found: set[str] = set()
 
     def open_transport(self, described: Mapping[str, Any], done: Done) -> Transport:
-        """Open the lookup at one node. Raises Refused."""
+        """Open a transport for this lookup at one node. Raises Refused.
 
-        def interpreted(key: Key, at: float, outcome: Outcome) -> None:
+        An error that is known to mean "not found" reaches ``done`` as a refusal.
+        """
+
+        def on_response(key: Key, at: float, outcome: Outcome) -> None:
             is_missing = outcome[0] == UNKNOWN and signature(outcome[1]) in self.not_found
             done(key, at, (REFUSED, outcome[1]) if is_missing else outcome)
 
-        return self._means.create(described, interpreted, finding=True)
+        return self._transports.create(described, on_response, finding=True)
 
 
 class Control:
@@ -46,11 +49,11 @@ class Control:
     ) -> None:
         self.node = str(described["node"])
         self._lookup, self._prefix, self._timeout, self._report = lookup, prefix, timeout, report
-        self.way = lookup.open_transport(described, self._responded)
+        self.way = lookup.open_transport(described, self._on_response)
         self._candidates: list[Key] = []
         """The first and the latest acknowledged key: the first may be lost, the latest not replicated yet."""
-        self._found: Key | None = None
-        self._rejects: bool | None = None
+        self._found_key: Key | None = None
+        self._rejects_unsent: bool | None = None
         self._errors: list[str] = []
         self._failure = ""
         self._attempts = 0
@@ -60,10 +63,11 @@ class Control:
     @property
     def finished(self) -> bool:
         """Whether the lookups of both the written key and the unsent key have a result."""
-        return self._found is not None and self._rejects is not None
+        return self._found_key is not None and self._rejects_unsent is not None
 
     def offer(self, key: Key) -> None:
         """Offer an acknowledged key for the self-test to look up."""
+        # Keep the first key, and replace the latest.
         self._candidates[1:] = [key]
 
     def advance(self, now: float) -> None:
@@ -72,32 +76,37 @@ class Control:
             return
         key = _NEVER_SENT
         if not self._unsent_next:
-            key = self._found or self._candidates[self._attempts % len(self._candidates)]
+            key = self._found_key or self._candidates[self._attempts % len(self._candidates)]
             self._attempts += 1
         self._waiting = True
         self.way.ask(key, key_text(self._prefix, key), now + self._timeout)
 
-    def _responded(self, key: Key, at: float, outcome: Outcome) -> None:
-        before = self._found, self._rejects, bool(self._failure)
+    def _on_response(self, key: Key, at: float, outcome: Outcome) -> None:
+        """Record a lookup's outcome, choose the next key, and report if the self-test's state has changed."""
+        previous_state = self._found_key, self._rejects_unsent, bool(self._failure)
         if key == _NEVER_SENT:
-            self._take_unsent(outcome)
+            self._record_unsent_outcome(outcome)
         elif outcome[0] in (ACKED, TWICE):
-            self._found, self._just_found, self._failure = key, True, ""
+            self._found_key, self._just_found, self._failure = key, True, ""
         else:
             self._just_found, self._failure, self._errors = False, outcome[1], []
-            self._next_at = at + min(_SLOWEST_S, _RETRY_S * self._attempts)
-        self._waiting, self._unsent_next = False, key != _NEVER_SENT and self._rejects is None
-        if before != (self._found, self._rejects, bool(self._failure)):
-            results = {"finds_written": self._found is not None, "rejects_unsent": self._rejects}
+            self._next_at = at + min(_MAX_RETRY_S, _RETRY_S * self._attempts)
+        self._waiting, self._unsent_next = False, key != _NEVER_SENT and self._rejects_unsent is None
+        if previous_state != (self._found_key, self._rejects_unsent, bool(self._failure)):
+            results = {"finds_written": self._found_key is not None, "rejects_unsent": self._rejects_unsent}
             self._report({"request": self._lookup.name, "node": self.node, **results, "why": self._failure})
 
-    def _take_unsent(self, outcome: Outcome) -> None:
+    def _record_unsent_outcome(self, outcome: Outcome) -> None:
+        """Decide from a lookup of the never-sent key whether the node rejects it.
+
+        A repeated, identical error is remembered as the node's way to say "not found".
+        """
         kind, reason = outcome
         if kind not in (UNKNOWN, UNSENT):
-            self._rejects = kind in (REFUSED, WRONG)
+            self._rejects_unsent = kind in (REFUSED, WRONG)
         elif kind == UNKNOWN and self._just_found:
             self._errors.append(signature(reason))
             if len(self._errors) == _ROUNDS:
-                self._rejects = True
+                self._rejects_unsent = True
                 if len(set(self._errors)) == 1 and self._errors[0]:
                     self._lookup.not_found.add(self._errors[0])

@@ -16,16 +16,16 @@ def format_ranges(numbers: Sequence[int]) -> str:
     """Format sorted, distinct numbers as ranges."""
     if not numbers:
         return ""
-    first = before = numbers[0]
-    if numbers[-1] - first + 1 == len(numbers):
+    first = previous = numbers[0]
+    if numbers[-1] - first + 1 == len(numbers):  # fast path: a single range
         return f"{first}-{numbers[-1]}" if len(numbers) > 1 else str(first)
     parts = []
     for number in numbers:
-        if number > before + 1:
-            parts.append(f"{first}-{before}" if before > first else str(first))
+        if number > previous + 1:
+            parts.append(f"{first}-{previous}" if previous > first else str(first))
             first = number
-        before = number
-    parts.append(f"{first}-{before}" if before > first else str(first))
+        previous = number
+    parts.append(f"{first}-{previous}" if previous > first else str(first))
     return ",".join(parts)
 
 
@@ -34,7 +34,7 @@ def by_stream(keys: Iterable[tuple[int, int]]) -> dict[str, str]:
     numbers: dict[int, set[int]] = {}
     for stream, number in keys:
         numbers.setdefault(stream, set()).add(number)
-    return {str(stream): format_ranges(sorted(some)) for stream, some in numbers.items()}
+    return {str(stream): format_ranges(sorted(stream_numbers)) for stream, stream_numbers in numbers.items()}
 
 
 def read(text: str) -> list[range]:

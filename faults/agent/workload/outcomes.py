@@ -19,14 +19,14 @@ TWICE = "twice"
 WRONG = "wrong"
 """A lookup returned another value than was written."""
 
-_NOT_SERVED = range(-32602, -32599)
+_INVALID_CALL_CODES = range(-32602, -32599)
 """JSON-RPC error codes for an invalid request, method or parameters."""
 _REFUSALS = frozenset(range(400, 500)) - {408}
 _MISSING = frozenset({404, 410})
-_SHORT = 1 << 16
+_MAX_ERROR_BYTES = 1 << 16
 """Maximum size of a JSON-RPC error in bytes; longer responses are not parsed to check for one."""
-_LONGEST = 80  # characters of a node's message that are reported
-_SUSPECT = re.compile(rb'"(?:errors?"|(?:ok|success)"\s*:\s*false|result"\s*:\s*(?:null|false))')
+_MAX_MESSAGE_LENGTH = 80  # characters of a node's message that are reported
+_ERROR_MARKER = re.compile(rb'"(?:errors?"|(?:ok|success)"\s*:\s*false|result"\s*:\s*(?:null|false))')
 """Responses without a match need no parsing to rule out an error."""
 _NOT_FOUND = re.compile(
     r"(?i): not.?found$|\bno such (key|.{0,24}transaction)"
@@ -70,11 +70,14 @@ def error_reason(text: str) -> str:
 
 
 def signature(why: str) -> str:
-    """Return an error without its keys and heights; empty if it is too vague to identify a cause."""
+    """Normalise the error text ``why`` by masking its keys and heights, so that equal causes compare equal.
+
+    Return an empty string if it is too vague to identify a cause.
+    """
     code, _, message = why.partition(": ")
     if not code.startswith("error") or _VAGUE.fullmatch(why):
         return ""
-    return f"{code}: {_VARIABLE.sub('#', message.replace(CUT, '').replace(END, ''))[:_LONGEST]}"
+    return f"{code}: {_VARIABLE.sub('#', message.replace(CUT, '').replace(END, ''))[:_MAX_MESSAGE_LENGTH]}"
 
 
 class Value:
@@ -98,7 +101,7 @@ class Value:
             actual = value if isinstance(value, str) else json.dumps(value)
         if actual in (expected, f'"{expected}"'):
             return DONE
-        return WRONG, f"the value is '{excerpt(actual, _LONGEST)}', not '{expected}'"
+        return WRONG, f"the value is '{excerpt(actual, _MAX_MESSAGE_LENGTH)}', not '{expected}'"
 
 
 def value_of(described: Mapping[str, Any]) -> Value | None:
@@ -118,22 +121,24 @@ class ResponseCondition:
             raise Refused(f"'ok' needs a 'place', a list of keys and indexes, not {json_path!r:.50}")
         if op not in _OPS:
             raise Refused(f"'ok' needs an 'op', one of {' '.join(_OPS)}, not {op!r:.50}")
-        self._json_path, self._op, self._value = tuple(json_path), str(op), _number(described.get("value"))
+        self._json_path, self._op, self._value = tuple(json_path), str(op), _as_number(described.get("value"))
         self.is_about_errors = json_path[:1] in (["error"], ["errors"])
 
     def mismatch(self, answer: Any, fill: Fill) -> str:
         """Describe the actual value if the condition fails; otherwise return ""."""
         actual = value_at(answer, self._json_path)
-        value, expected = _number(actual), self._value
+        value, expected = _as_number(actual), self._value
         if isinstance(expected, str) and "$" in expected:
-            expected = _number(fill(expected))
+            expected = _as_number(fill(expected))
         if self._op in ("==", "!="):
             holds = _OPS[self._op](value, expected)
         else:
-            kinds = {float if isinstance(v, (int, float)) else type(v) for v in (value, expected)}
-            holds = kinds in ({float}, {str}) and _OPS[self._op](value, expected)
-        where = _dotted(self._json_path) or "the response"
-        return "" if holds else f"{where} is {excerpt(json.dumps(actual), _LONGEST)}"
+            operand_types = {
+                float if isinstance(operand, (int, float)) else type(operand) for operand in (value, expected)
+            }
+            holds = operand_types in ({float}, {str}) and _OPS[self._op](value, expected)
+        path_text = _dotted(self._json_path) or "the response"
+        return "" if holds else f"{path_text} is {excerpt(json.dumps(actual), _MAX_MESSAGE_LENGTH)}"
 
 
 class ResponseClassifier:
@@ -145,63 +150,73 @@ class ResponseClassifier:
             raise Refused(f"'ok' must be a mapping, not {ok!r:.50}")
         self._success_condition = ResponseCondition(ok) if ok is not None else None
         self._value, self._errors = value_of(described), tuple(described.get("errors") or ())
-        self._rpc, self._finding = bool(described.get("rpc")), finding
+        self._rpc, self._is_lookup = bool(described.get("rpc")), finding
         self._needs_json = self._success_condition is not None or bool(self._errors)
 
     def judge(self, status: int, body: bytes, fill: Fill = str) -> Outcome:
         """Classify an HTTP response as a success, a definite failure or an unknown outcome."""
-        answer, succeeded = None, status // 100 == 2
-        if self._needs_json or (len(body) < _SHORT and (self._rpc or _SUSPECT.search(body))):
+        document, succeeded = None, status // 100 == 2
+        if self._needs_json or (len(body) < _MAX_ERROR_BYTES and (self._rpc or _ERROR_MARKER.search(body))):
             try:
-                answer = json.loads(body)
+                document = json.loads(body)
             except (ValueError, RecursionError):
                 if succeeded and (self._needs_json or self._rpc):
                     return UNKNOWN, "the response is not JSON"
-        may_explain = succeeded or self._rpc or (self._finding and status in (400, 422, 500))
-        if may_explain and isinstance(answer, dict) and (failure := self._failure(answer, succeeded)):
+        body_may_hold_error = succeeded or self._rpc or (self._is_lookup and status in (400, 422, 500))
+        if (
+            body_may_hold_error
+            and isinstance(document, dict)
+            and (failure := self._failure_in_body(document, succeeded))
+        ):
             return failure
         if not succeeded:
-            is_definite = status in (_MISSING if self._finding else _REFUSALS)
-            why = f"status {status}"
-            return REFUSED if is_definite else UNKNOWN, ErrorResponse(
-                why
-            ) if status in _SERVER_ERRORS else why
+            is_definite = status in (_MISSING if self._is_lookup else _REFUSALS)
+            reason = f"status {status}"
+            kind = REFUSED if is_definite else UNKNOWN
+            return kind, (ErrorResponse(reason) if status in _SERVER_ERRORS else reason)
         for json_path in self._errors:
-            if error := _number(value_at(answer, json_path)):
-                why = f"{_dotted(json_path)} is {excerpt(json.dumps(error), _LONGEST)}"
-                return (UNKNOWN, f"error: {why}") if self._finding else (REFUSED, why)
-        if self._success_condition is not None and (why := self._success_condition.mismatch(answer, fill)):
-            return REFUSED, why
+            if error := _as_number(value_at(document, json_path)):
+                reason = f"{_dotted(json_path)} is {excerpt(json.dumps(error), _MAX_MESSAGE_LENGTH)}"
+                return (UNKNOWN, f"error: {reason}") if self._is_lookup else (REFUSED, reason)
+        if self._success_condition is not None and (
+            reason := self._success_condition.mismatch(document, fill)
+        ):
+            return REFUSED, reason
         return DONE if self._value is None else self._value.compare(body, fill)
 
-    def _failure(self, answer: Mapping[str, Any], succeeded: bool) -> Outcome | None:
+    def _failure_in_body(self, document: Mapping[str, Any], succeeded: bool) -> Outcome | None:
         """Detect common error markers in a response body, unless the ``ok`` conditions cover them."""
-        error = answer.get("error") or answer.get("errors")
-        if self._rpc and answer.get("error") is not None:
-            return self._error(answer["error"])
+        error = document.get("error") or document.get("errors")
+        if self._rpc and document.get("error") is not None:
+            return self._classify_error(document["error"])
         if error and not (self._success_condition is not None and self._success_condition.is_about_errors):
-            return self._error(error[0] if isinstance(error, list) else error)
+            return self._classify_error(error[0] if isinstance(error, list) else error)
         if self._success_condition is not None or not succeeded:
             return None
-        if answer.get("ok") is False or answer.get("success") is False or answer.get("status") == "error":
-            return self._error(answer)
-        if self._rpc or "jsonrpc" in answer:
-            result = answer.get("result")
-            if result is False or (self._finding and result is None):
+        if (
+            document.get("ok") is False
+            or document.get("success") is False
+            or document.get("status") == "error"
+        ):
+            return self._classify_error(document)
+        if self._rpc or "jsonrpc" in document:
+            result = document.get("result")
+            if result is False or (self._is_lookup and result is None):
                 return REFUSED, f"result is {json.dumps(result)}"
-            if isinstance(result, dict) and result.get("error") and not self._finding:
-                return self._error(result["error"])
+            if isinstance(result, dict) and result.get("error") and not self._is_lookup:
+                return self._classify_error(result["error"])
         return None
 
-    def _error(self, error: Any) -> Outcome:
+    def _classify_error(self, error: Any) -> Outcome:
+        """Classify an error in a response body as a definite refusal or an unknown outcome."""
         fields = error if isinstance(error, Mapping) else {"message": error}
         code, message = fields.get("code"), fields.get("message", "failed")
-        why = f"error {code}: {message}" if code is not None else f"error: {message}"
-        if self._finding and isinstance(fields.get("data"), str):
-            why += f": {fields['data']}"
-        is_definite = bool(_NOT_FOUND.search(why)) if self._finding else code in _NOT_SERVED
-        why = excerpt(why, _LONGEST)
-        return (REFUSED, why) if is_definite else (UNKNOWN, error_reason(why))
+        reason = f"error {code}: {message}" if code is not None else f"error: {message}"
+        if self._is_lookup and isinstance(fields.get("data"), str):
+            reason += f": {fields['data']}"
+        is_definite = bool(_NOT_FOUND.search(reason)) if self._is_lookup else code in _INVALID_CALL_CODES
+        reason = excerpt(reason, _MAX_MESSAGE_LENGTH)
+        return (REFUSED, reason) if is_definite else (UNKNOWN, error_reason(reason))
 
 
 def _dotted(json_path: Sequence[str | int]) -> str:
@@ -221,7 +236,7 @@ def value_at(answer: Any, json_path: Sequence[str | int]) -> Any:
     return answer
 
 
-def _number(value: Any) -> Any:
+def _as_number(value: Any) -> Any:
     """Convert a numeric string to a number; return other values unchanged."""
     if isinstance(value, str):
         for kind in (int, float):

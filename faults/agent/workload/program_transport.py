@@ -41,12 +41,12 @@ from faults.agent.workload.request_template import RandomWords
 
 _NODE_ERROR = re.compile(rb"\s*(status 50[0-3]|error)")
 """How a program's explanation of an unknown outcome begins if the node responded with an error."""
-_AGAIN_S = 1.0
+_RESTART_INTERVAL_S = 1.0
 """Minimum interval between starts of a program."""
 _MAX_OUTSTANDING = 100_000
-_LONGEST = 80  # characters of a reason that are reported
-_SENT: Mapping[bytes, str] = {b"refused": REFUSED, b"unknown": UNKNOWN}
-_FOUND: Mapping[bytes, str] = {b"missing": REFUSED, b"twice": TWICE, b"unknown": UNKNOWN}
+_MAX_REASON_LENGTH = 80  # characters of a reason that are reported
+_SEND_REPLIES: Mapping[bytes, str] = {b"refused": REFUSED, b"unknown": UNKNOWN}
+_FIND_REPLIES: Mapping[bytes, str] = {b"missing": REFUSED, b"twice": TWICE, b"unknown": UNKNOWN}
 
 
 class ProgramTransport:
@@ -65,30 +65,33 @@ class ProgramTransport:
         command = read_command(node, {**described, "command": described["program"]})
         env = {"PYTHONUNBUFFERED": "1", **command.env}  # or Python would buffer the responses
         self._command = NodeCommand(node, command.words, env, command.cwd)
-        self._loop, self._nodes, self._argv, self._done = loop, nodes, words, done
+        self._loop, self._nodes, self._random_words, self._done = loop, nodes, words, done
         self._compare = compare
         """Checks the value after ``found``; None for a program that sends."""
-        self._yes, self._no = (b"found", _FOUND) if compare else (b"ok", _SENT)
+        self._success_reply, self._other_replies = (
+            (b"found", _FIND_REPLIES) if compare else (b"ok", _SEND_REPLIES)
+        )
         self._child: subprocess.Popen[bytes] | None = None
-        self._in = self._pidfd = -1
-        self._began = 0.0
+        self._stdin_fd = self._pidfd = -1
+        self._started_at = 0.0
         self._pipes: dict[int, bytearray] = {}
         """File descriptor → buffer: the incomplete line of stdout, and the tail of stderr."""
         self._outstanding: dict[bytes, Key | None] = {}
         """Outstanding requests by key, in the order sent; None marks a request that timed out."""
-        self._untils: deque[tuple[float, bytes]] = deque()
+        self._deadlines: deque[tuple[float, bytes]] = deque()
         self._waiting: deque[tuple[Key, bytes, bytes, float]] = deque()
         self._failure = ClientFailure("the program was not ready")
         self._timer: MonitorTimer | None = loop.at(0.0, self._start)
 
     def _start(self) -> None:
+        """Start the program and watch its pipes and its exit. If it cannot be started, retry later."""
         self._timer = None
         pipes = [os.pipe2(os.O_CLOEXEC) for _ in range(3)]
-        (stdin, self._in), (out_fd, stdout), (err_fd, stderr) = pipes
+        (stdin, self._stdin_fd), (out_fd, stdout), (err_fd, stderr) = pipes
         try:
             self._child = spawn(self._nodes, self._command, stdin, stdout, stderr)
         except (OSError, Refused) as error:
-            for fd in (self._in, out_fd, err_fd):
+            for fd in (self._stdin_fd, out_fd, err_fd):
                 os.close(fd)
             reason = getattr(error, "strerror", None) or error
             self._failure = ClientFailure(f"{self._command.words[0]} cannot be run: {reason}")
@@ -97,50 +100,55 @@ class ProgramTransport:
         finally:
             for fd in (stdin, stdout, stderr):
                 os.close(fd)
-        self._began = monotonic()
+        self._started_at = monotonic()
         self._pidfd = syscalls.pidfd_open(self._child.pid)
-        self._loop.watch(self._pidfd, select.EPOLLIN, self._ended)
+        self._loop.watch(self._pidfd, select.EPOLLIN, self._on_exit)
         self._pipes = {out_fd: bytearray(), err_fd: bytearray()}
-        for fd in (self._in, out_fd, err_fd):
+        for fd in (self._stdin_fd, out_fd, err_fd):
             os.set_blocking(fd, False)
         self._loop.watch(out_fd, select.EPOLLIN, partial(self._on_readable, out_fd))
         self._loop.watch(err_fd, select.EPOLLIN, partial(self._on_readable, err_fd))
-        self._loop.watch(self._in, select.EPOLLOUT, self._write_requests)
+        self._loop.watch(self._stdin_fd, select.EPOLLOUT, self._write_requests)
 
     def _schedule_restart(self) -> None:
-        self._timer = self._loop.at(monotonic() + _AGAIN_S, self._start)
+        self._timer = self._loop.at(monotonic() + _RESTART_INTERVAL_S, self._start)
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
-        """Write a request to the program, or queue it until stdin is writable."""
+        """Write a ``send`` or ``find`` line to the program, or queue it until stdin is writable.
+
+        ``asked`` is the request's stream and number, ``key`` its key as text, and ``until`` its deadline.
+        """
         line = b"find %b\n" % key
         if self._compare is None:
-            line = b"send %b %d %b\n" % (key, asked[1], self._argv.of(*asked))
+            line = b"send %b %d %b\n" % (key, asked[1], self._random_words.of(*asked))
         self._submit(asked, key, line, until)
 
     def _submit(self, request_key: Key, key: bytes, line: bytes, until: float) -> None:
+        """Queue a request line, and write it at once if the program runs and no other line is queued."""
         self._waiting.append((request_key, key, line, until))
         if self._child is not None and len(self._waiting) == 1 and self._child.returncode is None:
             self._write_requests(0)
 
     def _write_requests(self, events: int) -> None:
+        """Write queued request lines to the program's stdin until the pipe is full."""
         waiting = self._waiting
         if events & select.EPOLLERR and self._child is not None:  # the program closed its stdin
-            self._loop.forget(self._in)
+            self._loop.forget(self._stdin_fd)
             self._child.kill()
             return
         while waiting:
             request_key, wire_key, line, deadline = waiting[0]
             try:
-                os.write(self._in, line)  # writes below PIPE_BUF are atomic
+                os.write(self._stdin_fd, line)  # writes below PIPE_BUF are atomic
             except BlockingIOError:
-                self._loop.change(self._in, select.EPOLLOUT)
+                self._loop.change(self._stdin_fd, select.EPOLLOUT)
                 return
             except OSError:  # broken pipe: EPOLLERR follows
                 return
             waiting.popleft()
             self._outstanding[wire_key] = request_key
-            self._untils.append((deadline, wire_key))
-        self._loop.change(self._in, 0)
+            self._deadlines.append((deadline, wire_key))
+        self._loop.change(self._stdin_fd, 0)
 
     def _on_readable(self, fd: int, _: int) -> None:
         self._read(fd)
@@ -154,26 +162,29 @@ class ProgramTransport:
         if not data:
             self._loop.forget(fd)
             return False
-        into = self._pipes[fd]
-        into += data
-        if fd != next(iter(self._pipes)):
-            del into[:-ERRORS]
+        buffer = self._pipes[fd]
+        buffer += data
+        if fd != next(iter(self._pipes)):  # stderr: keep only its tail
+            del buffer[:-ERRORS]
             return True
-        *lines, rest = into.split(b"\n")
-        into[:] = rest[-ERRORS:]
+        *lines, incomplete_line = buffer.split(b"\n")
+        buffer[:] = incomplete_line[-ERRORS:]
         now = monotonic()
         for line in lines:
             self._handle_response(bytes(line), now)
         return True
 
     def _handle_response(self, line: bytes, now: float) -> None:
+        """Match a line of output to its request, by key or else by order, and report the outcome."""
         parts = line.split(None, 1)
         if not parts:
             return
         wire_key, response = parts[0], parts[1] if len(parts) > 1 else b""
         if wire_key not in self._outstanding:
+            # A key ends in "n" and nine digits.
             if wire_key[-10:-9] == b"n" and wire_key[-9:].isdigit():
                 return  # the request timed out long ago
+            # The line has no key, so it is the response to the oldest request.
             wire_key, response = next(iter(self._outstanding), b""), line
         request_key = self._outstanding.pop(wire_key, None)
         if request_key is None:
@@ -181,17 +192,18 @@ class ProgramTransport:
         self._done(request_key, now, self._outcome(request_key, response))
 
     def _outcome(self, key: Key, reply: bytes) -> Outcome:
-        word, _, why = reply.strip().partition(b" ")
-        if word == self._yes:
-            return self._compare(key, why) if self._compare else DONE
-        kind = self._no.get(word)
-        text = (why if kind else b"it said: " + reply).decode(errors="replace").strip()
-        text = excerpt(text, _LONGEST) or word.decode(errors="replace")
-        if kind == UNKNOWN and _NODE_ERROR.match(why):
-            text = error_reason(text)
-        return kind or UNKNOWN, text
+        """Classify a reply by its first word. An unrecognised word gives an unknown outcome."""
+        status, _, detail = reply.strip().partition(b" ")
+        if status == self._success_reply:
+            return self._compare(key, detail) if self._compare else DONE
+        kind = self._other_replies.get(status)
+        reason = (detail if kind else b"it said: " + reply).decode(errors="replace").strip()
+        reason = excerpt(reason, _MAX_REASON_LENGTH) or status.decode(errors="replace")
+        if kind == UNKNOWN and _NODE_ERROR.match(detail):
+            reason = error_reason(reason)
+        return kind or UNKNOWN, reason
 
-    def _ended(self, _: int) -> None:
+    def _on_exit(self, _: int) -> None:
         """Handle the program's exit: mark outstanding requests as unknown and restart it."""
         if self._child is None:
             return
@@ -204,27 +216,28 @@ class ProgramTransport:
         self._failure = ClientFailure(f"the program has ended: {describe_exit(code, stderr)}")
         now = monotonic()
         pending, self._outstanding = self._outstanding, {}
-        self._untils.clear()
+        self._deadlines.clear()
         for request_key in pending.values():
             if request_key is not None:
                 self._done(request_key, now, (UNKNOWN, self._failure))
-        if now - self._began > _AGAIN_S:
+        if now - self._started_at > _RESTART_INTERVAL_S:
             self._start()
         else:
             self._schedule_restart()
 
     def _release(self) -> None:
         self._child = None
-        for fd in (self._in, self._pidfd, *self._pipes):
+        for fd in (self._stdin_fd, self._pidfd, *self._pipes):
             self._loop.forget(fd)
             os.close(fd)
 
     def look(self, now: float) -> None:
         """Fail requests whose deadline has passed."""
+        # A queued request is (request key, key text, line, deadline).
         while self._waiting and self._waiting[0][3] <= now:
             self._done(self._waiting.popleft()[0], now, (UNSENT, self._failure))
-        while self._untils and self._untils[0][0] <= now:
-            _, wire_key = self._untils.popleft()
+        while self._deadlines and self._deadlines[0][0] <= now:
+            _, wire_key = self._deadlines.popleft()
             request_key = self._outstanding.get(wire_key)
             if request_key is not None:
                 self._outstanding[wire_key] = None

@@ -11,7 +11,7 @@ from faults.agent.workload.keys import Key, key_text
 from faults.agent.workload.lookup_controls import Lookup
 from faults.agent.workload.outcomes import ACKED, REFUSED, TWICE, WRONG, Outcome
 
-_MOST_IN_FLIGHT = 1000
+_MAX_IN_FLIGHT = 1000
 """Per reader, so that a node that hangs does not keep the others from being read."""
 _RESULTS = {ACKED: "there", TWICE: "there", REFUSED: "missing", WRONG: "wrong"}
 
@@ -21,12 +21,12 @@ class Reader:
 
     def __init__(self, lookup: Lookup, described: Mapping[str, Any]) -> None:
         self.node = str(described["node"])
-        self.way = lookup.open_transport(described, self._responded)
+        self.way = lookup.open_transport(described, self._on_response)
         self.in_flight = 0
         self._results: dict[str, list[Key]] = {}
         self._failure = ""
 
-    def _responded(self, key: Key, _: float, outcome: Outcome) -> None:
+    def _on_response(self, key: Key, _: float, outcome: Outcome) -> None:
         self.in_flight -= 1
         if outcome[0] in _RESULTS:
             self._results.setdefault(_RESULTS[outcome[0]], []).append(key)
@@ -48,25 +48,26 @@ class Reads:
     def __init__(self, prefix: str, timeout: float, *, own_writes: bool) -> None:
         self._prefix, self._timeout, self._own_writes = prefix, timeout, own_writes
         self.readers: list[Reader] = []
-        self._turns: dict[int, int] = {}
+        self._last_reader_index: dict[int, int] = {}
 
     def add(self, lookup: Lookup, described: Sequence[Mapping[str, Any]]) -> None:
         """Open transports to the nodes at which writes are read. Raises Refused."""
-        for one in described:
-            self.readers.append(Reader(lookup, one))
+        for spec in described:
+            self.readers.append(Reader(lookup, spec))
 
     def ask(self, key: Key, writer: str, fanout: int) -> None:
         """Read a key that ``writer`` has acknowledged at the next ``fanout`` readers."""
-        turn, text = self._turns.get(key[0], key[0]), key_text(self._prefix, key)
+        # key[0] is the writer's stream: each stream has its own round-robin position.
+        index, wire_key = self._last_reader_index.get(key[0], key[0]), key_text(self._prefix, key)
         for _ in self.readers:
-            turn = (turn + 1) % len(self.readers)
-            reader = self.readers[turn]
+            index = (index + 1) % len(self.readers)
+            reader = self.readers[index]
             if reader.node == writer and not self._own_writes:
                 continue
-            if reader.in_flight < _MOST_IN_FLIGHT:
+            if reader.in_flight < _MAX_IN_FLIGHT:
                 reader.in_flight += 1
-                reader.way.ask(key, text, monotonic() + self._timeout)
+                reader.way.ask(key, wire_key, monotonic() + self._timeout)
             fanout -= 1
             if not fanout:
                 break
-        self._turns[key[0]] = turn
+        self._last_reader_index[key[0]] = index

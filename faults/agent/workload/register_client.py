@@ -34,7 +34,7 @@ from faults.agent.workload.register_operations import (
 from faults.agent.workload.register_transports import Call, Response, open_transport
 from faults.agent.workload.transports import Done, TransportFactory
 
-_LONGEST = 80  # characters of an unexpected value that are reported
+_MAX_VALUE_LENGTH = 80  # characters of an unexpected value that are reported
 _OUTCOMES = {outcomes.ACKED: OK, CONFLICT: CONFLICT, outcomes.UNSENT: UNSENT}
 """Any other failure is indefinite: some stores respond with status 4xx to a write that they still apply."""
 
@@ -49,50 +49,59 @@ class RegisterClient:
         self, factory: TransportFactory, described: Mapping[str, Any], seed: int, done: Done
     ) -> None:
         register = described["register"]
-        keys = register.get("keys") if isinstance(register, Mapping) else None
-        if not isinstance(keys, int) or not 1 <= keys <= MAX_KEYS or not register.get(READ):
+        register_count = register.get("keys") if isinstance(register, Mapping) else None
+        if (
+            not isinstance(register_count, int)
+            or not 1 <= register_count <= MAX_KEYS
+            or not register.get(READ)
+        ):
             raise Refused(f"'register' needs 'read', and 'keys' from 1 to {MAX_KEYS}")
-        self._keys, self._prefix, self._done = keys, factory.prefix, done
+        self._register_count, self._prefix, self._done = register_count, factory.prefix, done
         self._has_cas = bool(register.get(CAS))
         self._random = random.Random(f"{seed} {described['stream']}")
-        self._index = 0
+        self._register_index = 0
         self._last_read: dict[int, tuple[str, str]] = {}
         """Register → the value and the revision that this stream last read."""
         self._needs_control = True
         self._pending: dict[Key, tuple[Call, int, float]] = {}
         self._finished: list[list[Any]] = []
-        self._transport = open_transport(factory, described, self._responded)
+        self._transport = open_transport(factory, described, self._on_response)
         self.look, self.reset, self.close = self._transport.look, self._transport.reset, self._transport.close
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
-        """Send the stream's next operation."""
+        """Send the next register operation as the request ``asked``, with the deadline ``until``."""
         call = self._next_call(asked)
-        self._pending[asked] = call, self._index, monotonic()
+        self._pending[asked] = call, self._register_index, monotonic()
         self._transport.call(asked, key, call, until)
 
     def _next_call(self, request_key: Key) -> Call:
+        """Choose the next operation: alternately a read of a random register, and a write or CAS of it."""
         if sum(request_key) % 2 == 0:  # adjacent streams read and write at the same time
-            self._index = self._random.randrange(self._keys)
-            return Call(READ, register_key(self._prefix, self._index))
-        key, value = register_key(self._prefix, self._index), written_value(*request_key)
+            self._register_index = self._random.randrange(self._register_count)
+            return Call(READ, register_key(self._prefix, self._register_index))
+        key, value = register_key(self._prefix, self._register_index), written_value(*request_key)
         if self._has_cas and self._random.random() < 0.5:
+            # As a self-test, first expect a value that was never written: the store must reject the CAS.
             if self._needs_control:
                 return Call(CAS, key, value, NEVER_WRITTEN, NO_REVISION)
-            if self._index in self._last_read:
-                return Call(CAS, key, value, *self._last_read[self._index])
+            if self._register_index in self._last_read:
+                return Call(CAS, key, value, *self._last_read[self._register_index])
         return Call(WRITE, key, value)
 
-    def _responded(self, key: Key, at: float, response: Response) -> None:
-        call, index, start = self._pending.pop(key)
+    def _on_response(self, key: Key, at: float, response: Response) -> None:
+        """Record a finished operation for the history, and report its outcome to the stream."""
+        call, index, started_at = self._pending.pop(key)
         outcome, value = _OUTCOMES.get(response.outcome[0], UNKNOWN), None
         if call.kind == READ and response.value is not None:
-            value = excerpt(response.value, _LONGEST)
+            value = excerpt(response.value, _MAX_VALUE_LENGTH)
             if origin(value):  # other text from a node never goes into a request
                 self._last_read[index] = value, response.revision
         elif call.expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
             self._needs_control = False
-        times = int(start * 1e6), ceil(at * 1e6)
-        self._finished.append([key[1], call.kind, index, *times, outcome, value or call.expected or None])
+        start_and_end_us = int(started_at * 1e6), ceil(at * 1e6)
+        self._finished.append(
+            [key[1], call.kind, index, *start_and_end_us, outcome, value or call.expected or None]
+        )
         self._done(key, at, outcomes.DONE if outcome in (OK, CONFLICT) else response.outcome)
 
     def report(self) -> list[list[Any]]:

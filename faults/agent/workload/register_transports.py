@@ -46,6 +46,7 @@ class Call(NamedTuple):
         return _VARIABLE.sub(self._variable, text)
 
     def _variable(self, match: re.Match[str]) -> str:
+        """Return the argument that a matched variable names, in base64 or hex if it has that suffix."""
         text: str = getattr(self, match[1] or "revision")
         if match[2] == "_base64":
             return binascii.b2a_base64(text.encode(), newline=False).decode()
@@ -93,12 +94,13 @@ class HttpRegisters:
         template, pool = self._routes[call.kind]
         pool.ask((request_key, call), template.filled(call.fill), until)
 
-    def _failed(self, token: tuple[Key, Call], begun: bool, why: str) -> None:
-        self._responded(token[0], monotonic(), Response((UNKNOWN if begun else UNSENT, why)))
+    def _failed(self, token: tuple[Key, Call], was_sent: bool, reason: str) -> None:
+        self._responded(token[0], monotonic(), Response((UNKNOWN if was_sent else UNSENT, reason)))
 
     def _on_response(
         self, classifier: ResponseClassifier, token: tuple[Key, Call], at: float, status: int, body: bytes
     ) -> None:
+        """Interpret a response as a value read, an empty register, a CAS conflict or a plain outcome."""
         key, call = token
         response = Response(classifier.judge(status, body, call.fill))
         is_refused = response.outcome[0] == REFUSED
@@ -143,12 +145,12 @@ def read_response(request: Mapping[str, Any], body: bytes) -> Response:
     return Response(DONE, _decoded(text, request.get("coded")), str(revision))
 
 
-def _decoded(text: str, coded: str | None) -> str:
+def _decoded(text: str, encoding: str | None) -> str:
     """Decode a value. Text that is not in the encoding stays as it is, and so matches no write."""
-    if not coded:
+    if not encoding:
         return text
     try:
-        data = binascii.a2b_base64(text) if coded == "base64" else bytes.fromhex(text.removeprefix("0x"))
+        data = binascii.a2b_base64(text) if encoding == "base64" else bytes.fromhex(text.removeprefix("0x"))
     except ValueError:
         return text
     return data.decode(errors="replace") or text
@@ -164,25 +166,26 @@ class ProgramRegisters(ProgramTransport):
     def __init__(self, factory: TransportFactory, described: Mapping[str, Any], responded: Responded) -> None:
         self._kinds: dict[Key, str] = {}
 
-        def done(key: Key, at: float, outcome: Outcome) -> None:
+        def on_outcome(key: Key, at: float, outcome: Outcome) -> None:
             del self._kinds[key]
             is_served = outcome[0] == ACKED
             responded(key, at, Response(DONE, outcome[1] or None) if is_served else Response(outcome))
 
-        super().__init__(factory.loop, factory.nodes, factory.words, described, done, None)
+        super().__init__(factory.loop, factory.nodes, factory.words, described, on_outcome, None)
 
     def call(self, request_key: Key, key: bytes, call: Call, until: float) -> None:
         """Send an operation whose ID is ``key``; it times out at ``until``."""
         self._kinds[request_key] = call.kind
-        words = filter(None, (call.kind, key.decode(), call.key, call.expected, call.value))
-        self._submit(request_key, key, " ".join(words).encode() + b"\n", until)
+        fields = filter(None, (call.kind, key.decode(), call.key, call.expected, call.value))
+        self._submit(request_key, key, " ".join(fields).encode() + b"\n", until)
 
     def _outcome(self, key: Key, reply: bytes) -> Outcome:
-        kind, (word, _, value) = self._kinds[key], reply.strip().partition(b" ")
-        if kind == READ and word == b"missing":
+        """Classify a reply, including those to reads and CAS. A value that was read replaces the reason."""
+        kind, (status, _, value) = self._kinds[key], reply.strip().partition(b" ")
+        if kind == READ and status == b"missing":
             return DONE
-        if kind == READ and word == b"found" and value:
+        if kind == READ and status == b"found" and value:
             return ACKED, value.strip().decode(errors="replace")
-        if kind == READ and word == b"ok":
+        if kind == READ and status == b"ok":
             return UNKNOWN, "a read needs the reply 'found VALUE' or 'missing'"
-        return (CONFLICT, "") if (kind, word) == (CAS, b"conflict") else super()._outcome(key, reply)
+        return (CONFLICT, "") if (kind, status) == (CAS, b"conflict") else super()._outcome(key, reply)

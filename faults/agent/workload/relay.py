@@ -26,12 +26,12 @@ def serve(connection: socket.socket, parent: int) -> None:
     """Run the load generator until the connection closes or the ``parent`` (a pidfd) exits."""
     gc.set_threshold(50_000)  # thousands of allocations per second, but few reference cycles
     loop = MonitorLoop()
-    loads = WorkloadServer(loop, connection)
+    server = WorkloadServer(loop, connection)
     loop.watch(parent, select.EPOLLIN, lambda _: loop.stop())
     try:
         loop.run()
     finally:
-        loads.close()
+        server.close()
 
 
 class LoadRelay:
@@ -48,7 +48,7 @@ class LoadRelay:
         self._stream: AgentStream | None = None
         self._socket: socket.socket | None = None
         self._pending: dict[int, Request | None] = {}
-        self._number = 0
+        self._last_id = 0
 
     def load(self, request: Request) -> None:
         """Forward a ``load`` request, forking the generator if necessary."""
@@ -69,12 +69,14 @@ class LoadRelay:
             self._send({"do": "nodes", "nodes": nodes}, None)
 
     def _send(self, fields: dict[str, Any], request: Request | None) -> None:
+        """Send fields to the generator under a new ID. Its reply goes to ``request``, if there is one."""
         assert self._stream is not None
-        self._number += 1
-        self._pending[self._number] = request
-        self._stream.send({**fields, "id": self._number})
+        self._last_id += 1
+        self._pending[self._last_id] = request
+        self._stream.send({**fields, "id": self._last_id})
 
     def _start(self) -> None:
+        """Fork the load generator, connect to it, and send it the current nodes."""
         parent_sock, child_sock = socket.socketpair()
         with contextlib.ExitStack() as stack:
             # a PID namespace needs privileges; without one, client programs must exit by themselves
@@ -82,10 +84,11 @@ class LoadRelay:
                 stack.enter_context(new_pid_namespace())
             self._pid = fork(child_sock, "seatrial-load", serve)
         self._socket = parent_sock
-        self._stream = AgentStream(self._loop, parent_sock, self._take, self._ended)
+        self._stream = AgentStream(self._loop, parent_sock, self._on_line, self._on_exit)
         self.follow([])
 
-    def _take(self, line: bytes) -> None:
+    def _on_line(self, line: bytes) -> None:
+        """Pass a line from the generator on: a reply to its pending request, and an event to the agent."""
         if not line.startswith(b'{"id":'):
             self._link.send_line(line)
             return
@@ -94,7 +97,7 @@ class LoadRelay:
         if request is not None:
             request.respond({k: v for k, v in reply.items() if k != "id"})
 
-    def _ended(self) -> None:
+    def _on_exit(self) -> None:
         """Report an unexpected exit of the generator and fail its pending requests."""
         if self._stream is None:
             return

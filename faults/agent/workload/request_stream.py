@@ -18,9 +18,9 @@ from faults.agent.workload.outcomes import (
 )
 from faults.agent.workload.transports import Transport
 
-_AT_ONCE = 100
+_MAX_PER_TICK = 100
 """Maximum overdue requests sent per tick, so that responses are read in between."""
-_REASONS = 20
+_MAX_REASONS = 20
 """Maximum distinct reasons reported in full; a node may vary its message with every request."""
 
 
@@ -43,13 +43,13 @@ class Stream:
         number: int = 0,
     ) -> None:
         self.node, self._node_index, self._key_prefix = node, place, stream_prefix(prefix, place)
-        self.first, self._every, self._timeout = first, every, timeout
+        self.first, self._interval_s, self._timeout = first, every, timeout
         self.sent = self._settled = self._reported = number
         """All requests with a number below ``sent`` have been issued."""
         self.end: float = inf
         """The first request number that belongs to another host."""
         self._acked: list[tuple[int, float]] = []
-        self._others: dict[str, dict[str, list[int]]] = {}
+        self._failures: dict[str, dict[str, list[int]]] = {}
         self._causes: dict[str, list[int]] = {}
         self.way: Transport
 
@@ -60,46 +60,51 @@ class Stream:
 
     def send(self, now: float) -> float:
         """Send the requests that are due, and return the scheduled time of the next one."""
-        node_index, key, ask = self._node_index, self._key_prefix, self.way.ask
-        number, until = self.sent, now + self._timeout
-        due = self.first + number * self._every
-        last = min(number + _AT_ONCE, self.end)
-        while due <= now and number < last:
+        node_index, key_prefix, send_request = self._node_index, self._key_prefix, self.way.ask
+        number, deadline = self.sent, now + self._timeout
+        due = self.first + number * self._interval_s
+        batch_end = min(number + _MAX_PER_TICK, self.end)
+        while due <= now and number < batch_end:
             self.sent = number + 1
-            ask((node_index, number), key + b"%09d" % number, until)
+            send_request((node_index, number), key_prefix + b"%09d" % number, deadline)
             number += 1
-            due = self.first + number * self._every
+            due = self.first + number * self._interval_s
         return due if number < self.end else inf
 
     def done(self, asked: Key, at: float, outcome: Outcome) -> None:
-        """Record a request's outcome."""
+        """Record the outcome of the request ``asked`` (stream, number), which finished at the time ``at``."""
         self._settled += 1
         if outcome is DONE:
             self._acked.append((asked[1], at))
             return
-        kind, why = outcome
-        if isinstance(why, (ClientFailure, ErrorResponse)):
-            self._causes.setdefault(why.cause, []).append(asked[1])
-        reasons = self._others.setdefault(UNKNOWN if kind == UNKNOWN else REFUSED, {})
-        if why not in reasons and len(reasons) >= _REASONS:
-            why = why.partition(":")[0]
-        reasons.setdefault(why, []).append(asked[1])
+        kind, reason = outcome
+        if isinstance(reason, (ClientFailure, ErrorResponse)):
+            self._causes.setdefault(reason.cause, []).append(asked[1])
+        reasons = self._failures.setdefault(UNKNOWN if kind == UNKNOWN else REFUSED, {})
+        if reason not in reasons and len(reasons) >= _MAX_REASONS:
+            reason = reason.partition(":")[0]
+        reasons.setdefault(reason, []).append(asked[1])
 
     def report(self) -> dict[str, Any] | None:
         """Return this stream's entry for a ``load`` event, or None if nothing is new."""
-        if self.sent == self._reported and not self._acked and not self._others:
+        if self.sent == self._reported and not self._acked and not self._failures:
             return None
-        acked, others = sorted(self._acked), self._others
-        causes = {cause: number_ranges.format_ranges(sorted(of)) for cause, of in self._causes.items()}
-        self._acked, self._others, self._causes, self._reported = [], {}, {}, self.sent
-        first, every = self.first, self._every
+        acked, failures = sorted(self._acked), self._failures
+        causes = {
+            cause: number_ranges.format_ranges(sorted(numbers)) for cause, numbers in self._causes.items()
+        }
+        self._acked, self._failures, self._causes, self._reported = [], {}, {}, self.sent
+        first_at, interval_s = self.first, self._interval_s
         return {
             "sent": self.sent,
             ACKED: number_ranges.format_ranges([number for number, _ in acked]),
-            "ms": [round((at - first - number * every) * 1000, 1) for number, at in acked],
+            "ms": [round((at - first_at - number * interval_s) * 1000, 1) for number, at in acked],
             **{
-                kind: {why: number_ranges.format_ranges(sorted(numbers)) for why, numbers in reasons.items()}
-                for kind, reasons in others.items()
+                kind: {
+                    reason: number_ranges.format_ranges(sorted(numbers))
+                    for reason, numbers in reasons.items()
+                }
+                for kind, reasons in failures.items()
             },
-            **({"causes": causes} if others else {}),
+            **({"causes": causes} if failures else {}),
         }

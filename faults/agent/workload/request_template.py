@@ -18,10 +18,10 @@ from faults.agent.monitor.queries.model import HttpQuery, read_request
 from faults.agent.workload.keys import DOLLAR
 
 _PLACEHOLDER = re.compile(r"\$(key_base64|key_hex|key|word|number)")
-_LENGTH = re.compile(rb"(\r\nContent-Length: )[0-9]+(?=\r\n)")
+_CONTENT_LENGTH = re.compile(rb"(\r\nContent-Length: )[0-9]+(?=\r\n)")
 _NUMBER = "\x01"
 """Marker for a JSON string that is exactly ``$number``, which is sent as a JSON number."""
-_WORDS, _LETTERS = 4093, 8
+_WORD_COUNT, _WORD_LENGTH = 4093, 8
 
 
 class RandomWords:
@@ -29,17 +29,20 @@ class RandomWords:
 
     def __init__(self, seed: int) -> None:
         source = random.Random(seed)
-        self._words = ["".join(source.choices(ascii_lowercase, k=_LETTERS)).encode() for _ in range(_WORDS)]
+        self._words = [
+            "".join(source.choices(ascii_lowercase, k=_WORD_LENGTH)).encode() for _ in range(_WORD_COUNT)
+        ]
 
     def of(self, stream: int, number: int) -> bytes:
         """Return the random value that replaces the placeholder ``$word`` in a request."""
-        return self._words[(stream * 1021 + number * 1327) % _WORDS]
+        # Two primes spread consecutive streams and numbers over the list.
+        return self._words[(stream * 1021 + number * 1327) % _WORD_COUNT]
 
 
 def substitute(text: str, key: bytes, number: int, word: bytes) -> str:
     """Substitute the placeholders in a text."""
     values = {"key": key, "word": word, "number": b"%d" % number}
-    values |= {"key_base64": _packed(key), "key_hex": binascii.b2a_hex(key)}
+    values |= {"key_base64": _base64(key), "key_hex": binascii.b2a_hex(key)}
     return _PLACEHOLDER.sub(lambda match: values[match[1]].decode(), text).replace(DOLLAR, "$")
 
 
@@ -49,7 +52,9 @@ class Template:
     def __init__(self, node: str, described: Mapping[str, Any], key_length: int, words: RandomWords) -> None:
         described = dict(described)
         if "post" in described:
-            text = json.dumps(_marked(described.pop("post"))).replace('"\\u0001"', "$number")
+            # Unquote a bare $number, so that it is sent as a JSON number. Then restore literal dollar signs
+            # as JSON escapes, which the placeholder pattern does not match.
+            text = json.dumps(_mark_numbers(described.pop("post"))).replace('"\\u0001"', "$number")
             text = text.replace("\\u0002", "\\u0024")
             headers = described.get("headers") or {}
             if isinstance(headers, Mapping) and "content-type" not in map(str.lower, map(str, headers)):
@@ -57,51 +62,57 @@ class Template:
             described["body"] = text
         self.question: HttpQuery = read_request(node, described, None)
         data = self.question.data
-        self._head = data.index(b"\r\n\r\n") + 4
+        self._head_length = data.index(b"\r\n\r\n") + 4
         self._placeholders = tuple(_PLACEHOLDER.findall(data.decode()))
         self._key_length, self._words = key_length, words
         self._next_power_of_ten = 0  # the first number with more digits
-        self._format, self._keys = b"", 0
-        self._fill(1)
+        self._format, self._key_only_count = b"", 0
+        self._build_format(1)
 
-    def _fill(self, digits: int) -> None:
+    def _build_format(self, digits: int) -> None:
         """Build the format string for request numbers with this many digits."""
-        packed = (self._key_length + 2) // 3 * 4
-        length = {"key": self._key_length, "key_base64": packed, "key_hex": 2 * self._key_length}
-        length |= {"word": _LETTERS, "number": digits}
+        base64_length = (self._key_length + 2) // 3 * 4
+        value_lengths = {
+            "key": self._key_length,
+            "key_base64": base64_length,
+            "key_hex": 2 * self._key_length,
+        }
+        value_lengths |= {"word": _WORD_LENGTH, "number": digits}
         data = self.question.data
-        body = data[self._head :].decode()
-        size = len(_PLACEHOLDER.sub("", body).encode()) + sum(
-            length[name] for name in _PLACEHOLDER.findall(body)
+        body = data[self._head_length :].decode()
+        body_length = len(_PLACEHOLDER.sub("", body).encode()) + sum(
+            value_lengths[name] for name in _PLACEHOLDER.findall(body)
         )
-        head = _LENGTH.sub(rb"\g<1>%d" % size, data[: self._head], count=1)
+        head = _CONTENT_LENGTH.sub(rb"\g<1>%d" % body_length, data[: self._head_length], count=1)
         template = (head + body.encode()).replace(b"%", b"%%").decode()
         self._format = _PLACEHOLDER.sub("%b", template).replace(DOLLAR, "$").encode()
-        self._keys = len(self._placeholders) if set(self._placeholders) <= {"key"} else 0
+        # If $key is the only placeholder, ``request`` has a fast path.
+        self._key_only_count = len(self._placeholders) if set(self._placeholders) <= {"key"} else 0
         self._next_power_of_ten = 10**digits if "number" in self._placeholders else 1 << 62
 
     def filled(self, fill: Callable[[str], str]) -> bytes:
         """Return the serialized request, with ``fill`` substituting the variables of its head and body."""
-        parts = self.question.data[: self._head], self.question.data[self._head :]
+        parts = self.question.data[: self._head_length], self.question.data[self._head_length :]
         head, body = (fill(part.decode()).replace(DOLLAR, "$").encode() for part in parts)
-        return _LENGTH.sub(rb"\g<1>%d" % len(body), head, count=1) + body
+        return _CONTENT_LENGTH.sub(rb"\g<1>%d" % len(body), head, count=1) + body
 
     def request(self, key: bytes, stream: int, number: int) -> bytes:
         """Return the serialized request."""
-        if self._keys == 1:
+        if self._key_only_count == 1:
             return self._format % key
-        if self._keys:
-            return self._format % ((key,) * self._keys)
+        if self._key_only_count:
+            return self._format % ((key,) * self._key_only_count)
+        # Content-Length changes with the number of digits in $number.
         if number >= self._next_power_of_ten or (
             number * 10 < self._next_power_of_ten and "number" in self._placeholders
         ):
-            self._fill(len(str(number)))
+            self._build_format(len(str(number)))
         parts = []
         for name in self._placeholders:
             if name == "key":
                 parts.append(key)
             elif name == "key_base64":
-                parts.append(_packed(key))
+                parts.append(_base64(key))
             elif name == "key_hex":
                 parts.append(binascii.b2a_hex(key))
             elif name == "word":
@@ -111,13 +122,14 @@ class Template:
         return self._format % tuple(parts)
 
 
-def _packed(key: bytes) -> bytes:
+def _base64(key: bytes) -> bytes:
     return binascii.b2a_base64(key, newline=False)
 
 
-def _marked(value: Any) -> Any:
+def _mark_numbers(value: Any) -> Any:
+    """Replace each string that is exactly ``$number`` with a marker, throughout a JSON value."""
     if isinstance(value, str):
         return _NUMBER if value == "$number" else value
     if isinstance(value, Mapping):
-        return {k: _marked(v) for k, v in value.items()}
-    return [_marked(v) for v in value] if isinstance(value, list) else value
+        return {k: _mark_numbers(v) for k, v in value.items()}
+    return [_mark_numbers(v) for v in value] if isinstance(value, list) else value

@@ -17,7 +17,7 @@ from time import monotonic
 from faults.agent.monitor.event_loop import MonitorLoop
 
 TURN_S = 0.001
-_PULSE_S = 0.02
+_MAX_SLEEP_S = 0.02
 """Maximum interval between wake-ups, so that stalls are detected even when no request is due."""
 _MONOTONIC, _ABSOLUTE = 1, 1
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -42,9 +42,9 @@ class RequestScheduler:
         self._timer = _Timer()
         self._heap: list[tuple[float, int, Send]] = []
         self._order = count()
-        self._armed = 0.0
-        self._late: dict[str, float] = {}
-        """Caller of ``late`` → maximum scheduling lag (s) since its last call."""
+        self._armed_for = 0.0
+        self._max_lags: dict[str, float] = {}
+        """Caller of ``max_lag`` → maximum scheduling lag (s) since its last call."""
         # Edge-triggered, so the timerfd is never read. Pending responses are handled before each tick.
         loop.watch(self._fd, select.EPOLLIN | select.EPOLLET, self._on_timer)
 
@@ -59,16 +59,17 @@ class RequestScheduler:
         heapq.heapify(self._heap)
 
     def _on_timer(self, _: int) -> None:
-        self._loop.at(0.0, self._turn)
+        self._loop.at(0.0, self._send_due)
 
-    def _turn(self) -> None:
+    def _send_due(self) -> None:
+        """Record this tick's lag, call the senders that are due, and set the timer for the next tick."""
         now, heap = monotonic(), self._heap
         if not heap:
             return
-        lag_s = now - min(self._armed, heap[0][0])
-        for workload, max_lag_s in self._late.items():
+        lag_s = now - min(self._armed_for, heap[0][0])
+        for workload, max_lag_s in self._max_lags.items():
             if lag_s > max_lag_s:
-                self._late[workload] = lag_s
+                self._max_lags[workload] = lag_s
         while heap[0][0] <= now:
             _, order, send = heap[0]
             due = send(now)  # requests that are still overdue wait for the next tick
@@ -77,14 +78,15 @@ class RequestScheduler:
 
     def max_lag(self, who: str) -> float:
         """Return the maximum lag (s) since ``who`` last called, including a tick that is overdue now."""
-        before = self._late.get(who, 0.0)
-        self._late[who] = 0.0
-        return max(before, monotonic() - self._armed if self._heap else 0.0)
+        recorded_lag_s = self._max_lags.get(who, 0.0)
+        self._max_lags[who] = 0.0
+        return max(recorded_lag_s, monotonic() - self._armed_for if self._heap else 0.0)
 
     def _arm(self, now: float) -> None:
+        """Set the timerfd for the next due request, at least one tick and at most ``_MAX_SLEEP_S`` away."""
         if not self._heap:
             return
-        self._armed = at = min(max(self._heap[0][0], now + TURN_S), now + _PULSE_S)
+        self._armed_for = at = min(max(self._heap[0][0], now + TURN_S), now + _MAX_SLEEP_S)
         timer = self._timer
         timer.at_s = whole_s = int(at)
         timer.at_ns = int((at - whole_s) * 1e9)

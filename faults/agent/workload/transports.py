@@ -25,7 +25,10 @@ class Transport(Protocol):
     """A transport to one node, for writes or lookups."""
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
-        """Send the request with this key as soon as possible; it times out at ``until``."""
+        """Send a request as soon as possible.
+
+        ``asked`` is its stream and number, ``key`` its key as text, and ``until`` its deadline (monotonic s).
+        """
 
     def look(self, now: float) -> None:
         """Expire overdue requests; call this several times a second."""
@@ -52,7 +55,10 @@ class TransportFactory:
         return substitute(text, key_text(self.prefix, key), key[1], self.words.of(*key))
 
     def create(self, described: Mapping[str, Any], done: Done, *, finding: bool = False) -> Transport:
-        """Create the transport that ``described`` specifies. Raises Refused."""
+        """Create the program, command or HTTP transport that the settings ``described`` specify.
+
+        ``done`` receives each outcome. ``finding`` means that the requests are lookups. Raises Refused.
+        """
         value = value_of(described)
 
         def compare(key: Key, output: bytes) -> Outcome:
@@ -77,16 +83,16 @@ class HttpTransport:
         template = Template(node, described, len(key_text(means.prefix, (0, 0))), means.words)
         classify, fill = ResponseClassifier(described, finding).judge, means.fill
 
-        def answered(key: Key, at: float, status: int, body: bytes) -> None:
+        def on_response(key: Key, at: float, status: int, body: bytes) -> None:
             done(key, at, classify(status, body, partial(fill, key)))
 
-        def failed(key: Key, was_sent: bool, reason: str) -> None:
+        def on_failure(key: Key, was_sent: bool, reason: str) -> None:
             done(key, monotonic(), (UNKNOWN if was_sent else UNSENT, reason))
 
-        self._pool = Pool(means.loop, means.nodes, template.question, means.most, answered, failed)
+        self._pool = Pool(means.loop, means.nodes, template.question, means.most, on_response, on_failure)
         self._request, self._ask = template.request, self._pool.ask
         self.look, self.reset, self.close = self._pool.look, self._pool.reset, self._pool.close
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
-        """Send the request through the connection pool."""
+        """Send the request ``asked`` (stream, number) through the pool, with the deadline ``until``."""
         self._ask(asked, self._request(key, *asked), until)
