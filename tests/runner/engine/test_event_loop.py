@@ -104,7 +104,9 @@ def test_node_exit_before_steady_state_ends_the_run(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], expect=[NEVER]) as run:
         monkeypatch.setattr(run.hosts, "_members", lambda nodes: {n: [] for n in nodes})
         run.clock.at(1.0, lambda: run.hosts.tell("exited", node="n2", code=1))
-        assert run.end() == ("error", "n2 ended by itself before the steady state")
+        why, detail = run.end()
+        assert (why, run.events("end")[0]["cause"]) == ("error", "node_exited")
+        assert "n2" in detail
 
 
 def test_disconnected_hosts_are_retried_but_other_agent_errors_end_the_run(run):

@@ -39,7 +39,7 @@ def test_stop_condition_that_is_never_evaluable_makes_the_run_inconclusive(what)
         fails.probe(API, t + 0.1, t, None, why="KeyError: 'x'")
     found = verdict(fails, **{what: {"probe": API}})
     assert words + "probe api failed: KeyError: 'x'" in found.reasons[0]
-    assert words in verdict(split(), **{what: "load > 5"}).reasons[0]
+    assert verdict(split(), **{what: "load > 5"}).gaps == ("stop_condition",)
 
 
 @pytest.mark.parametrize("what", ["abort", "ends"])
@@ -58,7 +58,8 @@ def test_killed_nodes_do_not_make_an_abort_condition_unevaluable():
     journal = Journal(World(names(4)), until=20.0).kill(6.0, 18.0, names(4))
     parsed = scenario(expect("after", "up", of="crash", within="1s", hold="500ms"), steps=("crash",))
     found = judge(replace(parsed, abort=(Abort(when=that({"not": "up"})),)), journal.events())
-    assert not [r for r in found.reasons if "could not be evaluated" in r]
+    assert found.verdict != "violated"  # a violated run lists no gaps
+    assert "stop_condition" not in found.gaps
 
 
 def test_stop_condition_that_is_eventually_met_counts_as_evaluated():

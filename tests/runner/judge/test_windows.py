@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from runner.judge.judge import judge
+from runner.records.cause import Cause
 from runner.records.journal import JournalError
 from runner.reports.junit import junit
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
@@ -112,7 +113,7 @@ def test_chain_that_stalls_after_the_heal_violates_progress():
     journal = Journal(world, until=40).split(10, 20, SIDES)
     _, by = run(journal, expect("after", {"progress": "height"}, of="split", within="5s", hold="3s"))
     assert by["after split"].verdict == "violated"
-    assert "did not rise" in by["after split"].reason
+    assert by["after split"].causes == (Cause("progress", "height"),)
 
 
 def test_missed_samples_make_the_expectation_unknown():
@@ -167,7 +168,7 @@ def test_within_delays_the_start_of_a_during_window():
         expect("during", {"stalled": "finalized"}, of="split", within="4s", name="later"),
     )
     assert by["at once"].verdict == "violated"
-    assert "finalized rose by" in by["at once"].reason
+    assert by["at once"].causes == (Cause("stalled", "finalized"),)
     assert by["later"].verdict == "held"
 
 
@@ -213,7 +214,8 @@ def test_held_expectations_with_an_unverified_fault_make_the_run_inconclusive():
     verdict, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
     assert by["after split"].verdict == "held"
     assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
-    assert "there is no evidence that 'split' took effect" in verdict.reasons[0]
+    assert verdict.gaps == ("fault",)
+    assert [(fault.name, fault.effective) for fault in verdict.faults] == [("split", None)]
 
 
 def test_window_cut_short_by_an_interrupt_is_unknown_with_the_reason():
@@ -565,7 +567,7 @@ def test_run_without_expectations_is_inconclusive():
     journal.led = False
     verdict = judge(scenario(), journal.events())
     assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
-    assert "the scenario has no expectations" in verdict.reasons[0]
+    assert (verdict.gaps, verdict.expectations) == (("expectation",), ())
     assert 'errors="1"' in junit([verdict.to_json()])
     assert judge(scenario(expect("always", "no_crash")), journal.events()).exit_code == 0
     journal.led = True

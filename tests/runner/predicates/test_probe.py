@@ -5,6 +5,7 @@ import pytest
 from runner.judge.judge import judge
 from runner.predicates.predicate import Answer
 from runner.predicates.probe import Probe
+from runner.records.cause import Cause
 from tests.builders.journals import API, Journal, World, expect, found, names, scenario
 
 HELD, VIOLATED, UNKNOWN = Answer.HELD, Answer.VIOLATED, Answer.UNKNOWN
@@ -183,9 +184,11 @@ def test_other_predicate_can_be_violated_before_the_first_probe_response():
         return "timeout" if 7.5 < t < 10 else {"height": 1}
 
     journal = Journal(World(names(4), facts=silent), until=20.0)
-    verdict, reason = answer(add_replies(journal, 10.5, 20.0), expect("during", "up", PROBE, of="split"))
-    assert verdict == "violated"
-    assert "does not respond" in reason
+    add_replies(journal, 10.5, 20.0).split(8.0, 12.0, [["n1", "n2"], ["n3", "n4"]])
+    checked = scenario(expect("during", "up", PROBE, of="split"), steps=("split",))
+    (result,) = judge(checked, journal.events()).expectations
+    assert result.verdict == "violated"
+    assert result.causes == (Cause("up", kind="unresponsive"),)
 
 
 def test_negation_is_applied_to_each_sample():
