@@ -41,33 +41,33 @@ def _record_failures(action: Callable[..., dict[str, Any]]) -> Callable[..., dic
     """Wrap an action to record its failure, which makes later expectations unknown."""
 
     @functools.wraps(action)
-    def noted(*args: Any, **given: Any) -> dict[str, Any]:
+    def recording(*args: Any, **arguments: Any) -> dict[str, Any]:
         try:
-            return action(*args, **given)
+            return action(*args, **arguments)
         except Exception as error:
-            called = given.get("name") or action.__name__
+            action_name = arguments.get("name") or action.__name__
             network_client.record_failure(
-                given.get("configuration"), f"the action '{called}' failed: {error}"
+                arguments.get("configuration"), f"the action '{action_name}' failed: {error}"
             )
             raise
 
-    return noted
+    return recording
 
 
 def _build_action(kind: str, fault: type[Fault]) -> Callable[..., dict[str, Any]]:
     """Build a fault's action, accepting only the step fields that are valid for that fault."""
-    without = (DURATION_FIELDS if fault.momentary else ()) + (ROLLOUT_FIELDS if fault.timed else ())
+    invalid_fields = (DURATION_FIELDS if fault.momentary else ()) + (ROLLOUT_FIELDS if fault.timed else ())
     action = function(
         kind,
         __name__,
         f"{inspect.getdoc(fault)}\n\n{inspect.cleandoc(STEP)}",
-        lambda given, configuration: network_client.current(configuration).inject(
-            step_arguments.step_of(kind, given)
+        lambda arguments, configuration: network_client.current(configuration).inject(
+            step_arguments.step_of(kind, arguments)
         ),
         fault,
         StepFields,
         needed=() if fault.momentary or fault.stays else ("for",),
-        without=without,
+        without=invalid_fields,
     )
     return _record_failures(action)
 

@@ -57,12 +57,12 @@ class Config:
 
     def weight(self, bits: int) -> float:
         """Return the combined stake of the nodes in a bitmap."""
-        if self._equal is not None:
-            return bits.bit_count() * self._equal
+        if self._uniform_stake is not None:
+            return bits.bit_count() * self._uniform_stake
         return sum(self.stakes[name] for position, name in enumerate(self.names) if bits >> position & 1)
 
     @cached_property
-    def _equal(self) -> float | None:
+    def _uniform_stake(self) -> float | None:
         """The stake per node if all are equal, so that ``weight`` can count bits; otherwise None."""
         stakes = set(self.stakes.values())
         return stakes.pop() if len(stakes) == 1 else None

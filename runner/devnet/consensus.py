@@ -60,8 +60,8 @@ class Consensus(Transactions):
 
     def __init__(self, config: Config) -> None:
         super().__init__(config)
-        first = ",".join(f"{name}={config.stakes[name]}" for name in config.names)
-        self.network = f"{config.genesis:.3f}/{config.layer_s}/{first}"[:120]
+        stake_list = ",".join(f"{name}={config.stakes[name]}" for name in config.names)
+        self.network = f"{config.genesis:.3f}/{config.layer_s}/{stake_list}"[:120]
         self.ledger = self.ledger_type(self.network, len(config.names))
         self.tallies: dict[int, Tally] = {}
         self.pending: dict[str, Vote] = {}
@@ -98,8 +98,8 @@ class Consensus(Transactions):
         """Return the blocks of the current and previous layer that have a quorum of acks."""
         candidates = []
         for layer in (self.layer - 1, self.layer):
-            for name, (bits, _) in self.tally(layer).acks.items():
-                block = self.ledger.live.get(name)
+            for block_hash, (bits, _) in self.tally(layer).acks.items():
+                block = self.ledger.live.get(block_hash)
                 if block is not None and block.layer == layer and self.has_quorum(bits):
                     candidates.append(block)
         return candidates
@@ -128,10 +128,10 @@ class Consensus(Transactions):
             self.ledger.add(block)
         except Orphan:
             raise
-        except BlockRefused as why:
+        except BlockRefused as error:
             if not synced:
                 self.out.append(
-                    Log(f"refused block {block.hash[:8]} of layer {block.layer} from {sender}: {why}")
+                    Log(f"refused block {block.hash[:8]} of layer {block.layer} from {sender}: {error}")
                 )
             return False
         self.out.append(Store(["b", *block.row()]))
@@ -139,9 +139,9 @@ class Consensus(Transactions):
         if block.layer >= self.layer - KEEP_LAYERS and not synced:
             self.recent[block.hash] = block
         self.version += 1
-        waiting = self.pending.pop(block.hash, None)
-        if waiting is not None:
-            self.certify(waiting)
+        pending_vote = self.pending.pop(block.hash, None)
+        if pending_vote is not None:
+            self.certify(pending_vote)
         return True
 
     def log_accepted(self, block: Block, sender: str, now: Now, *, synced: bool) -> None:
@@ -157,7 +157,10 @@ class Consensus(Transactions):
         return next((n for n in range(TURNS) if proposers(layer + n, nodes)[0] == own_number), TURNS)
 
     def propose(self, now: Now, phase: float) -> None:
-        """Propose a block if this node's turn has come and the head is from an earlier layer."""
+        """Propose a block if this node's turn has come and the head is from an earlier layer.
+
+        ``phase`` is the elapsed fraction of the layer. Each lower-ranked proposer waits one ``SLOT`` longer.
+        """
         ledger = self.ledger
         if self.proposed == self.layer or ledger.head.layer >= self.layer or self.layer < 1:
             return
@@ -218,37 +221,39 @@ class Consensus(Transactions):
         if ack.target not in acks and len(acks) >= SETS_A_LAYER:
             return
         bits, blank = acks.get(ack.target, (0, 0))
-        got, got_blank = ack.bits & self.everybody, ack.blank & ack.bits & self.everybody
-        if (bits | got, blank | got_blank) != (bits, blank):
-            acks[ack.target] = (bits | got, blank | got_blank)
+        received, received_blank = ack.bits & self.everybody, ack.blank & ack.bits & self.everybody
+        if (bits | received, blank | received_blank) != (bits, blank):
+            acks[ack.target] = (bits | received, blank | received_blank)
             self.version += 1
+        # Remember what the peer knows, so that it is not gossiped back.
         key = ("a", ack.layer, ack.target)
-        had, had_blank = link.known.get(key, (0, 0))
-        link.known[key] = (had | got, had_blank | got_blank)
+        peer_bits, peer_blank = link.known.get(key, (0, 0))
+        link.known[key] = (peer_bits | received, peer_blank | received_blank)
 
     def merge_vote(self, vote: Vote, link: PeerLink, now: Now) -> None:
         """Merge a peer's votes into the tally. For old layers, accept only a complete quorum."""
         if self.is_future(vote.layer, now):
             return
-        got = vote.bits & self.everybody
+        received = vote.bits & self.everybody
         if vote.layer < self.layer - KEEP_LAYERS:
-            if self.has_quorum(got):
-                self.certify(vote._replace(bits=got))
+            if self.has_quorum(received):
+                self.certify(vote._replace(bits=received))
             return
         key: VoteKey = (vote.target, vote.source_layer, vote.source)
         votes = self.tally(vote.layer).votes
         if key not in votes and len(votes) >= SETS_A_LAYER:
             return
-        before = votes.get(key, 0)
-        if before | got != before:
-            votes[key] = before | got
+        previous = votes.get(key, 0)
+        if previous | received != previous:
+            votes[key] = previous | received
             self.version += 1
             if self.recall_after is not None and vote.layer > self.recall_after:
                 self.recalled |= votes[key] & ~self.mine
                 self.recalled_source = max(self.recalled_source, vote.source_layer)
             self.certify(Vote(vote.layer, *key, votes[key]))
-        known = ("v", vote.layer, *key)
-        link.known[known] = (link.known.get(known, (0, 0))[0] | got, 0)
+        # Remember what the peer knows, so that it is not gossiped back.
+        gossip_key = ("v", vote.layer, *key)
+        link.known[gossip_key] = (link.known.get(gossip_key, (0, 0))[0] | received, 0)
 
     def certify(self, link: Vote, *, store: bool = True) -> None:
         """Justify a vote's target block, and maybe finalize its source, once the vote has a quorum.
@@ -267,15 +272,15 @@ class Consensus(Transactions):
             return
         if target.layer != link.layer or source.layer != link.source_layer or target.layer <= source.layer:
             return
-        fresh = ledger.justify(target)
+        newly_justified = ledger.justify(target)
         finalizes = target.layer == source.layer + 1 and source.height > ledger.finalized.height
-        if not fresh and not finalizes:
+        if not newly_justified and not finalizes:
             return
         if store:
             self.out.append(
                 Store(["c", link.layer, link.target, link.source_layer, link.source, f"{link.bits:x}"])
             )
-        if fresh:
+        if newly_justified:
             self.best_link = link
         if finalizes:
             self.settle(source, link)
@@ -320,12 +325,16 @@ class Consensus(Transactions):
                 )
             )
         self.layer = layer
-        for old in [at for at in self.tallies if not layer - KEEP_LAYERS <= at <= layer + KEEP_LAYERS]:
-            del self.tallies[old]
+        for old_layer in [
+            tally_layer
+            for tally_layer in self.tallies
+            if not layer - KEEP_LAYERS <= tally_layer <= layer + KEEP_LAYERS
+        ]:
+            del self.tallies[old_layer]
         self.recent = {
-            name: b
-            for name, b in self.recent.items()
-            if layer - KEEP_LAYERS <= b.layer <= layer + KEEP_LAYERS
+            block_hash: block
+            for block_hash, block in self.recent.items()
+            if layer - KEEP_LAYERS <= block.layer <= layer + KEEP_LAYERS
         }
         for link in self.links.values():
             link.known = {key: bits for key, bits in link.known.items() if key[1] in self.tallies}

@@ -51,29 +51,30 @@ class Core(Consensus):
         """Replay the disk records, skipping invalid ones."""
         for record in records:
             try:
-                self._recall(record)
+                self._replay_record(record)
             except (BlockRefused, ValueError, TypeError, IndexError, KeyError):
                 continue
         self.follow()
         self.pool = {key: None for key in self.pool if not self.is_in_chain(key)}
 
-    def _recall(self, record: Sequence[Any]) -> None:
+    def _replay_record(self, record: Sequence[Any]) -> None:
+        """Apply one disk record. Its first item gives the kind."""
         kind = record[0]
-        if kind == "b":
+        if kind == "b":  # block
             block = read_block(record[1:])
             if not self.ledger.knows(block.hash):
                 self.ledger.add(block)
-        elif kind == "t":
+        elif kind == "t":  # transaction
             self.pool[read_transaction(record[1])] = None
-        elif kind == "v":
+        elif kind == "v":  # this node's vote
             self.voted, self.voted_source = max(self.voted, record[1]), max(self.voted_source, record[3])
             self.blank = False
-        elif kind == "c":
+        elif kind == "c":  # certificate: a link with a quorum of votes
             link = Vote(record[1], record[2], record[3], record[4], int(record[5], 16))
             self.certify(link, store=False)
-        elif kind == "p":
+        elif kind == "p":  # peer addresses
             self.learn(record[1], store=False)
-        elif kind == "r":
+        elif kind == "r":  # recovered vote history
             self.voted, self.voted_source = max(self.voted, record[1]), max(self.voted_source, record[2])
             self.blank = False
 
@@ -210,14 +211,14 @@ class Core(Consensus):
         if self.syncing is not None and self.syncing in self.links and now.mono < self.sync_until:
             return
         self.syncing = None
-        found = self.behind()
-        if not found:
+        links_ahead = self.behind()
+        if not links_ahead:
             self.sync_from = 0
             return
-        link = max(found, key=lambda one: (one.head or (0, ""))[0])
-        floor = self.ledger.finalized.height + 1
-        goal = (link.head or (0, ""))[0]
-        self.sync_from = self.sync_from if floor < self.sync_from <= goal else floor
+        link = max(links_ahead, key=lambda candidate: (candidate.head or (0, ""))[0])
+        lowest_height = self.ledger.finalized.height + 1
+        peer_height = (link.head or (0, ""))[0]
+        self.sync_from = self.sync_from if lowest_height < self.sync_from <= peer_height else lowest_height
         self.syncing, self.sync_until = link.id, now.mono + SYNC_S
         self.out.append(Send(link.id, Frame(want=self.sync_from)))
 
@@ -241,8 +242,11 @@ class Core(Consensus):
             self.out.append(Send(link.id, frame))
 
     def _add_announcements(self, link: PeerLink, frame: Frame) -> None:
+        """Add what the peer lacks to a frame: addresses, a requested range, blocks, the head and tallies."""
         if link.announced_peers < len(self.learnt):
-            frame.peers = {name: self.addresses[name] for name in self.learnt[link.announced_peers :]}
+            frame.peers = {
+                block_hash: self.addresses[block_hash] for block_hash in self.learnt[link.announced_peers :]
+            }
             link.announced_peers = len(self.learnt)
         if link.wanted is not None:
             frame.range = portion(self.ledger.line(link.wanted, BATCH))
@@ -250,13 +254,13 @@ class Core(Consensus):
             link.wanted = None
         if link.version == self.version:
             return
-        first, link.version = link.version < 0, self.version
-        if first and not frame.votes:
+        is_first_frame, link.version = link.version < 0, self.version
+        if is_first_frame and not frame.votes:
             frame.votes = [vote for vote in (self.final_link, self.best_link) if vote is not None]
-        fresh = [block for name, block in self.recent.items() if name not in link.has]
-        frame.blocks = portion(fresh)
+        unsent_blocks = [block for block_hash, block in self.recent.items() if block_hash not in link.has]
+        frame.blocks = portion(unsent_blocks)
         link.has.update(dict.fromkeys(block.hash for block in frame.blocks))
-        if len(frame.blocks) < len(fresh):
+        if len(frame.blocks) < len(unsent_blocks):
             link.version -= 1  # the remaining blocks go in the next frame
         head = self.ledger.head
         if head.hash not in link.has and link.announced_head != head.hash:
@@ -265,22 +269,25 @@ class Core(Consensus):
         self._add_tallies(link, frame)
 
     def _add_tallies(self, link: PeerLink, frame: Frame) -> None:
+        """Add the recent acks and votes that the peer lacks, unless it already knows a quorum of them."""
         for layer, tally in self.tallies.items():
             if layer < self.layer - 1:
                 continue  # too old: its outcome is sent as final_link and best_link
-            for target, sets in tally.acks.items():
-                had = link.known.get(("a", layer, target), (0, 0))
-                new_votes = sets[0] & ~had[0] and not self._is_enough(had[0])
-                if new_votes or (sets[1] & ~had[1] and not self._is_enough(had[1])):
-                    frame.acks.append(Ack(layer, target, *sets))
-                    link.known["a", layer, target] = (had[0] | sets[0], had[1] | sets[1])
+            for target, bitmaps in tally.acks.items():
+                # Both are pairs of bitmaps: the nodes that acked, and those among them without a vote
+                # history.
+                peer_knows = link.known.get(("a", layer, target), (0, 0))
+                has_new_acks = bitmaps[0] & ~peer_knows[0] and not self._is_quorum(peer_knows[0])
+                if has_new_acks or (bitmaps[1] & ~peer_knows[1] and not self._is_quorum(peer_knows[1])):
+                    frame.acks.append(Ack(layer, target, *bitmaps))
+                    link.known["a", layer, target] = (peer_knows[0] | bitmaps[0], peer_knows[1] | bitmaps[1])
             for key, bits in tally.votes.items():
-                seen = link.known.get(("v", layer, *key), (0, 0))[0]
-                if bits & ~seen and not self._is_enough(seen):
+                peer_bits = link.known.get(("v", layer, *key), (0, 0))[0]
+                if bits & ~peer_bits and not self._is_quorum(peer_bits):
                     frame.votes.append(Vote(layer, *key, bits))
-                    link.known["v", layer, *key] = (seen | bits, 0)
+                    link.known["v", layer, *key] = (peer_bits | bits, 0)
 
-    def _is_enough(self, bits: int) -> bool:
+    def _is_quorum(self, bits: int) -> bool:
         """Return whether a peer that knows these acks or votes already has a quorum.
 
         Does not use ``has_quorum``, so that a bug that overrides it cannot suppress gossip.
@@ -335,7 +342,8 @@ class Core(Consensus):
         layer_s = config.layer_s
         start = config.start_of(self.layer)
         phase = (now.wall - start) / layer_s
-        slot = (int(phase / 0.1) + 1) * 0.1 if phase < 0.5 else 1.0
-        waiting = self.ledger.head.layer < self.layer or self.acked != self.layer
-        next_slot = (slot if waiting else 1.0) - phase
-        return min(0.25, max(0.002, next_slot * layer_s))
+        # Proposers take turns in tenths of the layer, during its first half.
+        next_turn_phase = (int(phase / 0.1) + 1) * 0.1 if phase < 0.5 else 1.0
+        awaits_block_or_ack = self.ledger.head.layer < self.layer or self.acked != self.layer
+        phase_left = (next_turn_phase if awaits_block_or_ack else 1.0) - phase
+        return min(0.25, max(0.002, phase_left * layer_s))

@@ -110,10 +110,11 @@ class Frame:
 
     def empty(self) -> bool:
         """Return whether there is nothing to send."""
-        return not _plain(self)
+        return not _to_dict(self)
 
 
-def _plain(frame: Frame) -> dict[str, Any]:
+def _to_dict(frame: Frame) -> dict[str, Any]:
+    """Convert a frame to its JSON form, omitting unset fields."""
     data: dict[str, Any] = {}
     if frame.hello:
         hello = frame.hello
@@ -125,17 +126,23 @@ def _plain(frame: Frame) -> dict[str, Any]:
     if frame.peers:
         data["peers"] = frame.peers
     if frame.blocks:
-        data["blocks"] = [b.row() for b in frame.blocks]
+        data["blocks"] = [block.row() for block in frame.blocks]
     if frame.acks:
-        data["acks"] = [[a.layer, a.target, f"{a.bits:x}", f"{a.blank:x}"] for a in frame.acks]
+        data["acks"] = [
+            [ack_set.layer, ack_set.target, f"{ack_set.bits:x}", f"{ack_set.blank:x}"]
+            for ack_set in frame.acks
+        ]
     if frame.votes:
-        data["votes"] = [[v.layer, v.target, v.source_layer, v.source, f"{v.bits:x}"] for v in frame.votes]
+        data["votes"] = [
+            [vote_set.layer, vote_set.target, vote_set.source_layer, vote_set.source, f"{vote_set.bits:x}"]
+            for vote_set in frame.votes
+        ]
     if frame.head is not None:
         data["head"] = frame.head
     if frame.want is not None:
         data["want"] = frame.want
     if frame.range is not None:
-        data["range"] = [b.row() for b in frame.range]
+        data["range"] = [block.row() for block in frame.range]
     if frame.transactions:
         data["transactions"] = frame.transactions
     if frame.full:
@@ -145,7 +152,7 @@ def _plain(frame: Frame) -> dict[str, Any]:
 
 def encode(frame: Frame) -> bytes:
     """Encode a frame with its length prefix."""
-    body = json.dumps(_plain(frame), separators=(",", ":")).encode()
+    body = json.dumps(_to_dict(frame), separators=(",", ":")).encode()
     return _LENGTH.pack(len(body)) + body
 
 
@@ -188,18 +195,21 @@ def read_transaction(value: Any) -> str:
 
 def read_block(row: Any) -> Block:
     """Parse ``[layer, height, parent, proposer]``, optionally followed by a transaction list."""
-    layer, height, parent, proposer, *more = _list(row)
-    if len(more) > 1:
+    layer, height, parent, proposer, *optional = _list(row)
+    if len(optional) > 1:
         raise Malformed("not a block")
-    transactions = tuple(read_transaction(one) for one in _list(more[0])) if more else ()
+    transactions = (
+        tuple(read_transaction(transaction) for transaction in _list(optional[0])) if optional else ()
+    )
     return Block(_int(layer), _int(height), _text(parent), _int(proposer), transactions)
 
 
 def portion(blocks: list[Block]) -> list[Block]:
     """Return the longest prefix of ``blocks`` that fits in a frame, but at least one block."""
     bytes_left = MAX_BLOCKS_BYTES
-    for position, one in enumerate(blocks):
-        bytes_left -= 64 + sum(len(key) + 3 for key in one.transactions)
+    for position, block in enumerate(blocks):
+        # Estimate the JSON size: 64 bytes of header, and quotes and a comma per transaction.
+        bytes_left -= 64 + sum(len(key) + 3 for key in block.transactions)
         if bytes_left < 0:
             return blocks[: max(1, position)]
     return blocks
@@ -217,45 +227,48 @@ def vote(row: Any) -> Vote:
     return Vote(_int(layer), _text(target), _int(source_layer), _text(source), _bits(bits))
 
 
-def _read(given: dict[str, Any]) -> Frame:
+def _from_dict(fields: dict[str, Any]) -> Frame:
+    """Build a frame from its JSON form, validating every field. Raises ``Malformed`` or ValueError."""
     frame = Frame()
-    if "hello" in given:
-        frame.hello = Hello(*(_text(part) for part in _list(given["hello"], 4)))
-    if "ping" in given:
-        frame.ping = _float(given["ping"])
-    if "pong" in given:
-        echo, wall = _list(given["pong"], 2)
+    if "hello" in fields:
+        frame.hello = Hello(*(_text(part) for part in _list(fields["hello"], 4)))
+    if "ping" in fields:
+        frame.ping = _float(fields["ping"])
+    if "pong" in fields:
+        echo, wall = _list(fields["pong"], 2)
         frame.pong = (_float(echo), _float(wall))
-    if "peers" in given:
-        peers = given["peers"]
+    if "peers" in fields:
+        peers = fields["peers"]
         if type(peers) is not dict or len(peers) > 4096:
             raise Malformed("not a list of peers")
-        frame.peers = {_text(name): _text(address) for name, address in peers.items()}
-    frame.blocks = [read_block(row) for row in _list(given.get("blocks", []))]
-    frame.acks = [ack(row) for row in _list(given.get("acks", []))]
-    frame.votes = [vote(row) for row in _list(given.get("votes", []))]
-    if "head" in given:
-        height, name = _list(given["head"], 2)
-        frame.head = (_int(height), _text(name))
-    if "want" in given:
-        frame.want = _int(given["want"])
-    if "range" in given:
-        frame.range = [read_block(row) for row in _list(given["range"])]
-    frame.transactions = [read_transaction(one) for one in _list(given.get("transactions", []))]
-    frame.full = given.get("full") is True
+        frame.peers = {_text(block_hash): _text(address) for block_hash, address in peers.items()}
+    frame.blocks = [read_block(row) for row in _list(fields.get("blocks", []))]
+    frame.acks = [ack(row) for row in _list(fields.get("acks", []))]
+    frame.votes = [vote(row) for row in _list(fields.get("votes", []))]
+    if "head" in fields:
+        height, block_hash = _list(fields["head"], 2)
+        frame.head = (_int(height), _text(block_hash))
+    if "want" in fields:
+        frame.want = _int(fields["want"])
+    if "range" in fields:
+        frame.range = [read_block(row) for row in _list(fields["range"])]
+    frame.transactions = [
+        read_transaction(transaction) for transaction in _list(fields.get("transactions", []))
+    ]
+    frame.full = fields.get("full") is True
     return frame
 
 
 def decode(body: bytes) -> Frame:
     """Decode a frame body, without its length prefix. Raises ``Malformed``."""
     try:
-        given = json.loads(body)
+        fields = json.loads(body)
     except (ValueError, RecursionError):
         raise Malformed("not JSON") from None
-    if type(given) is not dict:
+    if type(fields) is not dict:
         raise Malformed("not a mapping")
     try:
-        return _read(given)
+        return _from_dict(fields)
     except Malformed:
         raise
     except ValueError as error:
@@ -276,14 +289,14 @@ class Splitter:
         buffer = self._buffer
         buffer += data
         frames: list[Frame] = []
-        at = 0
-        while len(buffer) - at >= 4:
-            (length,) = _LENGTH.unpack_from(buffer, at)
+        offset = 0
+        while len(buffer) - offset >= 4:
+            (length,) = _LENGTH.unpack_from(buffer, offset)
             if length > MAX_FRAME:
                 raise Malformed("the frame exceeds the size limit")
-            if len(buffer) - at - 4 < length:
+            if len(buffer) - offset - 4 < length:
                 break
-            frames.append(decode(bytes(buffer[at + 4 : at + 4 + length])))
-            at += 4 + length
-        del buffer[:at]
+            frames.append(decode(bytes(buffer[offset + 4 : offset + 4 + length])))
+            offset += 4 + length
+        del buffer[:offset]
         return frames

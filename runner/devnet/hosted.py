@@ -27,13 +27,13 @@ _RANGE = re.compile(r"\{(\d+)\.\.(\d+)\}")
 def expand_ranges(words: Iterable[str]) -> list[str]:
     """Expand a numeric range such as ``{1..3}`` in each host name."""
     expanded: list[str] = []
-    for word in words:
-        match = _RANGE.search(word)
+    for host in words:
+        match = _RANGE.search(host)
         if match is None:
-            expanded.append(word)
+            expanded.append(host)
         else:
             numbers = range(int(match[1]), int(match[2]) + 1)
-            expanded += [f"{word[: match.start()]}{n}{word[match.end() :]}" for n in numbers]
+            expanded += [f"{host[: match.start()]}{n}{host[match.end() :]}" for n in numbers]
     return expanded
 
 
@@ -57,15 +57,15 @@ def is_local_address(address: str) -> bool:
 
 def resolve_hosts(hosts: Sequence[str]) -> tuple[str, dict[str, str]]:
     """Return this node's host name and the addresses of all names that resolve. Raises BadConfig."""
-    began = time.monotonic()
+    started_at = time.monotonic()
     while True:
         # Resolve all names on every attempt: DNS may still point to a previous container.
-        addresses = {h: a for h in hosts if (a := address_of(h)) is not None}
-        own_host = next((h for h, a in addresses.items() if is_local_address(a)), None)
-        waited = time.monotonic() - began
-        if own_host is not None and (len(addresses) == len(hosts) or waited > PEER_DNS_WAIT_S):
+        addresses = {host: address for host in hosts if (address := address_of(host)) is not None}
+        own_host = next((host for host, address in addresses.items() if is_local_address(address)), None)
+        waited_s = time.monotonic() - started_at
+        if own_host is not None and (len(addresses) == len(hosts) or waited_s > PEER_DNS_WAIT_S):
             return own_host, addresses
-        if waited > OWN_DNS_TIMEOUT_S:
+        if waited_s > OWN_DNS_TIMEOUT_S:
             raise BadConfig(
                 f"none of {', '.join(hosts[:5])}{' …' if len(hosts) > 5 else ''} resolves to this host"
             )
@@ -77,10 +77,10 @@ def configure(hosts: Sequence[str], options: argparse.Namespace) -> Config:
     own_host, addresses = resolve_hosts(hosts)
     return read(
         {
-            "name": _name(own_host),
+            "name": _node_name(own_host),
             "address": addresses[own_host],
-            "peers": {_name(h): a for h, a in addresses.items() if h != own_host},
-            "nodes": {_name(h): {} for h in hosts},
+            "peers": {_node_name(host): address for host, address in addresses.items() if host != own_host},
+            "nodes": {_node_name(host): {} for host in hosts},
             "genesis": 0,  # count layers from the Unix epoch, so that no start time must be shared
             "layer": options.layer,
             "data": options.data,
@@ -89,7 +89,7 @@ def configure(hosts: Sequence[str], options: argparse.Namespace) -> Config:
     )
 
 
-def _name(host: str) -> str:
+def _node_name(host: str) -> str:
     return host.partition(".")[0]
 
 
@@ -106,8 +106,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     options = parser.parse_args(argv)
     try:
         config = configure(expand_ranges(options.hosts), options)
-    except BadConfig as why:
-        print(why, file=sys.stderr)
+    except BadConfig as error:
+        print(error, file=sys.stderr)
         return 2
     return run(config)
 

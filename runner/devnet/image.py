@@ -38,12 +38,16 @@ _LIBRARY = re.compile(r"(/\S+) \(0x")
 
 def library() -> Iterator[Path]:
     """Yield this Python's standard library files, with bytecode but without ``LEFT_OUT``."""
-    tag = f".{sys.implementation.cache_tag}.pyc"
-    for top in dict.fromkeys(Path(sysconfig.get_path(part)) for part in ("stdlib", "platstdlib")):
-        for path in sorted(top.rglob("*")):
-            inside = path.relative_to(top).parts
-            is_needed = LEFT_OUT.isdisjoint(inside) and not inside[0].startswith("config-")
-            if is_needed and path.is_file() and (path.suffix != ".pyc" or path.name.endswith(tag)):
+    bytecode_suffix = f".{sys.implementation.cache_tag}.pyc"
+    for root in dict.fromkeys(Path(sysconfig.get_path(part)) for part in ("stdlib", "platstdlib")):
+        for path in sorted(root.rglob("*")):
+            relative_parts = path.relative_to(root).parts
+            is_needed = LEFT_OUT.isdisjoint(relative_parts) and not relative_parts[0].startswith("config-")
+            if (
+                is_needed
+                and path.is_file()
+                and (path.suffix != ".pyc" or path.name.endswith(bytecode_suffix))
+            ):
                 yield path
 
 
@@ -57,13 +61,19 @@ def contents() -> dict[str, Path]:
     """Return the files to copy from this host: path in the image → local path."""
     interpreter = Path(getattr(sys, "_base_executable", sys.executable)).resolve()
     files = [interpreter, *library()]
-    shared = linked([f for f in files if f == interpreter or ".so" in f.suffixes])
+    shared_libraries = linked([path for path in files if path == interpreter or ".so" in path.suffixes])
     cache = Path("/etc/ld.so.cache")  # locates libraries outside the default directories
-    code = Path(__file__).resolve().parents[2]
-    source_files = [code / "runner" / "__init__.py", *sorted((code / "runner" / "devnet").rglob("*.py"))]
+    repository = Path(__file__).resolve().parents[2]
+    source_files = [
+        repository / "runner" / "__init__.py",
+        *sorted((repository / "runner" / "devnet").rglob("*.py")),
+    ]
     return {
-        **{str(f): f for f in [*files, *sorted(shared), *([cache] if cache.exists() else [])]},
-        **{f"{CODE}/{f.relative_to(code)}": f for f in source_files},
+        **{
+            str(path): path
+            for path in [*files, *sorted(shared_libraries), *([cache] if cache.exists() else [])]
+        },
+        **{f"{CODE}/{path.relative_to(repository)}": path for path in source_files},
     }
 
 
@@ -71,19 +81,19 @@ def write_layer(file: IO[bytes]) -> None:
     """Write the root file system as a tar archive."""
     with tarfile.open(fileobj=file, mode="w", format=tarfile.GNU_FORMAT) as tar:
         for folder, mode in FOLDERS.items():
-            _add(tar, folder, type=tarfile.DIRTYPE, mode=mode)
+            _add_member(tar, folder, type=tarfile.DIRTYPE, mode=mode)
         interpreter = str(Path(getattr(sys, "_base_executable", sys.executable)).resolve())
         if interpreter != PYTHON:
-            _add(tar, PYTHON, type=tarfile.SYMTYPE, linkname=interpreter, mode=0o777)
+            _add_member(tar, PYTHON, type=tarfile.SYMTYPE, linkname=interpreter, mode=0o777)
         for archive_path, text in FILES.items():
-            _add(tar, archive_path, text.encode())
+            _add_member(tar, archive_path, text.encode())
         for archive_path, source in contents().items():
             mode = 0o755 if source.stat().st_mode & 0o100 else 0o644
             # Keep the mtime: a .pyc file is valid only if its source's mtime matches.
-            _add(tar, archive_path, source.read_bytes(), mode=mode, mtime=int(source.stat().st_mtime))
+            _add_member(tar, archive_path, source.read_bytes(), mode=mode, mtime=int(source.stat().st_mtime))
 
 
-def _add(tar: tarfile.TarFile, archive_path: str, data: bytes = b"", **fields: Any) -> None:
+def _add_member(tar: tarfile.TarFile, archive_path: str, data: bytes = b"", **fields: Any) -> None:
     member = tarfile.TarInfo(archive_path.lstrip("/"))
     member.size, member.mode = len(data), 0o644
     for name, value in fields.items():
@@ -105,18 +115,18 @@ def write_image(
         layer.seek(0)
         digest = hashlib.file_digest(layer, "sha256").hexdigest()
         layer.seek(0)
-        settings = json.dumps(_settings(digest, command)).encode()
-        config_name = f"{hashlib.sha256(settings).hexdigest()}.json"
-        listed = [{"Config": config_name, "RepoTags": [name], "Layers": [f"{digest}/layer.tar"]}]
+        config = json.dumps(_image_config(digest, command)).encode()
+        config_name = f"{hashlib.sha256(config).hexdigest()}.json"
+        manifest = [{"Config": config_name, "RepoTags": [name], "Layers": [f"{digest}/layer.tar"]}]
         with tarfile.open(fileobj=out, mode="w|", format=tarfile.GNU_FORMAT) as tar:
-            _add(tar, config_name, settings)
-            _add(tar, "manifest.json", json.dumps(listed).encode())
+            _add_member(tar, config_name, config)
+            _add_member(tar, "manifest.json", json.dumps(manifest).encode())
             member = tarfile.TarInfo(f"{digest}/layer.tar")
             member.size = size
             tar.addfile(member, layer)
 
 
-def _settings(digest: str, command: Sequence[str]) -> Mapping[str, Any]:
+def _image_config(digest: str, command: Sequence[str]) -> Mapping[str, Any]:
     machine = platform.machine()
     return {
         "architecture": ARCHITECTURES.get(machine, machine),

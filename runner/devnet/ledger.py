@@ -27,14 +27,14 @@ class Orphan(BlockRefused):
 def proposers(layer: int, nodes: int) -> tuple[int, ...]:
     """Return the node indices of a layer's proposers: the primary, then up to four fallbacks."""
     chosen: list[int] = []
-    turn = 0
+    attempt = 0
     while len(chosen) < min(PROPOSERS, nodes):
-        digest = hashlib.sha256(f"{layer}/{turn}".encode()).digest()
-        for at in range(0, 32, 4):
-            position = int.from_bytes(digest[at : at + 4], "big") % nodes
-            if position not in chosen and len(chosen) < PROPOSERS:
-                chosen.append(position)
-        turn += 1
+        digest = hashlib.sha256(f"{layer}/{attempt}".encode()).digest()
+        for offset in range(0, 32, 4):
+            node_index = int.from_bytes(digest[offset : offset + 4], "big") % nodes
+            if node_index not in chosen and len(chosen) < PROPOSERS:
+                chosen.append(node_index)
+        attempt += 1
     return tuple(chosen)
 
 
@@ -82,7 +82,7 @@ class Ledger:
         order = proposers(block.layer, self.nodes)
         return order.index(block.proposer) if block.proposer in order else PROPOSERS
 
-    def _key(self, block: Block) -> tuple[int, int, str]:
+    def _fork_choice_key(self, block: Block) -> tuple[int, int, str]:
         return (block.height, -self.rank(block), block.hash)
 
     def add(self, block: Block) -> None:
@@ -99,17 +99,19 @@ class Ledger:
         if self.rank(block) >= PROPOSERS:
             raise BlockRefused("the proposer is not eligible in this layer")
         self.live[block.hash] = block
-        if self._key(block) > self._key(self.head) and self.descends(block, self.justified):
+        if self._fork_choice_key(block) > self._fork_choice_key(self.head) and self.descends(
+            block, self.justified
+        ):
             self.head = block
 
     def descends(self, block: Block, ancestor: Block) -> bool:
         """Return whether ``block`` is ``ancestor`` or descends from it."""
-        at: Block | None = block
-        while at is not None and at.height > ancestor.height:
-            if at.hash == self.head.hash and ancestor.hash == self.justified.hash:
+        current: Block | None = block
+        while current is not None and current.height > ancestor.height:
+            if current.hash == self.head.hash and ancestor.hash == self.justified.hash:
                 return True  # true by construction; avoids a long walk during a long partition
-            at = self.get(at.parent)
-        return at is not None and at.hash == ancestor.hash
+            current = self.get(current.parent)
+        return current is not None and current.hash == ancestor.hash
 
     def justify(self, block: Block) -> bool:
         """Mark a block as justified, which makes it the root of the fork choice.
@@ -127,28 +129,28 @@ class Ledger:
 
         Returns the newly finalized blocks, or an empty list if ``block`` conflicts with the finalized chain.
         """
-        line: list[Block] = []
-        at: Block | None = block
-        while at is not None and at.height > self.finalized.height:
-            line.append(at)
-            at = self.get(at.parent)
-        if at is None or at.hash != self.finalized.hash:
+        newly_final: list[Block] = []
+        current: Block | None = block
+        while current is not None and current.height > self.finalized.height:
+            newly_final.append(current)
+            current = self.get(current.parent)
+        if current is None or current.hash != self.finalized.hash:
             return []
-        for step in reversed(line):
-            self.places[step.hash] = step.height
-            self.final.append(step)
-            self.apply(step)
-        kept = {block.hash}
+        for final_block in reversed(newly_final):
+            self.places[final_block.hash] = final_block.height
+            self.final.append(final_block)
+            self.apply(final_block)
+        descendants = {block.hash}
         live: dict[str, Block] = {}
-        for other in sorted(self.live.values(), key=lambda one: one.height):
-            if other.parent in kept:
-                kept.add(other.hash)
+        for other in sorted(self.live.values(), key=lambda pending: pending.height):
+            if other.parent in descendants:
+                descendants.add(other.hash)
                 live[other.hash] = other
         self.live = live
-        if self.justified.hash not in kept:
+        if self.justified.hash not in descendants:
             self.justified = block
         self.choose()
-        return line[::-1]
+        return newly_final[::-1]
 
     def apply(self, block: Block) -> None:
         """Apply a newly finalized block to the state."""
@@ -161,17 +163,17 @@ class Ledger:
         """Return the block's transactions, without duplicates and those already applied."""
         if not block.transactions:
             return ()
-        fresh = tuple(key for key in dict.fromkeys(block.transactions) if key not in self.applied)
-        return block.transactions if len(fresh) == len(block.transactions) else fresh
+        new_keys = tuple(key for key in dict.fromkeys(block.transactions) if key not in self.applied)
+        return block.transactions if len(new_keys) == len(block.transactions) else new_keys
 
     def choose(self) -> None:
         """Recompute the head with the fork choice rule."""
-        over = {self.justified.hash}
+        descendants = {self.justified.hash}
         best = self.justified
-        for block in sorted(self.live.values(), key=lambda one: one.height):
-            if block.parent in over:
-                over.add(block.hash)
-                if self._key(block) > self._key(best):
+        for block in sorted(self.live.values(), key=lambda pending: pending.height):
+            if block.parent in descendants:
+                descendants.add(block.hash)
+                if self._fork_choice_key(block) > self._fork_choice_key(best):
                     best = block
         self.head = best
 
@@ -180,22 +182,28 @@ class Ledger:
 
         The justified block and its ancestors are kept.
         """
-        spared: set[str] = set()
-        at: Block | None = self.justified
-        while at is not None and at.hash in self.live:
-            spared.add(at.hash)
-            at = self.live.get(at.parent)
-        forgotten = {name for name, block in self.live.items() if block.layer > layer and name not in spared}
+        justified_chain: set[str] = set()
+        current: Block | None = self.justified
+        while current is not None and current.hash in self.live:
+            justified_chain.add(current.hash)
+            current = self.live.get(current.parent)
+        forgotten = {
+            block_hash
+            for block_hash, block in self.live.items()
+            if block.layer > layer and block_hash not in justified_chain
+        }
         if forgotten:
-            self.live = {name: block for name, block in self.live.items() if name not in forgotten}
+            self.live = {
+                block_hash: block for block_hash, block in self.live.items() if block_hash not in forgotten
+            }
             self.choose()
         return len(forgotten)
 
     def line(self, start: int, count: int) -> list[Block]:
         """Return up to ``count`` blocks of the canonical chain, from height ``start``."""
-        upper: list[Block] = []
-        at: Block | None = self.head
-        while at is not None and at.height > self.finalized.height and at.height >= start:
-            upper.append(at)
-            at = self.live.get(at.parent)
-        return [*self.final[max(start, 0) : start + count], *reversed(upper)][:count]
+        unfinalized: list[Block] = []
+        current: Block | None = self.head
+        while current is not None and current.height > self.finalized.height and current.height >= start:
+            unfinalized.append(current)
+            current = self.live.get(current.parent)
+        return [*self.final[max(start, 0) : start + count], *reversed(unfinalized)][:count]

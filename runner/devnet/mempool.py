@@ -103,27 +103,30 @@ class Transactions(Peering):
         ledger, line = self.ledger, self.line
         if line and next(reversed(line)) == ledger.head.hash:
             return
-        at: Block | None = ledger.head
-        fresh: list[Block] = []
-        while at is not None and at.hash not in line:
-            fresh.append(at)
-            at = ledger.get(at.parent) if at.height > ledger.finalized.height or line else None
+        # Walk back from the new head to the last block that is already in the line.
+        current: Block | None = ledger.head
+        added: list[Block] = []
+        while current is not None and current.hash not in line:
+            added.append(current)
+            current = ledger.get(current.parent) if current.height > ledger.finalized.height or line else None
+        # The blocks above that one were reorganised away.
         dropped: list[Block] = []
-        while line and (at is None or next(reversed(line)) != at.hash):
+        while line and (current is None or next(reversed(line)) != current.hash):
             dropped.append(line.popitem()[1])
         for block in dropped:
             self.included.difference_update(block.transactions)
-        for block in reversed(fresh):
+        for block in reversed(added):
             line[block.hash] = block
             self.included.update(block.transactions)
-            self._take_out(block.transactions)
+            self._remove_from_pool(block.transactions)
         if dropped:
             self.on_dropped(dropped[::-1])
-        while (first := next(iter(line.values()))).height < ledger.finalized.height:
-            del line[first.hash]
-            self.included.difference_update(first.transactions)
+        # Forget the blocks below the finalized one.
+        while (oldest := next(iter(line.values()))).height < ledger.finalized.height:
+            del line[oldest.hash]
+            self.included.difference_update(oldest.transactions)
 
-    def _take_out(self, keys: tuple[str, ...]) -> None:
+    def _remove_from_pool(self, keys: tuple[str, ...]) -> None:
         for key in keys:
             self.pool.pop(key, None)
         for link in self.links.values():

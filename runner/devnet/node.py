@@ -75,16 +75,16 @@ class Node:
         self._connections: dict[int, _Connection] = {}
         self._by_fd: dict[int, _Connection] = {}
         self._unwritten: list[Sequence[Any]] = []
-        self._lines: list[str] = []
+        self._log_lines: list[str] = []
         self._next_link = 0
         self._listener = socket.create_server((config.address, config.port), backlog=128)
         self._listener.setblocking(False)
         self._epoll = select.epoll()
         self._epoll.register(self._listener, select.EPOLLIN)
         self._status = StatusServer(config.status_host, config.status_port, self._handle_request)
-        self._both = select.epoll()
-        self._both.register(self._epoll, select.EPOLLIN)
-        self._both.register(self._status.epoll, select.EPOLLIN)
+        self._combined_epoll = select.epoll()
+        self._combined_epoll.register(self._epoll, select.EPOLLIN)
+        self._combined_epoll.register(self._status.epoll, select.EPOLLIN)
 
     # -- the loop --
 
@@ -103,14 +103,14 @@ class Node:
             if ready:
                 self._receive()
             self._execute(self.core.handle(read_clocks(), Tick()))
-            self._write_out()
+            self._flush_disk_and_log()
             last_tick = time.monotonic()
             due = last_tick + self.core.due_s(read_clocks())
 
     def _serve_status_until(self, end: float) -> None:
         """Serve only the status API until the monotonic time ``end``."""
-        while (left := end - time.monotonic()) > 0:
-            if self._status_ready(left):
+        while (remaining_s := end - time.monotonic()) > 0:
+            if self._status_ready(remaining_s):
                 self._status.serve()
 
     def _status_ready(self, within_s: float) -> bool:
@@ -118,13 +118,13 @@ class Node:
 
     def _wait(self, due: float) -> bool:
         """Wait for I/O until ``due``, serving status requests; return whether a peer socket is ready."""
-        peers = False
-        for fd, _ in self._both.poll(max(0.0, due - time.monotonic())):
+        peer_ready = False
+        for fd, _ in self._combined_epoll.poll(max(0.0, due - time.monotonic())):
             if fd == self._status.epoll.fileno():
                 self._status.serve()
             else:
-                peers = True
-        return peers
+                peer_ready = True
+        return peer_ready
 
     # -- sockets --
 
@@ -144,10 +144,10 @@ class Node:
             except OSError:
                 return
             self._next_link += 1
-            self._adopt(_Connection(self._next_link, sock, standing=True), select.EPOLLIN)
+            self._register(_Connection(self._next_link, sock, standing=True), select.EPOLLIN)
             self._dispatch(Accepted(self._next_link))
 
-    def _adopt(self, connection: _Connection, events: int) -> None:
+    def _register(self, connection: _Connection, events: int) -> None:
         connection.sock.setblocking(False)
         connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._connections[connection.link] = connection
@@ -155,16 +155,17 @@ class Node:
         self._epoll.register(connection.sock, events)
 
     def _handle_socket(self, connection: _Connection, event: int) -> None:
+        """Handle a peer socket's readiness: finish connecting, or else write and read."""
         if not connection.standing:
             if connection.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
-                self._lost(connection)
+                self._on_connection_lost(connection)
                 return
             connection.standing = True
             self._epoll.modify(connection.sock, select.EPOLLIN)
             self._dispatch(Dialled(connection.link))
             return
         if event & select.EPOLLOUT:
-            self._push(connection)
+            self._flush_unsent(connection)
         if event & (select.EPOLLIN | select.EPOLLHUP | select.EPOLLERR):
             self._read(connection)
 
@@ -176,7 +177,7 @@ class Node:
         except OSError:
             data = b""
         if not data:
-            self._lost(connection)
+            self._on_connection_lost(connection)
             return
         try:
             frames = connection.splitter.feed(data)
@@ -187,16 +188,17 @@ class Node:
             if connection.link in self._connections:
                 self._dispatch(Received(connection.link, frame))
 
-    def _push(self, connection: _Connection) -> None:
+    def _flush_unsent(self, connection: _Connection) -> None:
+        """Send as much buffered data as possible, and watch for writability only while some remains."""
         try:
             sent = connection.sock.send(connection.unsent)
         except BlockingIOError:
             sent = 0
         except OSError:
             return  # the next read reports the closed connection
-        before = bool(connection.unsent)
+        had_unsent = bool(connection.unsent)
         del connection.unsent[:sent]
-        if connection.unsent or before:
+        if connection.unsent or had_unsent:
             write_mask = select.EPOLLOUT if connection.unsent else 0
             self._epoll.modify(connection.sock, select.EPOLLIN | write_mask)
 
@@ -205,7 +207,7 @@ class Node:
         self._by_fd.pop(connection.sock.fileno(), None)
         connection.sock.close()
 
-    def _lost(self, connection: _Connection) -> None:
+    def _on_connection_lost(self, connection: _Connection) -> None:
         self._forget(connection)
         self._dispatch(Closed(connection.link))
 
@@ -232,12 +234,12 @@ class Node:
         connection = self._connections.get(action.link)
         if connection is None:
             return
-        waiting = bool(connection.unsent)
+        had_unsent = bool(connection.unsent)
         connection.unsent += encode(action.frame)
         if len(connection.unsent) > MAX_UNSENT:
-            self._lost(connection)
-        elif not waiting:
-            self._push(connection)
+            self._on_connection_lost(connection)
+        elif not had_unsent:
+            self._flush_unsent(connection)
 
     def _dial(self, action: Dial) -> None:
         sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
@@ -246,10 +248,10 @@ class Node:
             sock.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)
             sock.bind((self.config.address, 0))
             code = sock.connect_ex((action.address, self.config.port))
-        except OSError as why:
-            code = why.errno or errno.EINVAL
+        except OSError as error:
+            code = error.errno or errno.EINVAL
         if code in (0, errno.EINPROGRESS):
-            self._adopt(_Connection(action.link, sock, standing=False), select.EPOLLOUT)
+            self._register(_Connection(action.link, sock, standing=False), select.EPOLLOUT)
         else:
             sock.close()
             self._dispatch(Closed(action.link))
@@ -261,19 +263,20 @@ class Node:
             self._disk.append(self._unwritten)
             self._unwritten.clear()
 
-    def _write_out(self) -> None:
+    def _flush_disk_and_log(self) -> None:
         self._write_disk()
-        if self._lines:
-            text, self._lines = "".join(self._lines), []
+        if self._log_lines:
+            text, self._log_lines = "".join(self._log_lines), []
             sys.stdout.write(text)
             sys.stdout.flush()
 
     def _log(self, text: str) -> None:
         wall = read_clocks().wall
         stamp = time.strftime("%H:%M:%S", time.gmtime(wall))
-        self._lines.append(f"{stamp}.{int(wall % 1 * 1000):03d} {text}\n")
+        self._log_lines.append(f"{stamp}.{int(wall % 1 * 1000):03d} {text}\n")
 
     def _handle_request(self, path: str, posted: bytes | None) -> tuple[int, Any]:
+        """Answer a status API request with (HTTP status, JSON value). ``posted`` is the body of a POST."""
         self._write_disk()  # never report state that a crash could lose
         facts = self.core.facts(read_clocks())
         if posted is not None:
@@ -289,12 +292,16 @@ class Node:
             block = self.core.block_facts(int(height)) if re.fullmatch("[0-9]{1,15}", height) else None
             return (200, block) if block else (404, {"error": "no finalized block at that height"})
         if match := re.fullmatch("/chain/([0-9]{1,15})", path):
-            blocks = [{"height": b.height, "hash": b.hash} for b in self.core.ledger.line(int(match[1]), 1)]
+            blocks = [
+                {"height": found_block.height, "hash": found_block.hash}
+                for found_block in self.core.ledger.line(int(match[1]), 1)
+            ]
             return (200, blocks[0]) if blocks else (404, {"error": "no block at that height"})
         paths = "/status, /peers, /health, /blocks/HEIGHT and /chain/HEIGHT"
         return 404, {"error": f"unknown path: GET {paths}, or POST /transactions"}
 
     def _submit(self, posted: bytes) -> tuple[int, Any]:
+        """Validate, persist and acknowledge a posted transaction; return (HTTP status, JSON value)."""
         try:
             text = posted.decode().strip()
             transaction = read_transaction(json.loads(text)["key"] if text.startswith("{") else text)
@@ -309,9 +316,9 @@ class Node:
 
 def exit_on_signal() -> None:
     """Make SIGINT and SIGTERM end this process. PID 1 of a container ignores them by default."""
-    first = os.getpid() == 1
+    is_pid_1 = os.getpid() == 1
     for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, (lambda *_: sys.exit(0)) if first else signal.SIG_DFL)
+        signal.signal(number, (lambda *_: sys.exit(0)) if is_pid_1 else signal.SIG_DFL)
 
 
 def run(config: Config) -> int:
@@ -319,8 +326,8 @@ def run(config: Config) -> int:
     exit_on_signal()
     try:
         Node(config).run()
-    except (OSError, BadConfig) as why:
-        print(f"{config.name} cannot run: {why}", flush=True)
+    except (OSError, BadConfig) as error:
+        print(f"{config.name} cannot run: {error}", flush=True)
         return 1
     return 0
 
@@ -333,8 +340,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     try:
         with open(options.config, encoding="utf-8") as file:
             config = read(json.load(file))
-    except (OSError, ValueError, TypeError, AttributeError) as why:
-        print(f"{options.config}: {why}", file=sys.stderr)
+    except (OSError, ValueError, TypeError, AttributeError) as error:
+        print(f"{options.config}: {error}", file=sys.stderr)
         return 2
     return run(config)
 

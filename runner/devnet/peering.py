@@ -66,10 +66,10 @@ class Peering:
         self.refused: set[str] = set()
         self.out: list[Action] = []
         self._next_link = 0
-        self._order: list[str] = []
+        self._by_preference: list[str] = []
         self._rng = random.Random(config.name)
         self._started: float | None = None
-        self._lonely_since: float | None = None
+        self._peers_down_since: float | None = None
 
     # -- peer selection --
 
@@ -78,18 +78,18 @@ class Peering:
         """The preference rank of each ring distance. The first four give a low-diameter graph."""
         count = len(self.config.names)
         half = max(1, count // 2)
-        first = [1, *(max(1, round(count ** (step / 4))) for step in (1, 2, 3))]
+        preferred = [1, *(max(1, round(count ** (step / 4))) for step in (1, 2, 3))]
         rest = list(range(1, half + 1))
         random.Random(count).shuffle(rest)
-        order = [at for at in dict.fromkeys([*first, *rest]) if at <= half]
+        order = [distance for distance in dict.fromkeys([*preferred, *rest]) if distance <= half]
         return {distance: position for position, distance in enumerate(order)}
 
     def preference(self, name: str) -> tuple[int, int]:
         """Return a peer's sort key; lower is better. Both nodes compute the same first element."""
         names = self.config.names
-        count, other = len(names), names.index(name)
-        apart = abs(other - self.config.number)
-        return (self._distances.get(min(apart, count - apart), count), other)
+        count, peer_index = len(names), names.index(name)
+        index_gap = abs(peer_index - self.config.number)
+        return (self._distances.get(min(index_gap, count - index_gap), count), peer_index)
 
     @cached_property
     def preferences(self) -> dict[str, tuple[int, int]]:
@@ -98,9 +98,9 @@ class Peering:
 
     def wanted(self) -> list[str]:
         """Return the nodes with known addresses, most preferred first."""
-        if len(self._order) != len(self.addresses):
-            self._order = sorted(self.addresses, key=self.preferences.__getitem__)
-        return self._order
+        if len(self._by_preference) != len(self.addresses):
+            self._by_preference = sorted(self.addresses, key=self.preferences.__getitem__)
+        return self._by_preference
 
     def ups(self) -> list[PeerLink]:
         """Return the links that have passed the handshake and clock check."""
@@ -171,12 +171,12 @@ class Peering:
             return self.refuse(link, hello.name, "it belongs to another network", now)
         if link.outbound and hello.name != link.name:
             return self.refuse(link, hello.name, "expected a different node at this address", now)
-        twin = self.linked().get(hello.name)
-        if twin is not None and twin is not link:
-            if self._keeps(twin, link, now):
+        existing_link = self.linked().get(hello.name)
+        if existing_link is not None and existing_link is not link:
+            if self._keeps_old_link(existing_link, link, now):
                 self.drop(link, now, quiet=True)
                 return False
-            self.drop(twin, now, quiet=True)
+            self.drop(existing_link, now, quiet=True)
         if not link.outbound and not self.room_for(hello.name, now):
             self.out.append(Send(link.id, Frame(full=True, peers=self.addresses)))
             self.drop(link, now, quiet=True)
@@ -187,7 +187,7 @@ class Peering:
             self._greet(link, now)
         return True
 
-    def _keeps(self, old: PeerLink, new: PeerLink, now: Now) -> bool:
+    def _keeps_old_link(self, old: PeerLink, new: PeerLink, now: Now) -> bool:
         """Return whether to keep the old of two links to the same peer.
 
         If both are recent, the nodes dialed simultaneously, and the link dialed by the lower-indexed node
@@ -197,9 +197,9 @@ class Peering:
             return False
         if now.mono - old.opened > DIAL_S:
             return False
-        other = new.name or old.name
-        outbound_first = other is not None and self.config.number < self.config.names.index(other)
-        return old.outbound == outbound_first
+        peer_name = new.name or old.name
+        outbound_wins = peer_name is not None and self.config.number < self.config.names.index(peer_name)
+        return old.outbound == outbound_wins
 
     def room_for(self, name: str, now: Now) -> bool:
         """Return whether a peer can be admitted, evicting a less preferred peer if necessary."""
@@ -245,20 +245,20 @@ class Peering:
         """
         failures = self.failures.get(name, 0)
         self.failures[name] = failures + 1
-        base = BACKOFF_S[min(failures, len(BACKOFF_S) - 1)]
-        later = 0.3 if self.config.number > self.config.names.index(name) else 0.0
-        return base * (0.75 + 0.5 * self._rng.random()) + later
+        base_s = BACKOFF_S[min(failures, len(BACKOFF_S) - 1)]
+        stagger_s = 0.3 if self.config.number > self.config.names.index(name) else 0.0
+        return base_s * (0.75 + 0.5 * self._rng.random()) + stagger_s
 
     # -- peer clock check --
 
     def on_pong(self, link: PeerLink, pong: tuple[float, float], now: Now) -> None:
         """Estimate the peer's clock offset from a round trip; bring the link up or refuse the peer."""
-        echo, wall = pong
-        trip = now.mono - echo
-        if not 0 <= trip <= DEAD_S * 2 or link.name is None:
+        ping_sent_at, peer_wall = pong
+        round_trip_s = now.mono - ping_sent_at
+        if not 0 <= round_trip_s <= DEAD_S * 2 or link.name is None:
             return
-        link.offset = wall + trip / 2 - now.wall
-        if self.clock_is_off(link.offset, trip):
+        link.offset = peer_wall + round_trip_s / 2 - now.wall
+        if self.clock_is_off(link.offset, round_trip_s):
             direction = "ahead of" if link.offset > 0 else "behind"
             self.refuse(
                 link, link.name, f"its clock is {abs(link.offset):.2f} s {direction} the local clock", now
@@ -285,8 +285,8 @@ class Peering:
         if self._started is None:
             self._started = now.mono
             for name in self.addresses:
-                later = 0.7 if self.config.number > self.config.names.index(name) else 0.0
-                self.retry.setdefault(name, now.mono + later)
+                stagger_s = 0.7 if self.config.number > self.config.names.index(name) else 0.0
+                self.retry.setdefault(name, now.mono + stagger_s)
         for link in list(self.links.values()):
             if link.id not in self.links:
                 continue
@@ -297,8 +297,8 @@ class Peering:
         for name in self.missing(now):
             if self.retry.get(name, 0.0) <= now.mono:
                 self.dial(name, now)
-        while len(ups := self.ups()) > self.config.max_peers:
-            worst = max(ups, key=lambda link: self.preferences[link.name or ""])
+        while len(up_links := self.ups()) > self.config.max_peers:
+            worst = max(up_links, key=lambda link: self.preferences[link.name or ""])
             self.drop(worst, now, why="replaced by a preferred peer")
 
     def is_dead(self, link: PeerLink, now: Now) -> bool:
@@ -307,20 +307,20 @@ class Peering:
 
     def missing(self, now: Now) -> list[str]:
         """Return the nodes to dial: preferred peers, and substitutes for those that stay down."""
-        linked, order = self.linked(), self.wanted()
-        first = order[: self.config.max_peers]
-        missing = [name for name in first if name not in linked]
-        down = sum(1 for name in first if name not in linked or not linked[name].up)
-        if not down:
-            self._lonely_since = None
+        linked, by_preference = self.linked(), self.wanted()
+        preferred = by_preference[: self.config.max_peers]
+        missing = [name for name in preferred if name not in linked]
+        down_count = sum(1 for name in preferred if name not in linked or not linked[name].up)
+        if not down_count:
+            self._peers_down_since = None
             return missing
-        if self._lonely_since is None:
-            self._lonely_since = now.mono
-        if now.mono - self._lonely_since > 2 * DIAL_S:
-            substitutes = order[self.config.max_peers :]
-            down -= sum(1 for name in substitutes if name in linked)
-            free = [
+        if self._peers_down_since is None:
+            self._peers_down_since = now.mono
+        if now.mono - self._peers_down_since > 2 * DIAL_S:
+            substitutes = by_preference[self.config.max_peers :]
+            down_count -= sum(1 for name in substitutes if name in linked)
+            dialable = [
                 name for name in substitutes if name not in linked and self.retry.get(name, 0.0) <= now.mono
             ]
-            missing += free[: max(0, down)]
+            missing += dialable[: max(0, down_count)]
         return missing

@@ -98,27 +98,27 @@ class Simulation:
         self.conflicts: list[str] = []
         self.backs: list[str] = []
         self.accepted: dict[str, None] = {}
-        self._seen: dict[str, int] = {}
+        self._finalized_heights: dict[str, int] = {}
         self._heap: list[tuple[float, int, Callable[[], None]]] = []
         self._order = itertools.count()
         addresses = {name: f"10.0.0.{position + 1}" for position, name in enumerate(self.names)}
-        shares = dict(zip(self.names, stakes or [1.0] * count, strict=True))
+        stake_by_name = dict(zip(self.names, stakes or [1.0] * count, strict=True))
         self.machines: dict[str, Machine] = {}
         for name in self.names:
-            known = set(self.names if peers is None else peers(name)) - {name}
+            bootstrap_peers = set(self.names if peers is None else peers(name)) - {name}
             node_bugs = bugs.get(name, ()) if isinstance(bugs, Mapping) else bugs
             config = Config(
                 name=name,
                 address=addresses[name],
-                peers={other: addresses[other] for other in self.names if other in known},
-                stakes=shares,
+                peers={other: addresses[other] for other in self.names if other in bootstrap_peers},
+                stakes=stake_by_name,
                 genesis=GENESIS + 1.0,
                 layer_s=layer_s,
                 data="",
                 bugs=tuple(node_bugs),
             )
             self.machines[name] = Machine(config)
-        self._at = {address: name for name, address in addresses.items()}
+        self._name_by_address = {address: name for name, address in addresses.items()}
 
     # -- test interface --
 
@@ -143,13 +143,13 @@ class Simulation:
                 self._close_link(machine, link)
             if wipe:
                 machine.disk.clear()
-                self._seen.pop(name, None)
+                self._finalized_heights.pop(name, None)
 
     def move(self, name: str, address: str) -> None:
         """Change a stopped node's address, as happens when a container is replaced."""
         machine = self.machines[name]
-        del self._at[machine.config.address]
-        self._at[address] = name
+        del self._name_by_address[machine.config.address]
+        self._name_by_address[address] = name
         machine.config = replace(machine.config, address=address)
 
     def pause(self, *names: str) -> None:
@@ -231,7 +231,7 @@ class Simulation:
     def lost(self) -> list[str]:
         """Return acknowledged transactions that some running node has not yet applied."""
         applied = [self.applied(name) for name, machine in self.machines.items() if machine.core is not None]
-        return [key for key in self.accepted if not all(key in one for one in applied)]
+        return [key for key in self.accepted if not all(key in counts for counts in applied)]
 
     def duplicated(self) -> list[str]:
         """Return transactions that a running node has applied more than once."""
@@ -266,6 +266,7 @@ class Simulation:
         self._schedule(t, lambda: self._tick(machine, incarnation, t))
 
     def _tick(self, machine: Machine, incarnation: int, t: float) -> None:
+        """Run a scheduled tick and schedule the next, unless the node is down or the tick is superseded."""
         if machine.life != incarnation or machine.next_tick != t or machine.core is None or machine.paused:
             return
         self._handle(machine, Tick())
@@ -274,6 +275,7 @@ class Simulation:
             self._schedule_tick(machine, self.t + machine.core.due_s(self.now(machine.config.name)))
 
     def _deliver(self, machine: Machine, event: Event) -> None:
+        """Deliver an event to a running node and bring its next tick forward. A paused node queues it."""
         if machine.core is None:
             return
         if machine.paused:
@@ -290,13 +292,13 @@ class Simulation:
             return
         try:
             actions = core.handle(self.now(name), event)
-        except Exception as why:  # record the node's crash and continue the simulation
-            machine.log.append((self.t, f"crashed: {why!r}"))
+        except Exception as error:  # record the node's crash and continue the simulation
+            machine.log.append((self.t, f"crashed: {error!r}"))
             self.kill(name)
-            machine.crashed = repr(why)
+            machine.crashed = repr(error)
             return
         for action in actions:
-            self._act(machine, action)
+            self._perform(machine, action)
         if core.ledger.finalized.hash != machine.final:
             machine.final = core.ledger.finalized.hash
             self._check_finality(name)
@@ -312,9 +314,9 @@ class Simulation:
             if len(reporters) > 1:
                 self.conflicts.append(f"{self.t:.2f} {name} height {height}: {sorted(reporters)}")
         height = facts["finalized"][0]
-        if height < self._seen.get(name, 0):
-            self.backs.append(f"{self.t:.2f} {name}: {self._seen[name]} → {height}")
-        self._seen[name] = height
+        if height < self._finalized_heights.get(name, 0):
+            self.backs.append(f"{self.t:.2f} {name}: {self._finalized_heights[name]} → {height}")
+        self._finalized_heights[name] = height
 
     def facts_or_empty(self, name: str) -> dict[str, Any]:
         """Return ``facts``, or an empty dictionary if the node hangs or raises an error."""
@@ -325,7 +327,7 @@ class Simulation:
 
     # -- actions of the core --
 
-    def _act(self, machine: Machine, action: Action) -> None:
+    def _perform(self, machine: Machine, action: Action) -> None:
         if isinstance(action, Store):
             machine.disk.append(action.record)
         elif isinstance(action, Log):
@@ -343,15 +345,16 @@ class Simulation:
         return (a, b) in self.cuts or (b, a) in self.cuts
 
     def _dial(self, machine: Machine, action: Dial) -> None:
-        name = self._at.get(action.address)
+        name = self._name_by_address.get(action.address)
         if name is None:
             return  # no node has this address, so the dial times out
         wire = Wire((machine.config.name, name), [action.link, None])
         machine.links[action.link] = (wire, 0)
         self.wires.append(wire)
-        self._schedule(self.t + self._delay(), lambda: self._respond(machine, wire, machine.life))
+        self._schedule(self.t + self._delay(), lambda: self._complete_dial(machine, wire, machine.life))
 
-    def _respond(self, machine: Machine, wire: Wire, incarnation: int) -> None:
+    def _complete_dial(self, machine: Machine, wire: Wire, incarnation: int) -> None:
+        """Let a dial reach its peer: connect both ends, or refuse it if the peer is down."""
         link = wire.link[0]
         if link is None or machine.life != incarnation or self._severed(wire):
             return  # the attempt was abandoned or blocked; a blocked dial times out
@@ -370,14 +373,16 @@ class Simulation:
         return self.rng.uniform(*self.delay_s)
 
     def _transmit(self, wire: Wire, side: int, data: bytes | None) -> None:
+        """Send data (None: EOF) from one side, in order and after a random delay. A cut holds it back."""
         if self._severed(wire) or wire.held:
             wire.held.append((side, data))
             return
-        at = max(wire.last[side], self.t + self._delay())
-        wire.last[side] = at
-        self._schedule(at, lambda: self._arrive(wire, side, data))
+        arrival = max(wire.last[side], self.t + self._delay())
+        wire.last[side] = arrival
+        self._schedule(arrival, lambda: self._arrive(wire, side, data))
 
     def _arrive(self, wire: Wire, side: int, data: bytes | None) -> None:
+        """Deliver data or EOF to the other side, or hold it back if the wire has been cut meanwhile."""
         if self._severed(wire):
             wire.held.append((side, data))
             return

@@ -51,13 +51,13 @@ def run_child(request: dict[str, Any], namespace: int, gate: int) -> NoReturn:
             os.close(fd)
         if os.read(gate, 1):
             os.close(gate)
-            given = dict(request.get("config") or {})
+            settings = dict(request.get("config") or {})
             for key in ("name", "data", "address"):
-                given.setdefault(key, request[key])
-            code = run(read(given))
-    except (BadConfig, OSError, KeyError, TypeError) as why:
+                settings.setdefault(key, request[key])
+            code = run(read(settings))
+    except (BadConfig, OSError, KeyError, TypeError) as error:
         with contextlib.suppress(OSError):
-            os.write(2, f"the node cannot start: {why}\n".encode())
+            os.write(2, f"the node cannot start: {error}\n".encode())
     except BaseException:
         with contextlib.suppress(OSError):
             os.write(2, traceback.format_exc().encode())
@@ -103,12 +103,12 @@ class Spawner:
         """Read and handle available requests. Return False on EOF or an overlong line."""
         ancillary_size = socket.CMSG_SPACE(64 * 4)
         try:
-            data, extra, _, _ = self._sock.recvmsg(1 << 16, ancillary_size, socket.MSG_CMSG_CLOEXEC)
+            data, ancillary, _, _ = self._sock.recvmsg(1 << 16, ancillary_size, socket.MSG_CMSG_CLOEXEC)
         except InterruptedError:
             return True
         except ConnectionError:
             return False
-        for level, kind, body in extra:
+        for level, kind, body in ancillary:
             if level == socket.SOL_SOCKET and kind == socket.SCM_RIGHTS:
                 fds = array.array("i")
                 fds.frombytes(body[: len(body) - len(body) % fds.itemsize])
@@ -117,10 +117,11 @@ class Spawner:
         while b"\n" in self._lines:
             line, _, self._lines = self._lines.partition(b"\n")
             if line.strip():
-                self._request(line)
+                self._handle_request(line)
         return bool(data) and len(self._lines) < MAX_LINE
 
-    def _request(self, line: bytes) -> None:
+    def _handle_request(self, line: bytes) -> None:
+        """Fork the node that a request line describes, and respond with its PID or an error."""
         name = None
         fds, self._fds = self._fds[:2], self._fds[2:]
         try:
@@ -128,27 +129,27 @@ class Spawner:
             name = str(request["name"])
             if len(fds) != 2:
                 raise ValueError("a request needs two descriptors: network namespace and start pipe")
-            self._check(request)
+            self._validate(request)
             self._respond({"name": name, "pid": self._fork(request, *fds)})
-        except (ValueError, KeyError, TypeError, AttributeError, OSError) as why:
-            text = f"the request lacks {why}" if isinstance(why, KeyError) else str(why)
+        except (ValueError, KeyError, TypeError, AttributeError, OSError) as error:
+            text = f"the request lacks {error}" if isinstance(error, KeyError) else str(error)
             self._respond({"name": name, "error": text})
         finally:
             for fd in fds:
                 os.close(fd)
 
-    def _check(self, request: dict[str, Any]) -> None:
+    def _validate(self, request: dict[str, Any]) -> None:
         """Validate a request before forking, and load custom bugs, so that errors reach the caller."""
-        given = dict(request.get("config") or {})
+        settings = dict(request.get("config") or {})
         for key in ("name", "data", "address"):
-            given.setdefault(key, request[key])
-        config = read(given)
-        str(request["log"])
+            settings.setdefault(key, request[key])
+        config = read(settings)
+        str(request["log"])  # raises KeyError if the request has no log
         if config.bugs:
-            known = catalogue(config.bugs_path)
+            available = catalogue(config.bugs_path)
             for bug in config.bugs:
-                if bug not in known:
-                    raise BadConfig(f"unknown bug {bug!r}; expected one of {', '.join(known)}")
+                if bug not in available:
+                    raise BadConfig(f"unknown bug {bug!r}; expected one of {', '.join(available)}")
 
     def _fork(self, request: dict[str, Any], namespace: int, gate: int) -> int:
         pid = os.fork()
@@ -164,6 +165,7 @@ class Spawner:
         return pid
 
     def _reap(self) -> None:
+        """Collect the nodes that have exited, and report each exit code."""
         while self._names:
             try:
                 pid, status = os.waitpid(-1, os.WNOHANG)
@@ -183,8 +185,8 @@ def main() -> int:
     """Run the spawner on the descriptor in ``SEATRIAL_SPAWNER_FD``."""
     try:
         sock = socket.socket(fileno=int(os.environ["SEATRIAL_SPAWNER_FD"]))
-    except (KeyError, ValueError, OSError) as why:
-        print(f"SEATRIAL_SPAWNER_FD must name a unix stream socket: {why}", file=sys.stderr)
+    except (KeyError, ValueError, OSError) as error:
+        print(f"SEATRIAL_SPAWNER_FD must name a unix stream socket: {error}", file=sys.stderr)
         return 2
     sock.set_inheritable(False)
     gc.collect()

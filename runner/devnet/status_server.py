@@ -56,32 +56,32 @@ class _Head:
     length: int = 0
 
 
-def _head(head: bytes) -> _Head:
+def _parse_head(head: bytes) -> _Head:
     """Parse the request line and headers. Raises ``_Rejected``."""
     lines = head.decode("latin-1").split("\r\n")
-    words = lines[0].split(" ")
-    if len(words) != 3 or not words[1].startswith("/"):
+    request_line = lines[0].split(" ")
+    if len(request_line) != 3 or not request_line[1].startswith("/"):
         raise _Rejected(400)
-    method, path, version = words
+    method, path, version = request_line
     if version not in ("HTTP/1.1", "HTTP/1.0"):
         raise _Rejected(505)
     if method not in ("GET", "HEAD", "POST"):
         raise _Rejected(405)
-    read = _Head(method, path.partition("?")[0], keep=version == "HTTP/1.1")
+    parsed = _Head(method, path.partition("?")[0], keep=version == "HTTP/1.1")
     for line in lines[1:]:
         name, colon, value = line.partition(":")
         if not colon or not name or name != name.strip():
             raise _Rejected(400)
         name, value = name.lower(), value.strip().lower()
         if name == "connection":
-            read.keep = value != "close" and (read.keep or value == "keep-alive")
+            parsed.keep = value != "close" and (parsed.keep or value == "keep-alive")
         elif name == "content-length" and value.isdecimal() and value.isascii():
-            read.length = int(value) if len(value) < 10 else MAX_BODY + 1
+            parsed.length = int(value) if len(value) < 10 else MAX_BODY + 1
         elif name in ("transfer-encoding", "content-length"):
             raise _Rejected(413 if name == "transfer-encoding" else 400)
-    if read.length > (MAX_BODY if method == "POST" else 0):
+    if parsed.length > (MAX_BODY if method == "POST" else 0):
         raise _Rejected(413)
-    return read
+    return parsed
 
 
 class StatusServer:
@@ -92,7 +92,7 @@ class StatusServer:
     """
 
     def __init__(self, host: str, port: int, answer: Responder) -> None:
-        self._answer = answer
+        self._handler = answer
         self._listener = socket.create_server((host, port), backlog=64)
         self._listener.setblocking(False)
         self.epoll = select.epoll()
@@ -137,10 +137,11 @@ class StatusServer:
         elif event & (select.EPOLLHUP | select.EPOLLERR):
             self._close(client)
             return
-        self._requests(client)
+        self._answer_requests(client)
         self._send(client)
 
-    def _requests(self, client: _Client) -> None:
+    def _answer_requests(self, client: _Client) -> None:
+        """Parse the complete requests in a client's buffer, and queue their responses."""
         while not client.closing and len(client.unsent) < MAX_UNSENT:
             end = client.got.find(b"\r\n\r\n")
             if end < 0 and len(client.got) <= MAX_REQUEST:
@@ -148,18 +149,18 @@ class StatusServer:
             try:
                 if end < 0 or end > MAX_REQUEST:
                     raise _Rejected(431)
-                head = _head(bytes(client.got[:end]))
+                head = _parse_head(bytes(client.got[:end]))
                 start, end = end + 4, end + 4 + head.length
                 if len(client.got) < end:
                     return
                 posted = bytes(client.got[start:end]) if head.method == "POST" else None
                 del client.got[:end]
-                status, value = self._answer(head.path, posted)
+                status, value = self._handler(head.path, posted)
             except Unanswered:
                 return
-            except _Rejected as why:
+            except _Rejected as rejection:
                 head = _Head("GET", "", keep=False)
-                status, value = why.status, {"error": _REASONS[why.status]}
+                status, value = rejection.status, {"error": _REASONS[rejection.status]}
                 client.got.clear()
             client.closing = not head.keep
             client.unsent += _response(status, value, keep=head.keep, body=head.method != "HEAD")

@@ -34,10 +34,11 @@ class Codes(dict[float, int]):
     """A cache from latency in ms to its outcome byte. Most latencies recur."""
 
     def __missing__(self, ms: float) -> int:
+        """Encode a latency in ms as its outcome byte, on a logarithmic scale, and cache it."""
         if len(self) > MAX_CACHED_CODES:
             self.clear()
-        step = round(BUCKETS_PER_DOUBLING * log2(max(ms, MIN_LATENCY_MS) / MIN_LATENCY_MS))
-        self[ms] = code = min(ACKNOWLEDGED + step, 255)
+        bucket = round(BUCKETS_PER_DOUBLING * log2(max(ms, MIN_LATENCY_MS) / MIN_LATENCY_MS))
+        self[ms] = code = min(ACKNOWLEDGED + bucket, 255)
         return code
 
 
@@ -82,11 +83,11 @@ class Tally:
 
     def quantile_ms(self, share: float) -> float | None:
         """Return the ``share`` quantile (0..1) of acknowledged latencies; None without any."""
-        rank, seen = share * self.acknowledged, 0
+        rank, cumulative = share * self.acknowledged, 0
         for code in sorted(self.codes):
             if code >= ACKNOWLEDGED:
-                seen += self.codes[code]
-                if seen >= rank:
+                cumulative += self.codes[code]
+                if cumulative >= rank:
                     return latency_ms(code)
         return None
 
@@ -95,9 +96,9 @@ def tally(parts: Iterable[tuple[Stream, float, float]]) -> Tally:
     """Count the outcomes of each stream's requests scheduled in ``[start, end)``."""
     codes, due = Counter[int](), 0
     for stream, start, end in parts:
-        a, b = stream.from_(start), stream.from_(end)
-        codes.update(stream.outcomes[a:b])
-        due += max(b - a, 0)
+        first, stop = stream.from_(start), stream.from_(end)
+        codes.update(stream.outcomes[first:stop])
+        due += max(stop - first, 0)
     del codes[UNRECORDED], codes[CLIENT_FAILED]
     return Tally(codes, due - codes.total())
 
@@ -161,16 +162,18 @@ class Stream:
         """Return the load generator's maximum delay in an interval."""
         first = bisect_left(self.late, start, key=lambda span: span[1])
         last = bisect_right(self.late, end, key=lambda span: span[0])
-        return max((by for _, _, by in self.late[first:last]), default=0.0)
+        return max((delay_s for _, _, delay_s in self.late[first:last]), default=0.0)
 
     def on_time(self, start: float, end: float, most_s: float) -> Iterator[tuple[Stream, float, float]]:
         """Yield the intervals in which the generator was at most ``most_s`` late and its host not busy."""
-        late = [(a, b) for a, b, by in self.late if by > most_s]
-        for a, b in sorted(late + self.busy):
-            if a < end and b > start:
-                if a > start:
-                    yield self, start, a
-                start = b
+        late_spans = [
+            (span_start, span_end) for span_start, span_end, delay_s in self.late if delay_s > most_s
+        ]
+        for span_start, span_end in sorted(late_spans + self.busy):
+            if span_start < end and span_end > start:
+                if span_start > start:
+                    yield self, start, span_start
+                start = span_end
         if end > start:
             yield self, start, end
 
@@ -181,12 +184,20 @@ class Stream:
         return self.due(self._settled)
 
     def serve(self, since: float, first: int, ms: Sequence[float]) -> None:
-        """Mark the 0.1 s slots after ``since`` in which requests from ``first`` were acknowledged."""
-        due, each = (self.due(first) - since) / SLOT_S, self.every / SLOT_S
-        if each <= 1 and max(ms) < 1000 * SLOT_S:  # The slots are contiguous.
-            slots: Iterable[int] = range(int(due), int(due + each * (len(ms) - 1)) + 1)
+        """Mark the 0.1 s slots in which acknowledgements arrived. Slots are counted from the time ``since``.
+
+        ``ms`` holds the latencies of consecutive requests, beginning with request number ``first``.
+        """
+        first_slot, slots_per_request = (self.due(first) - since) / SLOT_S, self.every / SLOT_S
+        if slots_per_request <= 1 and max(ms) < 1000 * SLOT_S:  # The slots are contiguous.
+            slots: Iterable[int] = range(
+                int(first_slot), int(first_slot + slots_per_request * (len(ms) - 1)) + 1
+            )
         else:
-            slots = {int(due + n * each + latency / 1000 / SLOT_S) for n, latency in enumerate(ms)}
+            slots = {
+                int(first_slot + n * slots_per_request + latency / 1000 / SLOT_S)
+                for n, latency in enumerate(ms)
+            }
         self.served.extend(bytes(max(max(slots) + 1 - len(self.served), 0)))
         for slot in slots:
             self.served[slot] = 1
@@ -213,17 +224,20 @@ class NodeReadBack:
 
     def height(self, t: float) -> int:
         """Return the greatest height that had been read by ``t``."""
-        at = bisect_right(self.times, t)
-        return self.heights[at - 1] if at else self.heights[0] - 1
+        index = bisect_right(self.times, t)
+        return self.heights[index - 1] if index else self.heights[0] - 1
 
     def passed(self, more: int) -> float:
-        """Return the time before which acknowledged writes have at least ``more`` later blocks read."""
+        """Return the time from which at most ``more`` - 1 further heights were read, or -inf if too few were.
+
+        Writes acknowledged before that time have had at least ``more`` blocks in which to be included.
+        """
         if not self.heights:
             return -inf
-        top = self.heights[-1] if self.audited_height is None else self.audited_height
-        if self.heights[0] - 1 > top - more:
+        top_height = self.heights[-1] if self.audited_height is None else self.audited_height
+        if self.heights[0] - 1 > top_height - more:
             return -inf
-        return self.times[bisect_right(self.heights, top - more)]
+        return self.times[bisect_right(self.heights, top_height - more)]
 
 
 @dataclass
@@ -328,7 +342,9 @@ class WorkloadHistory:
     @property
     def stopped(self) -> float:
         """The scheduled time of the last request sent."""
-        return max((s.due(s.sent - 1) for s in self.streams.values() if s.sent), default=self.at)
+        return max(
+            (stream.due(stream.sent - 1) for stream in self.streams.values() if stream.sent), default=self.at
+        )
 
 
 class WorkloadHistories(dict[str, WorkloadHistory]):

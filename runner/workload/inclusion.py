@@ -20,33 +20,41 @@ def inclusion(load: WorkloadHistory, within_s: float) -> Inclusion:
         seconds = int(load.stopped - load.at) + 1
         columns = [[0] * (seconds + 1) for _ in range(4)]
         for stream in load.streams.values():
-            _add(load, stream, within_s, columns)
+            _count_stream(load, stream, within_s, columns)
         load.included[within_s] = Inclusion(*(list(accumulate(column)) for column in columns))
     return load.included[within_s]
 
 
-def _add(load: WorkloadHistory, stream: Stream, within_s: float, columns: list[list[int]]) -> None:
+def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, columns: list[list[int]]) -> None:
+    """Add one stream's writes to the four per-second columns of an ``Inclusion``.
+
+    The columns count the writes that were acknowledged, certainly included in time, possibly included in
+    time, and without a recorded response.
+    """
     found_ms, earliest_ms = (
         by_stream.get(stream.number, array("I")) for by_stream in (load.came, load.came_after)
     )
+    # Pad both arrays with zeros, which mean "never found", to one entry per request.
     found_ms, earliest_ms = (
         ms + array("I", bytes(4 * max(stream.sent - len(ms), 0))) for ms in (found_ms, earliest_ms)
     )
-    searched = any(result is True for result in (load.read_back or {}).values())
+    read_back_completed = any(result is True for result in (load.read_back or {}).values())
     # Another node may have delayed the end of the read-back beyond its deadline.
-    until = min(load.until, load.stopped + load.within + SEEN_S) if load.audits else load.until
+    read_back_end = min(load.until, load.stopped + load.within + SEEN_S) if load.audits else load.until
     for second in range(len(columns[0]) - 1):
-        a = stream.from_(load.at + second)
-        b = min(stream.from_(load.at + second + 1), stream.sent)
-        if a >= b:
+        first = stream.from_(load.at + second)
+        stop = min(stream.from_(load.at + second + 1), stream.sent)
+        if first >= stop:
             continue
-        unrecorded = stream.outcomes.count(UNRECORDED, a, b)
-        acked, included_ms = stream.outcomes[a:b].translate(_ACKNOWLEDGED), found_ms[a:b]
-        limit_ms, interval_ms = (stream.due(a) - load.at + within_s) * 1000, stream.every * 1000
+        unrecorded = stream.outcomes.count(UNRECORDED, first, stop)
+        acked, included_ms = stream.outcomes[first:stop].translate(_ACKNOWLEDGED), found_ms[first:stop]
+        limit_ms, interval_ms = (stream.due(first) - load.at + within_s) * 1000, stream.every * 1000
+        # Iterators keep these loops in C: ``count`` yields each write's deadline, and ``compress`` keeps the
+        # acknowledged writes. A write that was never found has the time 0, so it is subtracted.
         not_found = sum(compress(map((0).__eq__, included_ms), acked))
         certain = sum(compress(map(le, included_ms, count(limit_ms, interval_ms)), acked)) - not_found
-        possible = sum(compress(map(le, earliest_ms[a:b], count(limit_ms, interval_ms)), acked))
-        if searched and stream.due(b - 1) + within_s + SEEN_S < until:
+        possible = sum(compress(map(le, earliest_ms[first:stop], count(limit_ms, interval_ms)), acked))
+        if read_back_completed and stream.due(stop - 1) + within_s + SEEN_S < read_back_end:
             possible -= not_found  # The read-back lasted long enough to have found these writes.
-        for column, counted in zip(columns, (sum(acked), certain, possible, unrecorded), strict=True):
-            column[second + 1] += counted
+        for column, amount in zip(columns, (sum(acked), certain, possible, unrecorded), strict=True):
+            column[second + 1] += amount

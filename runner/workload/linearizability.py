@@ -74,18 +74,20 @@ def needless_rejection(operations: Sequence[Operation]) -> Operation | None:
     No value is written twice, so a register that had a value before a request and after its response had it
     throughout. A rejection that another order of concurrent operations explains is not returned.
     """
-    known_by: dict[tuple[str, Value], float] = {}
-    kept_until: dict[tuple[str, Value], float] = {}
-    for one in (one for one in operations if one.outcome == OK):
-        value = one.key, one.value
-        known_by[value] = min(one.end, known_by.get(value, inf))
-        if one.kind != WRITE:
-            seen = (one.key, one.expected) if one.kind == CAS else value
-            kept_until[seen] = max(one.start, kept_until.get(seen, -inf))
-    for one in (one for one in operations if one.outcome == CONFLICT):
-        value = one.key, one.expected
-        if known_by.get(value, inf) < one.start and one.end < kept_until.get(value, -inf):
-            return one
+    first_known_at: dict[tuple[str, Value], float] = {}
+    last_held_at: dict[tuple[str, Value], float] = {}
+    for operation in (operation for operation in operations if operation.outcome == OK):
+        register_value = operation.key, operation.value
+        first_known_at[register_value] = min(operation.end, first_known_at.get(register_value, inf))
+        if operation.kind != WRITE:
+            observed = (operation.key, operation.expected) if operation.kind == CAS else register_value
+            last_held_at[observed] = max(operation.start, last_held_at.get(observed, -inf))
+    for operation in (operation for operation in operations if operation.outcome == CONFLICT):
+        register_value = operation.key, operation.expected
+        if first_known_at.get(register_value, inf) < operation.start and operation.end < last_held_at.get(
+            register_value, -inf
+        ):
+            return operation
     return None
 
 
@@ -102,7 +104,7 @@ class _Register:
         self._writers: dict[Value, Operation] = {}
         self._reads: dict[Value, list[float]] = {}
         """Value → the earliest end and the latest start of its reads."""
-        self._next: dict[Value, Operation] = {}
+        self._replaced_by: dict[Value, Operation] = {}
         """Value → the compare-and-set that replaced it."""
         self._roots: list[Value] = [None]
         writers, reads = self._writers, self._reads
@@ -121,15 +123,15 @@ class _Register:
 
     def candidates(self) -> Iterator[_Candidate]:
         """Yield the contradictions in the history."""
-        yield from self._link()
+        yield from self._link_writes()
         chains: list[_Chain] = []
         for root in self._roots:
-            if candidate := self._follow(root, chains):
+            if candidate := self._follow_chain(root, chains):
                 yield candidate
         yield from self._overlaps(chains)
         yield from self._cycles()
 
-    def _link(self) -> Iterator[_Candidate]:
+    def _link_writes(self) -> Iterator[_Candidate]:
         """Find the writes that took effect: those that were acknowledged or observed.
 
         The others can be left out, because nothing depends on them.
@@ -148,12 +150,12 @@ class _Register:
                 yield t, partial(self._never_written, value)
             elif writer.kind == WRITE:
                 self._roots.append(value)
-            elif (rival := self._next.setdefault(writer.expected, writer)) is writer:
+            elif (rival := self._replaced_by.setdefault(writer.expected, writer)) is writer:
                 needed.append(writer.expected)
             else:
                 yield max(rival.start, writer.start), partial(self._lost_update, rival, writer)
 
-    def _follow(self, value: Value, chains: list[_Chain]) -> _Candidate | None:
+    def _follow_chain(self, value: Value, chains: list[_Chain]) -> _Candidate | None:
         """Add the chain that begins with a value, or return the first contradiction inside it."""
         root, writer = value, self._writers.get(value)
         first_end, last_start = (inf if writer else -inf), -inf
@@ -173,7 +175,7 @@ class _Register:
                 first_end = end
             if span is not None and span[1] > last_start:
                 last_start = span[1]
-            if (writer := self._next.get(value)) is None:
+            if (writer := self._replaced_by.get(value)) is None:
                 chains.append(_Chain(first_end, last_start, root))
                 return None
             value = writer.value
@@ -191,7 +193,7 @@ class _Register:
 
     def _cycles(self) -> Iterator[_Candidate]:
         """Yield compare-and-sets that each replaced the value of another, without a write at the start."""
-        remaining = dict(self._next)
+        remaining = dict(self._replaced_by)
         for value in self._roots:
             while (writer := remaining.pop(value, None)) is not None:
                 value = writer.value
@@ -201,62 +203,80 @@ class _Register:
             while (writer := remaining.pop(path[-1].value, None)) is not None:
                 path.append(writer)
             if path[-1].value == first.expected:
-                yield max(one.start for one in path), partial(self._anomaly, "order", *path)
+                yield max(operation.start for operation in path), partial(self._anomaly, "order", *path)
 
     # -- the operations that show an anomaly
 
     def _anomaly(self, kind: Kind, *operations: Operation | None) -> Anomaly:
         """Return the operations as an anomaly, with evidence that its indefinite writes took effect."""
-        shown = list(dict.fromkeys(filter(None, operations)))
-        observed = {one.value if one.kind == READ else one.expected for one in shown if one.outcome == OK}
-        for one in shown:  # grows while it is traversed
-            if one.outcome == UNKNOWN and one.value not in observed:
-                observed.add(one.value)
-                shown += filter(None, [self._observer(one.value)])
-        return Anomaly(kind, tuple(sorted(dict.fromkeys(shown), key=itemgetter(0, 1, 2))))
+        evidence = list(dict.fromkeys(filter(None, operations)))
+        observed = {
+            operation.value if operation.kind == READ else operation.expected
+            for operation in evidence
+            if operation.outcome == OK
+        }
+        for operation in evidence:  # grows while it is traversed
+            if operation.outcome == UNKNOWN and operation.value not in observed:
+                observed.add(operation.value)
+                evidence += filter(None, [self._observer(operation.value)])
+        return Anomaly(kind, tuple(sorted(dict.fromkeys(evidence), key=itemgetter(0, 1, 2))))
 
     def _observer(self, value: Value) -> Operation | None:
         """Return the first operation that shows that the register had a value."""
         if value not in self._reads:
-            return self._next.get(value)
-        reads = (one for one in self._operations if one.kind == READ and one.outcome == OK)
-        return min((one for one in reads if one.value == value), key=itemgetter(1))
+            return self._replaced_by.get(value)
+        reads = (read for read in self._operations if read.kind == READ and read.outcome == OK)
+        return min((read for read in reads if read.value == value), key=itemgetter(1))
 
     def _never_written(self, value: Value) -> Anomaly:
+        """Build the anomaly of a value that was observed, although no write of it can have taken effect."""
         writer = self._writers.get(value)
         return self._anomaly("rejected" if writer else "unwritten", writer, self._observer(value))
 
     def _lost_update(self, *rivals: Operation) -> Anomaly:
+        """Build the anomaly of two compare-and-sets that both replaced the same value."""
         return self._anomaly("lost_update", self._writers.get(rivals[0].expected), *rivals)
 
-    def _members(self, root: Value) -> tuple[list[Operation], dict[Value, int]]:
+    def _chain_members(self, root: Value) -> tuple[list[Operation], dict[Value, int]]:
         """Return the operations of a chain, and the position of each of its values."""
         positions, value = {root: 0}, root
-        while (writer := self._next.get(value)) is not None:
+        while (writer := self._replaced_by.get(value)) is not None:
             value = writer.value
             positions[value] = len(positions)
-        members = (one for one in self._operations if one.value in positions)
-        return [one for one in members if one.kind != READ or one.outcome == OK], positions
+        members = (operation for operation in self._operations if operation.value in positions)
+        return [
+            operation for operation in members if operation.kind != READ or operation.outcome == OK
+        ], positions
 
-    def _between(self, positions: dict[Value, int], *ends: Operation) -> list[Operation | None]:
+    def _with_connecting_writes(
+        self, positions: dict[Value, int], *ends: Operation
+    ) -> list[Operation | None]:
         """Return some operations of a chain with the writes that connect them."""
-        indexes = [positions[one.value] for one in ends]
+        indexes = [positions[operation.value] for operation in ends]
         return [*ends, *map(self._writers.get, list(positions)[min(indexes) : max(indexes) + 1])]
 
     def _reversal(self, root: Value, value: Value, end: float) -> Anomaly:
-        members, positions = self._members(root)
-        early = next(one for one in members if one.value == value and _deadline(one) == end)
-        before = (
-            one
-            for one in members
-            if positions[one.value] < positions[value] or (one.value == value and one.kind != READ)
+        """Build the anomaly of a chain whose order contradicts real time.
+
+        An operation on ``value`` ended at ``end``, before an operation that precedes it in the chain began.
+        """
+        members, positions = self._chain_members(root)
+        early = next(
+            operation for operation in members if operation.value == value and _deadline(operation) == end
         )
-        late = min((one for one in before if one.start > end), key=itemgetter(0))
-        return self._anomaly("order", *self._between(positions, early, late))
+        predecessors = (
+            operation
+            for operation in members
+            if positions[operation.value] < positions[value]
+            or (operation.value == value and operation.kind != READ)
+        )
+        late = min((operation for operation in predecessors if operation.start > end), key=itemgetter(0))
+        return self._anomaly("order", *self._with_connecting_writes(positions, early, late))
 
     def _interleaving(self, outer: _Chain, inner: _Chain) -> Anomaly:
-        end, start, around = self._straddle(outer.root, inner.last_start, inner.first_end)
-        return self._anomaly("order", *around, *self._straddle(inner.root, start, end)[2])
+        """Build the anomaly of two chains that would each have to precede the other."""
+        end, start, outer_operations = self._straddle(outer.root, inner.last_start, inner.first_end)
+        return self._anomaly("order", *outer_operations, *self._straddle(inner.root, start, end)[2])
 
     def _straddle(
         self, root: Value, ends_before: float, starts_after: float
@@ -265,12 +285,15 @@ class _Register:
 
         Return that end, that start and the operations.
         """
-        members, positions = self._members(root)
-        late = min((one for one in members if one.start > starts_after), key=itemgetter(0))
+        members, positions = self._chain_members(root)
+        late = min((operation for operation in members if operation.start > starts_after), key=itemgetter(0))
         if late.value is None:  # the register was empty before any operation
             return -inf, late.start, [late]
         early = min(
-            (one for one in members if _deadline(one) < ends_before),
-            key=lambda one: (abs(positions[one.value] - positions[late.value]), one.kind == READ),
+            (operation for operation in members if _deadline(operation) < ends_before),
+            key=lambda operation: (
+                abs(positions[operation.value] - positions[late.value]),
+                operation.kind == READ,
+            ),
         )
-        return early.end, late.start, self._between(positions, early, late)
+        return early.end, late.start, self._with_connecting_writes(positions, early, late)

@@ -30,12 +30,12 @@ class ReadTimes:
 
     def add(self, t: float, count: int = 1) -> None:
         """Record answered reads that were sent at ``t``."""
-        at = bisect_right(self._times, t)
-        if at and t - self._times[at - 1] < _BUCKET_S:
-            self._counts[at - 1] += count
+        index = bisect_right(self._times, t)
+        if index and t - self._times[index - 1] < _BUCKET_S:
+            self._counts[index - 1] += count
         else:
-            self._times.insert(at, t)
-            self._counts.insert(at, count)
+            self._times.insert(index, t)
+            self._counts.insert(index, count)
 
     def count(self, start: float, end: float) -> int:
         """Count the reads in an interval."""

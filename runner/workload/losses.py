@@ -17,49 +17,56 @@ SPARE_BLOCKS = 2
 def missing(load: WorkloadHistory) -> MissingWrites:
     """Return the writes missing after the final read-back. The result is cached per workload."""
     if load.missing is None:
-        load.missing = _missing(load)
+        load.missing = _classify_missing(load)
     return load.missing
 
 
-def _missing(load: WorkloadHistory) -> MissingWrites:
-    lost, coming, wrong_values = (dict[str, dict[int, Bitset]]() for _ in range(3))
-    unread, none = dict[str, str](), Bitset()
+def _classify_missing(load: WorkloadHistory) -> MissingWrites:
+    """Compare each running reader's read-back with the acknowledged writes, and classify what it lacks."""
+    lost, pending, wrong_values = (dict[str, dict[int, Bitset]]() for _ in range(3))
+    unread, empty = dict[str, str](), Bitset()
     for reader in load.running_readers:
-        why = (load.read_back or {}).get(reader, "its host did not report")
-        if why is not True:
-            unread[reader] = str(why or "not all writes could be read")
-        reading = load.read.get(reader, NodeReadBack())
+        result = (load.read_back or {}).get(reader, "its host did not report")
+        if result is not True:
+            unread[reader] = str(result or "not all writes could be read")
+        read_back = load.read.get(reader, NodeReadBack())
         for stream in load.streams.values():
-            absent, late = stream.acknowledged - reading.found.get(stream.number, none), none
-            changed = absent & reading.wrong.get(stream.number, none)
+            absent, still_pending = stream.acknowledged - read_back.found.get(stream.number, empty), empty
+            wrong_value = absent & read_back.wrong.get(stream.number, empty)
             if reader in unread:
-                absent &= reading.absent.get(stream.number, none)
+                absent &= read_back.absent.get(stream.number, empty)
             elif load.walks and absent:
-                late = _pending_writes(load, reading, stream, absent - changed)
-            for kept, numbers in ((lost, absent - late), (coming, late), (wrong_values, absent & changed)):
+                still_pending = _pending_writes(load, read_back, stream, absent - wrong_value)
+            for category, numbers in (
+                (lost, absent - still_pending),
+                (pending, still_pending),
+                (wrong_values, absent & wrong_value),
+            ):
                 if numbers:
-                    kept.setdefault(reader, {})[stream.number] = numbers
-    return MissingWrites(lost, coming, unread, wrong_values)
+                    category.setdefault(reader, {})[stream.number] = numbers
+    return MissingWrites(lost, pending, unread, wrong_values)
 
 
-def _pending_writes(load: WorkloadHistory, reading: NodeReadBack, stream: Stream, missing: Bitset) -> Bitset:
+def _pending_writes(
+    load: WorkloadHistory, read_back: NodeReadBack, stream: Stream, missing: Bitset
+) -> Bitset:
     """Return the missing writes that a node's chain has not had enough blocks or time to include."""
-    late = _too_late(missing, stream, reading.passed(_inclusion_blocks(load)), load.timeout)
+    pending = _acknowledged_since(missing, stream, read_back.passed(_inclusion_blocks(load)), load.timeout)
     if not load.audits:
-        return late
-    late -= reading.before_audit.get(stream.number, Bitset())
+        return pending
+    pending -= read_back.before_audit.get(stream.number, Bitset())
     # A block that was confirmed elsewhere when the read-back began had all of 'find.within' to arrive.
     audit_start = load.until - load.within
     found_ms = load.came.get(stream.number, ())
     for other in load.read.values():
-        if late and other.heights and other.height(audit_start) > (reading.audited_height or 0):
-            found_elsewhere = late & other.found.get(stream.number, Bitset())
-            late -= Bitset(
-                (n, n)
-                for n in found_elsewhere
-                if n < len(found_ms) and 0 < found_ms[n] < 1000 * (audit_start - load.at)
+        if pending and other.heights and other.height(audit_start) > (read_back.audited_height or 0):
+            found_elsewhere = pending & other.found.get(stream.number, Bitset())
+            pending -= Bitset(
+                (number, number)
+                for number in found_elsewhere
+                if number < len(found_ms) and 0 < found_ms[number] < 1000 * (audit_start - load.at)
             )
-    return late | missing & reading.unconfirmed.get(stream.number, Bitset())
+    return pending | missing & read_back.unconfirmed.get(stream.number, Bitset())
 
 
 def _inclusion_blocks(load: WorkloadHistory) -> int:
@@ -68,22 +75,24 @@ def _inclusion_blocks(load: WorkloadHistory) -> int:
 
 
 def _delays_from_median(load: WorkloadHistory) -> Iterator[int]:
-    seen = 0
-    for heights in sorted(load.waits):
-        seen += load.waits[heights]
-        if 2 * seen >= load.waits.total():
-            yield heights
+    """Yield the inclusion delays, in blocks, in ascending order from the median on."""
+    cumulative = 0
+    for delay_blocks in sorted(load.waits):
+        cumulative += load.waits[delay_blocks]
+        if 2 * cumulative >= load.waits.total():
+            yield delay_blocks
 
 
-def _too_late(absent: Bitset, stream: Stream, passed: float, timeout: float) -> Bitset:
-    """Return the missing writes (``absent``) that were acknowledged at or after the time ``passed``.
+def _acknowledged_since(absent: Bitset, stream: Stream, since: float, timeout: float) -> Bitset:
+    """Return the missing writes (``absent``) that were acknowledged at or after the time ``since``.
 
     No acknowledgement takes longer than ``timeout``.
     """
-    first, due = (stream.from_(max(t, stream.first)) for t in (passed - timeout, passed))
-    close = absent & Bitset([(first, due)])
-    late = Bitset((n, n) for n in close if stream.acknowledged_at(n) >= passed)
-    return late | absent & Bitset([(due, max(due, stream.sent))])
+    # A write that was due after ``since`` qualifies for certain. One due up to ``timeout`` earlier may.
+    first_uncertain, first_due_after = (stream.from_(max(t, stream.first)) for t in (since - timeout, since))
+    borderline = absent & Bitset([(first_uncertain, first_due_after)])
+    acknowledged_late = Bitset((n, n) for n in borderline if stream.acknowledged_at(n) >= since)
+    return acknowledged_late | absent & Bitset([(first_due_after, max(first_due_after, stream.sent))])
 
 
 def union(of: Mapping[str, WritesByStream]) -> dict[int, Bitset]:
@@ -109,27 +118,28 @@ def affected_writes(load: WorkloadHistory, of: Mapping[str, WritesByStream]) -> 
     """Yield the writes in ``of``, merging the streams by acknowledgement time."""
     affected = union(of)
     streams = [s for s in load.streams.values() if s.number in affected]
-    merged = merge(*(_acknowledged(stream, affected[stream.number]) for stream in streams))
+    merged = merge(*(_with_acknowledgement_times(stream, affected[stream.number]) for stream in streams))
     for at, stream, number in merged:
         readers = (reader for reader, writes in of.items() if number in writes.get(stream, ()))
         yield AffectedWrite(load.key(stream, number), load.nodes[stream], at, tuple(readers))
 
 
-def _acknowledged(stream: Stream, numbers: Bitset) -> Iterator[tuple[float, int, int]]:
+def _with_acknowledgement_times(stream: Stream, numbers: Bitset) -> Iterator[tuple[float, int, int]]:
     return ((stream.acknowledged_at(n), stream.number, n) for n in numbers)
 
 
 def duplicates(load: WorkloadHistory) -> Mapping[str, WritesByStream]:
     """Return the acknowledged writes that were found more than once, by reader."""
     by_reader: dict[str, WritesByStream] = {}
-    for reader, reading in load.read.items():
-        if load.walks and load.audits and reading.audited_height is None:
+    for reader, read_back in load.read.items():
+        if load.walks and load.audits and read_back.audited_height is None:
             continue  # the two copies may have been on different forks
         repeated = {
-            s.number: reading.twice.get(s.number, Bitset()) & s.acknowledged for s in load.streams.values()
+            stream.number: read_back.twice.get(stream.number, Bitset()) & stream.acknowledged
+            for stream in load.streams.values()
         }
-        if some := {stream: numbers for stream, numbers in repeated.items() if numbers}:
-            by_reader[reader] = some
+        if nonempty := {stream: numbers for stream, numbers in repeated.items() if numbers}:
+            by_reader[reader] = nonempty
     return by_reader
 
 

@@ -40,10 +40,10 @@ class Inclusion:
 
     def between(self, start: int, end: int) -> tuple[int, int, int, int]:
         """Return the block inclusion counts for the writes scheduled in seconds ``[start, end)``."""
-        a, b = (min(max(second, 0), len(self.maybe) - 1) for second in (start, end))
+        first, last = (min(max(second, 0), len(self.maybe) - 1) for second in (start, end))
         return (
-            self.acknowledged[b] - self.acknowledged[a],
-            self.surely[b] - self.surely[a],
-            self.maybe[b] - self.maybe[a],
-            self.unheard[b] - self.unheard[a],
+            self.acknowledged[last] - self.acknowledged[first],
+            self.surely[last] - self.surely[first],
+            self.maybe[last] - self.maybe[first],
+            self.unheard[last] - self.unheard[first],
         )

@@ -55,12 +55,14 @@ class RegisterHistory:
     def record(self, node: str, stream: int, rows: Sequence[Sequence[Any]], clock: Mapping[str, Any]) -> None:
         """Add a node's operations from a ``load`` event. Raises KeyError or ValueError if one is invalid."""
         recorded, operations = self._recorded.setdefault(stream, set()), []
-        for number, kind, index, start_us, end_us, outcome, text in rows:
+        for number, kind, register_index, start_us, end_us, outcome, text in rows:
             if end_us < start_us:
                 raise ValueError(f"operation {number} of {node} ends before it starts")
             self.has_repeats |= number in recorded
             recorded.add(number)
-            key = self._keys.get(index) or self._keys.setdefault(index, register_key(self.prefix, index))
+            key = self._keys.get(register_index) or self._keys.setdefault(
+                register_index, register_key(self.prefix, register_index)
+            )
             value, expected = (text, None) if kind == READ else (written_value(stream, number), text)
             if expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
                 self.rejects_unwritten = outcome == CONFLICT and self.rejects_unwritten is not False
@@ -88,16 +90,22 @@ class RegisterHistory:
         """
         result = []
         for batch in self._batches:
-            early = late = self._batches[0].offset_s
+            start_offset_s = end_offset_s = self._batches[0].offset_s
             if self.clock_error_s:
-                early, late = batch.offset_s - batch.error_s, batch.offset_s + batch.error_s
-            result += [Operation(one.start + early, one.end + late, *one[2:]) for one in batch.operations]
-        return sorted(result, key=lambda one: one.start)
+                start_offset_s, end_offset_s = batch.offset_s - batch.error_s, batch.offset_s + batch.error_s
+            result += [
+                Operation(operation.start + start_offset_s, operation.end + end_offset_s, *operation[2:])
+                for operation in batch.operations
+            ]
+        return sorted(result, key=lambda operation: operation.start)
 
     @cached_property
     def reads_written(self) -> bool:
         """Whether any read returned a value that the workload writes, which is the control of ``read``."""
-        return any(one.kind == READ and one.value and origin(one.value) for one in self.operations)
+        return any(
+            operation.kind == READ and operation.value and origin(operation.value)
+            for operation in self.operations
+        )
 
     @cached_property
     def cas_problem(self) -> str:
@@ -108,7 +116,7 @@ class RegisterHistory:
             return "no compare-and-set with a wrong expected value was rejected"
         if not self.rejects_unwritten:
             return "a compare-and-set succeeded although its expected value was never written"
-        succeeded = any(one.kind == CAS and one.outcome == OK for one in self.operations)
+        succeeded = any(operation.kind == CAS and operation.outcome == OK for operation in self.operations)
         return "" if succeeded else "no compare-and-set succeeded"
 
     @cached_property
@@ -119,15 +127,20 @@ class RegisterHistory:
         operations = self.operations
         if self.cas_problem:
             operations = [
-                one._replace(kind=WRITE, expected=None, outcome=UNKNOWN) if one.kind == CAS else one
-                for one in operations
+                operation._replace(kind=WRITE, expected=None, outcome=UNKNOWN)
+                if operation.kind == CAS
+                else operation
+                for operation in operations
             ]
         return anomalies([*operations, *self._unrecorded_writes()])
 
     def _unrecorded_writes(self) -> Iterator[Operation]:
         """Yield an indefinite write for each observed value whose request is missing in the journal."""
-        seen = {(one.key, one.value if one.kind == READ else one.expected) for one in self.operations}
-        for key, value in sorted(pair for pair in seen if pair[1]):
-            source = origin(str(value))
-            if source and source[1] not in self._recorded.get(source[0], ()):
+        observed = {
+            (operation.key, operation.value if operation.kind == READ else operation.expected)
+            for operation in self.operations
+        }
+        for key, value in sorted(pair for pair in observed if pair[1]):
+            request = origin(str(value))  # (stream, number)
+            if request and request[1] not in self._recorded.get(request[0], ()):
                 yield Operation(-inf, inf, WRITE, key, value, None, UNKNOWN, "an unrecorded request")

@@ -32,7 +32,7 @@ WAKE_S = 1.0
 """The interval for sending SIGCONT to guards and fork servers, in case an activity stopped them."""
 _CHUNK = 1 << 16
 
-_NOTHING: dict[str, Any] = {"output": None, "why": "", "met": None}
+_EMPTY_RESULT: dict[str, Any] = {"output": None, "why": "", "met": None}
 
 Message = Mapping[str, Any]
 ResultCallback = Callable[[dict[str, Any]], None]
@@ -52,52 +52,60 @@ class ActivityServer:
 
     def __init__(self, asks: int, response_fd: int, world: chaoslib_adapter.ActivityContext) -> None:
         self._request_fd, self._response_fd = asks, response_fd
-        self._life, self._lives = os.pipe()
+        self._liveness_read_fd, self._liveness_write_fd = os.pipe()
         """A liveness pipe: every guard sees EOF on it when this process exits for any reason."""
         self._pending: dict[int, _Pending] = {}
         self._guards: set[int] = set()
         self._rollback_pids: set[int] = set()
         """PIDs started by rollbacks, which are left running."""
-        self._copies: dict[tuple[str, ...], ForkServer] = {}
+        self._fork_servers: dict[tuple[str, ...], ForkServer] = {}
         """The fork servers, keyed by their preloaded modules."""
-        self._world = world
+        self._context = world
         self._queued: list[Message] | None = None
         """Requests queued while the configuration is loading."""
 
     def serve(self) -> None:
         """Serve requests until EOF, then kill all descendants except those kept by rollbacks."""
-        rest = b""
+        partial_line = b""
         while True:
             ready = self._wait()
-            for modules, one in list(self._copies.items()):
-                if one.tells in ready:
-                    self._read_fork_server(modules, one)
+            for modules, fork_server in list(self._fork_servers.items()):
+                if fork_server.tells in ready:
+                    self._read_fork_server(modules, fork_server)
             for descriptor in ready & set(self._pending):
                 self._read_response(descriptor)
             if self._request_fd in ready:
                 data = os.read(self._request_fd, _CHUNK)
                 if not data:
                     break
-                *lines, rest = (rest + data).split(b"\n")
+                *lines, partial_line = (partial_line + data).split(b"\n")
                 for line in lines:
                     self._dispatch(json.loads(line))
-        os.close(self._lives)
-        for one in self._copies.values():
-            os.close(one.asks)
-            if not one.ready:
+        # Closing this pipe makes every guard kill its activity.
+        os.close(self._liveness_write_fd)
+        for fork_server in self._fork_servers.values():
+            os.close(fork_server.asks)
+            if not fork_server.ready:
                 with suppress(ProcessLookupError):
-                    os.kill(one.pid, signal.SIGKILL)
-        until = time.monotonic() + 2 * GONE_WITHIN_S
-        kept = frozenset(self._rollback_pids)
-        while reap()[1] and descendants(os.getpid(), kept) and time.monotonic() < until:
+                    os.kill(fork_server.pid, signal.SIGKILL)
+        deadline = time.monotonic() + 2 * GONE_WITHIN_S
+        rollback_pids = frozenset(self._rollback_pids)
+        while (
+            reap()[1] and descendants(os.getpid(), rollback_pids) and time.monotonic() < deadline
+        ):  # reap()[1]: whether any child is left
             time.sleep(0.005)
-        kill_and_reap(GONE_WITHIN_S, kept)
+        kill_and_reap(GONE_WITHIN_S, rollback_pids)
 
     def _wait(self) -> set[int]:
+        """Wait for readable descriptors and return them. Also resume any supervisor that was stopped."""
         poll = select.poll()
-        for descriptor in (self._request_fd, *self._pending, *(c.tells for c in self._copies.values())):
+        for descriptor in (
+            self._request_fd,
+            *self._pending,
+            *(server.tells for server in self._fork_servers.values()),
+        ):
             poll.register(descriptor, select.POLLIN)
-        ready = {fd for fd, _ in poll.poll(1000 * WAKE_S if self._pending or self._copies else None)}
+        ready = {fd for fd, _ in poll.poll(1000 * WAKE_S if self._pending or self._fork_servers else None)}
         for pid in self._supervisor_pids():
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGCONT)
@@ -105,113 +113,121 @@ class ActivityServer:
 
     def _supervisor_pids(self) -> frozenset[int]:
         """Return the PIDs of guards and fork servers, which clean up their own descendants."""
-        return frozenset(self._guards | {one.pid for one in self._copies.values()})
+        return frozenset(self._guards | {server.pid for server in self._fork_servers.values()})
 
     def _dispatch(self, message: Message) -> None:
         if self._queued is not None:
             self._queued.append(message)
             return
-        known = {"open": self._open, "check": self._check, "run": self._run, "end": self._end}
-        known[message["do"]](message)
+        handlers = {"open": self._open, "check": self._check, "run": self._run, "end": self._end}
+        handlers[message["do"]](message)
 
     def _end(self, message: Message) -> None:
+        """Cancel all running activities, including those in fork servers."""
         for pending in self._pending.values():
             with suppress(OSError):  # already finished; its response is pending
                 os.write(pending.stop, b"\n")
-        for one in self._copies.values():
-            one.ask(message)
+        for fork_server in self._fork_servers.values():
+            fork_server.ask(message)
 
     def _open(self, message: Message) -> None:
-        def on_result(answer: Mapping[str, Any]) -> None:
+        """Load the configuration and secrets, then any values from probes. Other requests wait meanwhile."""
+
+        def finish(result: Mapping[str, Any]) -> None:
             queued, self._queued = self._queued or [], None
-            self._respond(message, problem=answer.get("why", ""), about=answer.get("about", ""))
-            for one in queued:
-                self._dispatch(one)
+            self._respond(message, problem=result.get("why", ""), about=result.get("about", ""))
+            for queued_message in queued:
+                self._dispatch(queued_message)
 
-        def loaded(answer: dict[str, Any]) -> None:
-            if answer["status"] != "succeeded":
-                on_result(answer)
+        def on_static_loaded(result: dict[str, Any]) -> None:
+            if result["status"] != "succeeded":
+                finish(result)
                 return
-            self._world = chaoslib_adapter.ActivityContext(
+            self._context = chaoslib_adapter.ActivityContext(
                 title=message.get("title", ""),
-                configuration=answer["configuration"],
-                secrets=answer["secrets"],
+                configuration=result["configuration"],
+                secrets=result["secrets"],
                 controls=tuple(message.get("controls") or ()),
-                hide=Redactor(answer["secrets"]).text,
+                hide=Redactor(result["secrets"]).text,
             )
-            if chaoslib_adapter.has_probes(self._world.configuration):
-                ask = Task(
+            if chaoslib_adapter.has_probes(self._context.configuration):
+                task = Task(
                     CONFIGURATION,
-                    lambda: chaoslib_adapter.resolve_dynamic_configuration(self._world),
+                    lambda: chaoslib_adapter.resolve_dynamic_configuration(self._context),
                     OPEN_WITHIN_S,
-                    self._world.hide,
+                    self._context.hide,
                 )
-                self._start(ask, on_loaded)
+                self._start(task, on_dynamic_loaded)
             else:
-                on_result(answer)
+                finish(result)
 
-        def on_loaded(answer: dict[str, Any]) -> None:
-            if answer["status"] == "succeeded":
-                self._world = replace(self._world, configuration=answer["configuration"])
-            on_result(answer)
+        def on_dynamic_loaded(result: dict[str, Any]) -> None:
+            if result["status"] == "succeeded":
+                self._context = replace(self._context, configuration=result["configuration"])
+            finish(result)
 
         try:
             chaoslib_adapter.prepare(message["folder"])
         except ActivityError as error:
-            on_result({"why": str(error), "about": ALL})
+            finish({"why": str(error), "about": ALL})
         else:
             self._queued = []
-            self._start(Task(CONFIGURATION, lambda: chaoslib_adapter.load(message), OPEN_WITHIN_S), loaded)
+            self._start(
+                Task(CONFIGURATION, lambda: chaoslib_adapter.load(message), OPEN_WITHIN_S), on_static_loaded
+            )
 
     def _check(self, message: Message) -> None:
+        """Validate an activity in a guarded process. A probe with fork-safe imports gets a fork server."""
         activity = message["activity"]
 
         def work() -> dict[str, Any]:
-            left = ImportSideEffects()
+            side_effects = ImportSideEffects()
             chaoslib_adapter.check(activity)
-            return {"copy": not left.anything()}
+            return {"copy": not side_effects.anything()}
 
-        def checked(answer: dict[str, Any]) -> None:
+        def on_checked(result: dict[str, Any]) -> None:
             modules = tuple(chaoslib_adapter.modules(activity))
-            if answer.get("copy") and modules and activity.get("type") == "probe":
+            if result.get("copy") and modules and activity.get("type") == "probe":
                 self._start_fork_server(modules)
-            self._respond(message, problem=answer.get("why", ""))
+            self._respond(message, problem=result.get("why", ""))
 
-        self._start(Task(str(activity.get("name")), work, CHECK_WITHIN_S, self._world.hide), checked)
+        self._start(Task(str(activity.get("name")), work, CHECK_WITHIN_S, self._context.hide), on_checked)
 
     def _start_fork_server(self, modules: tuple[str, ...]) -> None:
-        if modules not in self._copies:
-            context = self._world
-            self._copies[modules] = start_fork_server(
+        if modules not in self._fork_servers:
+            context = self._context
+            self._fork_servers[modules] = start_fork_server(
                 modules,
                 lambda request_fd, response_fd: ActivityServer(request_fd, response_fd, context).serve(),
             )
 
-    def _read_fork_server(self, modules: tuple[str, ...], one: ForkServer) -> None:
-        answers = one.read_responses()
-        if answers is None:  # the fork server exited; later probes run without it
-            del self._copies[modules]
+    def _read_fork_server(self, modules: tuple[str, ...], fork_server: ForkServer) -> None:
+        """Relay a fork server's responses. If it has exited, fail its outstanding requests."""
+        responses = fork_server.read_responses()
+        if responses is None:  # the fork server exited; later probes run without it
+            del self._fork_servers[modules]
             self._guards -= reap()[0]
-            answers = [{"id": number, **_killed()} for number in one.owed]
-        for answer in answers:
-            self._respond(answer, **answer)
+            responses = [{"id": request_id, **_killed_result()} for request_id in fork_server.owed]
+        for response in responses:
+            self._respond(response, **response)
 
     def _run(self, message: Message) -> None:
+        """Run an activity: a probe in its fork server if that is ready, anything else under a new guard."""
         activity = message["activity"]
-        one = self._copies.get(tuple(chaoslib_adapter.modules(activity)))
-        if one is not None and one.ready and activity.get("type") == "probe":
-            one.ask(message)
+        fork_server = self._fork_servers.get(tuple(chaoslib_adapter.modules(activity)))
+        if fork_server is not None and fork_server.ready and activity.get("type") == "probe":
+            fork_server.ask(message)
             return
 
-        def on_result(answer: dict[str, Any]) -> None:
-            self._rollback_pids.update(answer.pop("kept", ()))
-            self._respond(message, **{**_NOTHING, **answer})
+        def on_result(result: dict[str, Any]) -> None:
+            self._rollback_pids.update(result.pop("kept", ()))
+            self._respond(message, **{**_EMPTY_RESULT, **result})
 
         task = Task(
             str(activity.get("name")),
-            lambda: chaoslib_adapter.run(activity, self._world),
+            lambda: chaoslib_adapter.run(activity, self._context),
             message["within_s"],
-            self._world.hide,
+            self._context.hide,
             stay=activity.get("type") != "probe",
             keep=message.get("keep", False),
             yields=not message.get("keep", False),
@@ -219,8 +235,13 @@ class ActivityServer:
         self._start(task, on_result)
 
     def _start(self, task: Task, callback: ResultCallback) -> None:
-        copies = (d for one in self._copies.values() for d in (one.asks, one.tells))
-        guarded = start(task, self._life, (self._lives, self._request_fd, self._response_fd, *copies))
+        """Start a task under a guard process; ``callback`` will receive its result."""
+        fork_server_fds = (fd for server in self._fork_servers.values() for fd in (server.asks, server.tells))
+        guarded = start(
+            task,
+            self._liveness_read_fd,
+            (self._liveness_write_fd, self._request_fd, self._response_fd, *fork_server_fds),
+        )
         self._guards.add(guarded.pid)
         self._pending[guarded.answer] = _Pending(callback, guarded.stop)
 
@@ -238,10 +259,9 @@ class ActivityServer:
         if pending.output:
             pending.then(json.loads(pending.output))
             return
-        kill_descendants(
-            self._supervisor_pids() | self._rollback_pids
-        )  # the dead guard's children were reparented here
-        pending.then(_killed())
+        # The guard died without a result, and its children were reparented to this process.
+        kill_descendants(self._supervisor_pids() | self._rollback_pids)
+        pending.then(_killed_result())
 
     def _respond(self, message: Message, **fields: Any) -> None:
         data = json.dumps({"id": message["id"], **fields}).encode() + b"\n"
@@ -249,10 +269,10 @@ class ActivityServer:
             data = data[os.write(self._response_fd, data) :]
 
 
-def _killed() -> dict[str, Any]:
+def _killed_result() -> dict[str, Any]:
     now = time.monotonic()
     return {
-        **_NOTHING,
+        **_EMPTY_RESULT,
         "status": "failed",
         "why": "its supervisor process was killed",
         "from": now,

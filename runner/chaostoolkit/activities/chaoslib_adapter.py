@@ -61,7 +61,7 @@ def prepare(folder: str) -> None:
 
 
 def load(wanted: Mapping[str, Any]) -> dict[str, Any]:
-    """Resolve the configuration and secrets of an ``open`` request. Raises ActivityError."""
+    """Resolve the configuration and secrets of the ``open`` request ``wanted``. Raises ActivityError."""
     from chaoslib.configuration import load_configuration
     from chaoslib.exceptions import ChaosException
     from chaoslib.secret import load_secrets
@@ -83,12 +83,12 @@ def resolve_dynamic_configuration(world: ActivityContext) -> dict[str, Any]:
     """
     from chaoslib.configuration import load_dynamic_configuration
 
-    failed = _Failures(world.hide)
-    logging.getLogger("chaostoolkit").addHandler(failed)
+    failures = _Failures(world.hide)
+    logging.getLogger("chaostoolkit").addHandler(failures)
     configuration = load_dynamic_configuration(deepcopy(world.configuration), world.secrets)
     for name in world.configuration:
         if name not in configuration:
-            raise ActivityError(f"the probe for configuration key '{name}' failed: {failed.last}", name)
+            raise ActivityError(f"the probe for configuration key '{name}' failed: {failures.last}", name)
     return {"configuration": configuration}
 
 
@@ -98,7 +98,7 @@ def has_probes(configuration: Mapping[str, Any]) -> bool:
 
 
 def import_modules(place: Mapping[str, Any]) -> None:
-    """Import the modules of an activity or control. Raises ActivityError."""
+    """Import the modules of the activity or control ``place``. Raises ActivityError."""
     for module in modules(place):
         try:
             importlib.import_module(module)
@@ -198,24 +198,24 @@ def _was_not_run(activity: Mapping[str, Any], output: Any) -> bool:
 
 
 def _check_tolerance(
-    activity: Mapping[str, Any], output: Any, world: ActivityContext
+    activity: Mapping[str, Any], output: Any, context: ActivityContext
 ) -> tuple[bool | None, str]:
     """Return (tolerance met, reason); the result is None if it cannot be determined."""
     from chaoslib import substitute
     from chaoslib.hypothesis import within_tolerance
 
-    tolerance, known = activity.get("tolerance"), (world.configuration, world.secrets)
+    tolerance, configuration_and_secrets = activity.get("tolerance"), (context.configuration, context.secrets)
     if tolerance is None:
         return None, ""
     if isinstance(tolerance, str):
-        tolerance = substitute(tolerance, *known)
+        tolerance = substitute(tolerance, *configuration_and_secrets)
     try:
         if isinstance(tolerance, dict) and tolerance.get("type") == "probe":
-            return _check_probe_tolerance(tolerance, output, world), ""
-        met = within_tolerance(tolerance, output, *known)
+            return _check_probe_tolerance(tolerance, output, context), ""
+        met = within_tolerance(tolerance, output, *configuration_and_secrets)
     except Exception as error:
-        why = format_error(error, world.hide).removeprefix("ActivityFailed: ")
-        return None, f"the probe's output could not be checked against the tolerance: {why}"
+        reason = format_error(error, context.hide).removeprefix("ActivityFailed: ")
+        return None, f"the probe's output could not be checked against the tolerance: {reason}"
     return (None, "Chaos Toolkit does not support this tolerance") if met is None else (bool(met), "")
 
 
@@ -240,9 +240,9 @@ def _check_probe_tolerance(probe: dict[str, Any], output: Any, context: Activity
 def format_output(output: Any, hide: Callable[[str], str]) -> Any:
     """Return an output as a redacted JSON value, or as a truncated string if it is long."""
     try:
-        text = json.dumps(output, default=_plain)
+        text = json.dumps(output, default=_to_text)
     except (TypeError, ValueError, RecursionError):  # unsupported keys or circular references
-        text = json.dumps(_plain(output))
+        text = json.dumps(_to_text(output))
     text = hide(text)
     if len(text) > MAX_OUTPUT_CHARS:
         return _truncate(text, MAX_OUTPUT_CHARS)
@@ -252,7 +252,8 @@ def format_output(output: Any, hide: Callable[[str], str]) -> Any:
         return text
 
 
-def _plain(value: Any) -> str:
+def _to_text(value: Any) -> str:
+    """Convert a value that JSON cannot represent to text, even if its ``repr`` fails."""
     if isinstance(value, bytes):
         return value.decode(errors="replace")
     try:

@@ -35,6 +35,7 @@ class ImportSideEffects:
 
 
 def _connections() -> set[str]:
+    """Return the open descriptors that are not files, such as sockets and pipes."""
     targets = set()
     for name in os.listdir("/proc/self/fd"):
         with suppress(OSError):  # listdir's own descriptor is already closed
@@ -69,9 +70,9 @@ class ForkServer:
             return None
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         self.ready = True
-        answers = [json.loads(line) for line in lines if line]
-        self.owed -= {answer["id"] for answer in answers}
-        return answers
+        responses = [json.loads(line) for line in lines if line]
+        self.owed -= {response["id"] for response in responses}
+        return responses
 
 
 def start_fork_server(modules: tuple[str, ...], serve: Callable[[int, int], None]) -> ForkServer:
@@ -100,13 +101,13 @@ def start_fork_server(modules: tuple[str, ...], serve: Callable[[int, int], None
 
 def _import(modules: tuple[str, ...]) -> None:
     """Import modules with output suppressed, since the ``check`` request already logged it."""
-    kept, nothing = (os.dup(1), os.dup(2)), os.open(os.devnull, os.O_WRONLY)
-    for number in (1, 2):
-        os.dup2(nothing, number)
+    saved_fds, null_fd = (os.dup(1), os.dup(2)), os.open(os.devnull, os.O_WRONLY)
+    for fd in (1, 2):
+        os.dup2(null_fd, fd)
     for module in modules:
         importlib.import_module(module)
-    for number, stream in ((1, sys.stdout), (2, sys.stderr)):
+    for fd, stream in ((1, sys.stdout), (2, sys.stderr)):
         stream.flush()
-        os.dup2(kept[number - 1], number)
-    for descriptor in (*kept, nothing):
+        os.dup2(saved_fds[fd - 1], fd)
+    for descriptor in (*saved_fds, null_fd):
         os.close(descriptor)

@@ -8,8 +8,10 @@ from __future__ import annotations
 import re
 
 _WRAPPED = re.compile(r"HTTPS?ConnectionPool\(.*\(Caused by (?P<cause>.+)\)")
-_AROUND = re.compile(r"\w+\((?:-?\d+, |<.*?>, )?(['\"])(?P<inner>.*)\1\)")
-_BEFORE = re.compile(r"^(?:HTTPS?Connection\([^)]*\)|<[^>]*>): (?:Failed to establish a new connection: )?")
+_NESTED_EXCEPTION = re.compile(r"\w+\((?:-?\d+, |<.*?>, )?(['\"])(?P<inner>.*)\1\)")
+_CONNECTION_PREFIX = re.compile(
+    r"^(?:HTTPS?Connection\([^)]*\)|<[^>]*>): (?:Failed to establish a new connection: )?"
+)
 
 
 def root_cause(text: str) -> str:
@@ -18,8 +20,8 @@ def root_cause(text: str) -> str:
     if match is None:
         return text
     cause = match["cause"]
-    while inner := _AROUND.search(cause):
+    while inner := _NESTED_EXCEPTION.search(cause):
         cause = inner["inner"]
-    cause = re.sub(r"^\[Errno -?\d+\] ", "", _BEFORE.sub("", cause))
-    tried = text[: match.start()].rstrip(": ")
-    return f"{cause} ({tried})" if tried else cause
+    cause = re.sub(r"^\[Errno -?\d+\] ", "", _CONNECTION_PREFIX.sub("", cause))
+    context = text[: match.start()].rstrip(": ")
+    return f"{cause} ({context})" if context else cause

@@ -25,38 +25,44 @@ def install_limit() -> None:
 
 
 def run(
-    words: Any, *, timeout: float | None = None, capture_output: bool = True, check: bool = False, **how: Any
+    words: Any,
+    *,
+    timeout: float | None = None,
+    capture_output: bool = True,
+    check: bool = False,
+    **options: Any,
 ) -> subprocess.CompletedProcess[bytes]:
     """Act like ``subprocess.run``, but raise ActivityFailed if output exceeds ``MAX_OUTPUT_MB``.
 
     Both streams are always captured and ``check`` is ignored, because chaoslib versions pass these options
     differently.
     """
-    how |= {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-    with subprocess.Popen(words, **how) as program:
+    options |= {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    with subprocess.Popen(words, **options) as program:
         try:
-            stdout, err = _collect(program, timeout)
+            stdout, stderr = _collect(program, timeout)
             code = program.wait()
         except BaseException:
             program.kill()
             raise
-    return subprocess.CompletedProcess(words, code, stdout, err)
+    return subprocess.CompletedProcess(words, code, stdout, stderr)
 
 
 def _collect(program: subprocess.Popen[bytes], timeout: float | None) -> tuple[bytes, bytes]:
+    """Read a program's stdout and stderr until both close. Raises on a timeout or too much output."""
     from chaoslib.exceptions import ActivityFailed
 
-    until = None if timeout is None else time.monotonic() + timeout
+    deadline = None if timeout is None else time.monotonic() + timeout
     outputs = {program.stdout: bytearray(), program.stderr: bytearray()}
     with selectors.DefaultSelector() as pipes:
         for pipe in outputs:
             assert pipe is not None
             pipes.register(pipe, selectors.EVENT_READ)
         while pipes.get_map():
-            left_s = None if until is None else until - time.monotonic()
-            if timeout is not None and left_s is not None and left_s <= 0:
+            remaining_s = None if deadline is None else deadline - time.monotonic()
+            if timeout is not None and remaining_s is not None and remaining_s <= 0:
                 raise subprocess.TimeoutExpired(program.args, timeout)
-            for key, _ in pipes.select(left_s):
+            for key, _ in pipes.select(remaining_s):
                 data = os.read(key.fd, _CHUNK)
                 outputs[key.fileobj] += data  # type: ignore[index]
                 if not data:

@@ -60,28 +60,31 @@ def _load_shipped() -> None:
 
 
 def _load_folder(folder: str) -> dict[str, Bug]:
+    """Import the user's bug files and return their bugs, leaving the global registry unchanged."""
     path = Path(folder)
     if not path.is_dir():
         raise BadConfig(f"bugs_path: folder {folder} does not exist")
     bugs: dict[str, Bug] = {}
     for file in sorted(path.glob("*.py")):
-        before = dict(_declared)
+        registered_before = dict(_declared)
         try:
             spec = importlib.util.spec_from_file_location(f"devnet_bug_{file.stem}", file)
             if spec is None or spec.loader is None:
                 raise BadConfig("the file cannot be imported")
             spec.loader.exec_module(importlib.util.module_from_spec(spec))
-            fresh = {name: one for name, one in _declared.items() if name not in before}
-            if not fresh:
+            new_bugs = {
+                name: declared for name, declared in _declared.items() if name not in registered_before
+            }
+            if not new_bugs:
                 raise BadConfig("the file declares no bug: decorate a subclass of Core with @bug(…)")
-        except (Exception, SystemExit) as why:  # a user's file may raise anything
-            kind = "" if isinstance(why, BadConfig) else f"{type(why).__name__}: "
-            text = f"bugs_path: {file}: {kind}{why}"
+        except (Exception, SystemExit) as error:  # a user's file may raise anything
+            kind = "" if isinstance(error, BadConfig) else f"{type(error).__name__}: "
+            text = f"bugs_path: {file}: {kind}{error}"
             raise BadConfig(" ".join(text.split())) from None
         finally:
             _declared.clear()
-            _declared.update(before)
-        bugs.update(fresh)
+            _declared.update(registered_before)
+        bugs.update(new_bugs)
     return bugs
 
 
@@ -97,16 +100,16 @@ def catalogue(path: str | None = None) -> Mapping[str, Bug]:
 def as_json(path: str | None = None) -> dict[str, Any]:
     """Return the catalogue as ``{"bugs": [{name, about, caught_by, expectation, reason_has}]}``."""
     keys = ("name", "about", "caught_by", "expectation", "reason_has")
-    return {"bugs": [{key: getattr(one, key) for key in keys} for one in catalogue(path).values()]}
+    return {"bugs": [{key: getattr(entry, key) for key in keys} for entry in catalogue(path).values()]}
 
 
 def build(config: Config) -> type[Core]:
     """Build the ``Core`` class with the configured bugs. Raises ``BadConfig`` for an unknown bug."""
     if not config.bugs:
         return Core
-    known = catalogue(config.bugs_path)
+    available = catalogue(config.bugs_path)
     for name in config.bugs:
-        if name not in known:
-            raise BadConfig(f"unknown bug {name!r}; expected one of {', '.join(known)}")
-    bases = tuple(dict.fromkeys(known[name].core for name in config.bugs))
+        if name not in available:
+            raise BadConfig(f"unknown bug {name!r}; expected one of {', '.join(available)}")
+    bases = tuple(dict.fromkeys(available[name].core for name in config.bugs))
     return bases[0] if len(bases) == 1 else type("BuggyCore", bases, {})

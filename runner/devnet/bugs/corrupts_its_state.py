@@ -19,7 +19,7 @@ class CorruptsItsState(Core):
 
     def restore(self, records: Iterable[Sequence[Any]]) -> None:
         """Replay the disk records on an initial state that differs between nodes."""
-        kept = list(records)
-        if any(record[0] == "b" for record in kept):
+        all_records = list(records)
+        if any(record[0] == "b" for record in all_records):  # a block record
             self.ledger.state = f"{self.config.number:016x}"
-        super().restore(kept)
+        super().restore(all_records)

@@ -20,20 +20,20 @@ WHILE_S = 4.0
 class FinalityGoesBack(Core):
     """Trusts a stale pointer to the finalized block."""
 
-    _began: float | None = None
-    _restored = 0
+    _started_at: float | None = None
+    _restored_height = 0
 
     def handle(self, now: Now, event: Event) -> list[Action]:
         """Record the start time and the restored height on the first event."""
-        if self._began is None:
-            self._began, self._restored = now.mono, self.ledger.finalized.height
+        if self._started_at is None:
+            self._started_at, self._restored_height = now.mono, self.ledger.finalized.height
         return super().handle(now, event)
 
     def facts(self, now: Now) -> dict[str, Any]:
         """Report a stale finalized block for ``WHILE_S`` seconds after a restart."""
         facts = super().facts(now)
-        restored = self._restored if self._began is not None else self.ledger.finalized.height
-        if restored > LAG and (self._began is None or now.mono - self._began < WHILE_S):
+        restored = self._restored_height if self._started_at is not None else self.ledger.finalized.height
+        if restored > LAG and (self._started_at is None or now.mono - self._started_at < WHILE_S):
             stale = self.ledger.final[max(0, restored - LAG - 15) : restored - LAG + 1]
             facts["recent"] = [[block.height, block.hash] for block in stale]
             facts["finalized"] = facts["recent"][-1]

@@ -20,10 +20,10 @@ class ForgetsPeers(Core):
     """Dials only nodes that it has never been connected to."""
 
     def __init__(self, config: Config, records: Iterable[Sequence[Any]] = ()) -> None:
-        self._had: set[str | None] = set()
+        self._former_peers: set[str | None] = set()
         super().__init__(config, records)
 
     def missing(self, now: Now) -> list[str]:
         """Return the peers to dial, excluding former peers."""
-        self._had.update(link.name for link in self.ups())
-        return [name for name in super().missing(now) if name not in self._had]
+        self._former_peers.update(link.name for link in self.ups())
+        return [name for name in super().missing(now) if name not in self._former_peers]

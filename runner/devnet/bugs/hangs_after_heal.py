@@ -18,23 +18,23 @@ from runner.devnet.peering import PeerLink
 class HangsAfterHeal(Core):
     """Simulates a deadlock in the reconnect path."""
 
-    _most = 0
-    _fewest = 0
+    _peak_peers = 0
+    _fewest_since_peak = 0
     _hung = False
 
     def on_up(self, link: PeerLink, now: Now) -> None:
         """Hang if a peer connects after a third of the peers were lost."""
         super().on_up(link, now)
         peers = len(self.ups())
-        if peers > self._most:
-            self._most = self._fewest = peers
-        if self._most >= 3 and self._fewest * 3 <= self._most * 2:
+        if peers > self._peak_peers:
+            self._peak_peers = self._fewest_since_peak = peers
+        if self._peak_peers >= 3 and self._fewest_since_peak * 3 <= self._peak_peers * 2:
             self._hung = True
 
     def handle(self, now: Now, event: Event) -> list[Action]:
         """Process an event, unless the node has hung."""
         actions = [] if self._hung else super().handle(now, event)
-        self._fewest = min(self._fewest, len(self.ups()))
+        self._fewest_since_peak = min(self._fewest_since_peak, len(self.ups()))
         return actions
 
     def facts(self, now: Now) -> dict[str, Any]:
