@@ -16,6 +16,6 @@ __version__ = "0.3.0"
 
 def discover(discover_system: bool = True) -> dict[str, Any]:
     """List Seatrial's actions and probes. ``chaos discover seatrial`` requires this entry point."""
-    from runner.chaostoolkit import discover as found
+    from runner.chaostoolkit import discover as discover_activities
 
-    return found(discover_system, version=__version__)
+    return discover_activities(discover_system, version=__version__)

@@ -16,27 +16,31 @@ class TooLarge(ValueError):
 
 def check(text: str, *, depth: int = MAX_DEPTH) -> None:
     """Check the expanded size of a document without expanding it. Raises TooLarge, yaml.YAMLError."""
+    # Anchor → the number of values and characters that an alias to it expands to.
     anchors: dict[str | None, tuple[int, int]] = {}
-    opened: list[tuple[str | None, int, int]] = []
-    values = size = 0
+    open_collections: list[tuple[str | None, int, int]] = []
+    value_count = character_count = 0
     for event in yaml.parse(text, Loader=yaml.CSafeLoader):
         if isinstance(event, yaml.AliasEvent):
             if event.anchor not in anchors:
                 raise TooLarge(f"'*{event.anchor}' stands for nothing that is complete there")
-            values, size = values + anchors[event.anchor][0], size + anchors[event.anchor][1]
+            value_count, character_count = (
+                value_count + anchors[event.anchor][0],
+                character_count + anchors[event.anchor][1],
+            )
         elif isinstance(event, yaml.ScalarEvent):
             anchors[event.anchor] = 1, len(event.value)
-            values, size = values + 1, size + len(event.value)
+            value_count, character_count = value_count + 1, character_count + len(event.value)
         elif isinstance(event, yaml.CollectionStartEvent):
             anchors.pop(event.anchor, None)
-            opened.append((event.anchor, values, size))
-            values += 1
+            open_collections.append((event.anchor, value_count, character_count))
+            value_count += 1
         elif isinstance(event, yaml.CollectionEndEvent):
-            anchor, values_before, size_before = opened.pop()
-            anchors[anchor] = values - values_before, size - size_before
-        if len(opened) >= depth:
+            anchor, values_before, size_before = open_collections.pop()
+            anchors[anchor] = value_count - values_before, character_count - size_before
+        if len(open_collections) >= depth:
             raise TooLarge(f"nested deeper than {depth} levels")
-        if values > MAX_VALUES:
+        if value_count > MAX_VALUES:
             raise TooLarge(f"more than {MAX_VALUES} values")
-        if size > MAX_EXPANDED_BYTES:
+        if character_count > MAX_EXPANDED_BYTES:
             raise TooLarge(f"its aliases expand to more than {MAX_EXPANDED_BYTES >> 20} MiB")

@@ -50,13 +50,13 @@ def diagnostic_log(scenario: Scenario, out: Path) -> Iterator[Callable[[Mapping[
     handler, status, level = _RunLog(), ExpectationStatus(scenario), _log.level
     logged: set[tuple[str, str, str]] = set()
 
-    def listen(event: Mapping[str, Any]) -> None:
+    def on_event(event: Mapping[str, Any]) -> None:
         nonlocal logged
         if event["event"] == "run":
             handler.path = RunDirectory(out / event["run"]).logs / FILE
         _log_event(event)
-        if standing := status.feed(event):
-            rows = {(row["name"], row["answer"], row["reason"]) for row in standing["expectations"]}
+        if snapshot := status.feed(event):
+            rows = {(row["name"], row["answer"], row["reason"]) for row in snapshot["expectations"]}
             for row in sorted(rows - logged):
                 _log.debug("expectation '%s' at this sample: %s: %s", *row)
             logged = rows
@@ -66,7 +66,7 @@ def diagnostic_log(scenario: Scenario, out: Path) -> Iterator[Callable[[Mapping[
     _log.info("seatrial %s, Python %s, %s", runner.__version__, sys.version.split()[0], platform.platform())
     _log.info("scenario %s, driver %s", scenario.file, scenario.network.driver)
     try:
-        yield listen
+        yield on_event
     except Exception:
         _log.exception("the trial failed")
         raise

@@ -35,8 +35,8 @@ class SeatrialError(Exception):
         self.folder = folder
 
     def __str__(self) -> str:
-        where = [f"run directory: {self.folder}"] if self.folder else []
-        text = "\n".join(map(clean, [*self.reasons, *where]))
+        location = [f"run directory: {self.folder}"] if self.folder else []
+        text = "\n".join(map(clean, [*self.reasons, *location]))
         for flag, argument in _ARGUMENTS.items():
             text = text.replace(flag, argument)
         return text

@@ -62,12 +62,12 @@ def outage_reporter(exports: Exports | None) -> Callable[[], None]:
     failing: dict[str, str] = {}
 
     def report() -> None:
-        away = exports.unavailable_targets() if exports else {}
-        for name in away.keys() - failing.keys():
-            warn(f"export to {name} is failing: {away[name]}; trials continue")
-        for name in failing.keys() - away.keys():
+        unavailable = exports.unavailable_targets() if exports else {}
+        for name in unavailable.keys() - failing.keys():
+            warn(f"export to {name} is failing: {unavailable[name]}; trials continue")
+        for name in failing.keys() - unavailable.keys():
             warn(f"export to {name} has recovered")
         failing.clear()
-        failing.update(away)
+        failing.update(unavailable)
 
     return report

@@ -74,52 +74,56 @@ def gate(
 
     ``run_all`` is the flag ``--all``.
     """
-    session, source, key = Session(options), arguments.path(file), arguments.path(sign) if sign else None
+    session, source, signing_key = (
+        Session(options),
+        arguments.path(file),
+        arguments.path(sign) if sign else None,
+    )
     if in_cluster and keep_failed:
         raise InputError("--keep-failed cannot be used with --in-cluster: replay the failed trial instead")
-    manifest.validate_key(key)
+    manifest.validate_key(signing_key)
     with loading.campaign_errors():
         resumed_gate, stored = load_resumed(source)
         network = resumed_network(stored.gate, session.network) if stored else session.network
         pins, source = ChartPins(resumed_gate), Path(stored.gate.file) if stored else source
-        read = loading.load_gate(source, network, allow_exec=session.allow_exec, survey=pins.survey)
-        assert read.gate is not None
-        if stored and stored.gate.sha256 != read.gate.sha256:
+        loaded_gate = loading.load_gate(source, network, allow_exec=session.allow_exec, survey=pins.survey)
+        assert loaded_gate.gate is not None
+        if stored and stored.gate.sha256 != loaded_gate.gate.sha256:
             raise InputError(f"{stored.gate.file} has changed since the gate started; start a new gate")
-        definition, before = choose_baseline(
-            str(baseline or ""), read.gate, session.out, resumed_gate, stored, note=output.warn
+        definition, chosen_baseline = choose_baseline(
+            str(baseline or ""), loaded_gate.gate, session.out, resumed_gate, stored, note=output.warn
         )
         parallel = session.jobs or definition.parallel
-        pods = _pod_settings(read, in_cluster, parallel) if in_cluster else None
+        pods = _pod_settings(loaded_gate, in_cluster, parallel) if in_cluster else None
         folder = GateFolder(resumed_gate or session.create_folder(definition.name))
         definition = pins.apply(
-            replace(definition, image=pods.image) if pods else definition, folder.path, read.scenarios
+            replace(definition, image=pods.image) if pods else definition, folder.path, loaded_gate.scenarios
         )
-    listed = stored.cache.results if stored and stored.cache else ()
-    earlier = len(stored.history.results) if stored else 0
+    cached_results = stored.cache.results if stored and stored.cache else ()
+    earlier_count = len(stored.history.results) if stored else 0
     session.note(f"{definition.name}: {definition.trials()} trials; {folder.path}")
     with session.running():
         scheduler = CampaignScheduler(
             definition,
             folder,
             parallel=parallel,
-            baseline=before,
-            results=listed,
+            baseline=chosen_baseline,
+            results=cached_results,
             whole=run_all,
             options=session.trial_options(keep_failed=keep_failed),
-            on_trial=output.trial_reporter(earlier, quiet=session.quiet),
+            on_trial=output.trial_reporter(earlier_count, quiet=session.quiet),
             note=session.note,
             trials=lambda: session.processes(
                 parallel, _pod_pool(pods, session, folder.path) if pods else None
             ),
-            prepare=lambda: resume.prepare_gate(definition, folder.path, before, listed),
+            prepare=lambda: resume.prepare_gate(definition, folder.path, chosen_baseline, cached_results),
         )
         data = _run(definition, scheduler, folder)
-        if stored and data["answer"] == "launch" and len(data["trials"]) == earlier:
+        if stored and data["answer"] == "launch" and len(data["trials"]) == earlier_count:
             output.warn("no trial was left to run; the decision is about the recorded inputs")
         if session.exports:
             session.exports.emit("gate", {name: data[name] for name in ("gate", "answer", "reasons")})
-    return session.finish(_complete(folder.path, data, key))
+    return session.finish(_complete(folder.path, data, signing_key))
 
 
 def _run(gate: model.Gate, scheduler: CampaignScheduler, folder: GateFolder) -> dict[str, Any]:
@@ -144,22 +148,24 @@ def _complete(folder: Path, data: Mapping[str, Any], key: Path | None) -> GateRe
     """Write the report and the manifest, and say how an unfinished gate can continue."""
     html_reports.write_gate(folder, data)
     is_complete = data["over"] and manifest.write(folder, key)
-    is_spent = any(r["rule"] == "inconclusive" and r["status"] != "passed" for r in data["rules"])
-    if data["invalid"] or (is_spent and not is_complete):
+    inconclusive_rule_unmet = any(
+        rule["rule"] == "inconclusive" and rule["status"] != "passed" for rule in data["rules"]
+    )
+    if data["invalid"] or (inconclusive_rule_unmet and not is_complete):
         output.warn(f"this gate can no longer launch; start again: seatrial gate {data['file']}")
     elif not is_complete:
         output.warn(f"to resume: seatrial gate {folder}")
     return GateResult(folder, data, is_complete=is_complete)
 
 
-def _pod_settings(read: LoadedGate, cluster: InCluster, parallel: int) -> PodSettings:
+def _pod_settings(loaded_gate: LoadedGate, cluster: InCluster, parallel: int) -> PodSettings:
     from runner.campaigns.cluster.pod_pool import pod_settings
 
-    assert read.gate is not None
+    assert loaded_gate.gate is not None
     template = arguments.path(cluster.pod_template) if cluster.pod_template else None
     return pod_settings(
-        read.gate, read.scenarios, context=cluster.context, image=cluster.image, parallel=parallel,
-        options=loading.pod_options(template, cluster.pod_timeout),
+        loaded_gate.gate, loaded_gate.scenarios, context=cluster.context, image=cluster.image,
+        parallel=parallel, options=loading.pod_options(template, cluster.pod_timeout),
     )  # fmt: skip
 
 

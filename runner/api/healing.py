@@ -64,35 +64,44 @@ def heal(
     path = None if folder is None else arguments.path(folder)
     if path and (network or params):
         raise InputError("the networks of the runs in FOLDER are known: omit --network and --param")
-    agents = [a for a in orphans.local_agents() if path is None or orphans.is_within(a, path.resolve())]
-    left = [a for a in agents if a.runner is None and not orphans.stop_agent(a)]
-    ended = [a for a in agents if a.runner is None and a not in left]
+    agents = [
+        agent for agent in orphans.local_agents() if path is None or orphans.is_within(agent, path.resolve())
+    ]
+    still_running = [agent for agent in agents if agent.runner is None and not orphans.stop_agent(agent)]
+    stopped = [agent for agent in agents if agent.runner is None and agent not in still_running]
     if path is None:
         groups, file = orphans.remove_leftover_groups(), arguments.path(network) if network else None
         folders = {str(state): healed for state, healed in state_directories.heal_all()}
         folders |= _heal_remote(arguments.path(out), file, arguments.assignments("params", params))
         folders |= dict(deployments.heal_all())
-        dead = unfinished_runs(arguments.path(out))
+        unfinished = unfinished_runs(arguments.path(out))
     else:
         runs = runs_within(path)
         groups, folders = {}, heal_runs(path.resolve(), runs)
         parents = dict.fromkeys(run.parent for run in runs)
-        dead = [run for parent in parents for run in unfinished_runs(parent) if run in runs]
+        unfinished = [run for parent in parents for run in unfinished_runs(parent) if run in runs]
         if not (path.is_dir() or agents or folders):
             raise InputError(f"{path}: there is no such folder; name a trial's, gate's or output folder")
-    return HealReport(ended, left, [a for a in agents if a.runner is not None], groups, folders, dead)
+    return HealReport(
+        stopped,
+        still_running,
+        [agent for agent in agents if agent.runner is not None],
+        groups,
+        folders,
+        unfinished,
+    )
 
 
-def _heal_remote(runs: Path, file: Path | None, params: list[str]) -> dict[str, HealResult]:
+def _heal_remote(out_folder: Path, file: Path | None, params: list[str]) -> dict[str, HealResult]:
     """Heal the SSH hosts that dead runs recorded, and the network in ``file`` unless one of them used it."""
-    records = dict(host_records.abandoned_records(runs, file))
+    records = dict(host_records.abandoned_records(out_folder, file))
     healed: dict[str, HealResult] = {}
     for path, record in records.items():
         healed = ssh.heal_recorded(path, record) | healed
     if file is None or any(record.used(file) for record in records.values()):
         return healed
     if healed:  # report this now, because discovery may fail
-        output.note(f"checked {len(healed)} recorded hosts of unfinished runs in {runs}")
+        output.note(f"checked {len(healed)} recorded hosts of unfinished runs in {out_folder}")
     with loading.campaign_errors():
         return dict(drivers.heal(loading.load_network(file, params))) | healed
 
@@ -114,13 +123,13 @@ def heal_runs(within: Path, runs: Sequence[Path]) -> dict[str, HealResult]:
     return healed
 
 
-def _heal_each(within: Path, runs: Sequence[Path]) -> Iterator[tuple[str, HealResult]]:
-    yield from ((str(state), result) for state, result in state_directories.heal_within(within, runs))
-    for path, record in host_records.abandoned_records(within, None):
+def _heal_each(folder: Path, runs: Sequence[Path]) -> Iterator[tuple[str, HealResult]]:
+    yield from ((str(state), result) for state, result in state_directories.heal_within(folder, runs))
+    for path, record in host_records.abandoned_records(folder, None):
         yield from ssh.heal_recorded(path, record, only_own=True).items()
     for run in runs:
         yield from _heal_cluster(RunDirectory(run))
-    yield from deployments.heal_all(within)
+    yield from deployments.heal_all(folder)
 
 
 def _heal_cluster(run: RunDirectory) -> Iterator[tuple[str, HealResult]]:

@@ -92,7 +92,7 @@ class Network:
         """The expectations by name; None until one has a result."""
         self._raised: set[tuple[str, str]] = set()
         """The name and result of each expectation for which ``expect`` has raised."""
-        self._overdue: set[str] = set()
+        self._overdue_gaps: set[str] = set()
         """The evidence gaps that have been waited for in vain."""
         self._is_closed = False
         self.addresses: Mapping[str, str] = {
@@ -185,8 +185,10 @@ class Network:
         if result.verdict == "held":
             return result
         self._raised.add((name, result.verdict))
-        kind = ViolatedError if result.verdict == "violated" else InconclusiveError
-        raise kind(f"{name}: {result.reason}", *filter(None, [result.remedy]), folder=self._process.run)
+        error_class = ViolatedError if result.verdict == "violated" else InconclusiveError
+        raise error_class(
+            f"{name}: {result.reason}", *filter(None, [result.remedy]), folder=self._process.run
+        )
 
     def close(self) -> Run:
         """Heal, stop the nodes that Seatrial started, and judge the whole run. Repeated calls are safe.
@@ -198,10 +200,12 @@ class Network:
             return self.run
         self._finish("")
         run = finished_run(self._process)
-        known = {
-            f"{e.name}: {e.reason}" for e in run.result.expectations if (e.name, e.verdict) in self._raised
+        already_raised = {
+            f"{expectation.name}: {expectation.reason}"
+            for expectation in run.result.expectations
+            if (expectation.name, expectation.verdict) in self._raised
         }
-        if not known.issuperset(run.reasons):
+        if not already_raised.issuperset(run.reasons):
             run.assert_held()
         return run
 
@@ -216,56 +220,66 @@ class Network:
             self._finish("" if isinstance(error, NotHeldError) and self._raised else type(error).__name__)
             abort(self._process, error)
 
-    def _finish(self, why: str) -> None:
-        """End the run and wait for its reports. ``why`` marks it as interrupted."""
+    def _finish(self, stop_reason: str) -> None:
+        """End the run and wait for its reports. A ``stop_reason`` marks it as interrupted."""
         self._is_closed = True
-        undecided = [f"'{name}' was interrupted" for name, e in self._expectations.items() if e is None]
+        undecided = [
+            f"'{name}' was interrupted"
+            for name, expectation in self._expectations.items()
+            if expectation is None
+        ]
         try:
             self._process.finish(
-                why, within_s=None, expect=[*filter(None, self._expectations.values())], failed=undecided
+                stop_reason,
+                within_s=None,
+                expect=[*filter(None, self._expectations.values())],
+                failed=undecided,
             )
         finally:
             self._process.stop("the run could not be finished")
             self._process.wait()
 
     def _await_result(self, document: Mapping[str, Any], *, brief: bool) -> ExpectationVerdict:
+        """Poll the journal until the expectation's result is final or, with ``brief``, it has recovered."""
         loaded = load(document, file="the expectation", allow_exec=self._allow_exec)
         if loaded.scenario is None:
             raise InputError(*(problem.message for problem in loaded.problems))
         while True:
-            began = time.thread_time()
+            cpu_time_before = time.thread_time()
             status = check_status(loaded.scenario, self._journal)
             if status.is_final or (brief and status.has_recovered):
                 return status.result
-            self._pause(began, 0.0 if brief else status.remaining_s)
+            self._pause(cpu_time_before, 0.0 if brief else status.remaining_s)
 
     def _await_evidence(self) -> None:
         """Wait for pending fault measurements. ``expect`` and ``close`` report any that stay missing."""
         deadline = time.monotonic() + EVIDENCE_WITHIN_S
         while True:
-            is_late, began = time.monotonic() > deadline, time.thread_time()
+            is_late, cpu_time_before = time.monotonic() > deadline, time.thread_time()
             gaps = evidence_gaps(index_of(self._journal)[0]).keys()
-            if gaps <= self._overdue or is_late:
-                self._overdue = set(gaps)
+            if gaps <= self._overdue_gaps or is_late:
+                self._overdue_gaps = set(gaps)
                 return
-            self._pause(began)
+            self._pause(cpu_time_before)
 
-    def _pause(self, reading_began: float, least_s: float = 0.0) -> None:
+    def _pause(self, cpu_time_before: float, min_wait_s: float = 0.0) -> None:
         """Wait before the next reading of the journal. Raises RunError if the run ends meanwhile."""
-        backoff_s = min(POLL_BACKOFF_FACTOR * (time.thread_time() - reading_began), MAX_BACKOFF_S)
-        if self._process.wait(max(POLL_INTERVAL_S, backoff_s, least_s)):
-            raise self._ended()
+        backoff_s = min(POLL_BACKOFF_FACTOR * (time.thread_time() - cpu_time_before), MAX_BACKOFF_S)
+        if self._process.wait(max(POLL_INTERVAL_S, backoff_s, min_wait_s)):
+            raise self._ended_error()
 
     def _request(self, do: str, **fields: Any) -> Mapping[str, Any]:
+        """Send a control request to the run. Raises InputError if it is refused, otherwise RunError."""
         __tracebackhide__ = True
         try:
             return self._process.ask(do, **fields)
         except ControlError as error:
             if index_of(self._journal)[0].heals or self._process.wait(0):
-                raise self._ended() from None
+                raise self._ended_error() from None
             raise (InputError if error.refused else RunError)(str(error)) from None
 
-    def _ended(self) -> RunError:
+    def _ended_error(self) -> RunError:
+        """Wait for the run's process to exit, and return the error that explains why the run is over."""
         self._process.wait()
-        why = "the network is closed" if self._is_closed else self._process.exit_reason
-        return RunError(why, folder=self._process.run)
+        reason = "the network is closed" if self._is_closed else self._process.exit_reason
+        return RunError(reason, folder=self._process.run)

@@ -58,7 +58,7 @@ def load(
             files, network=network, params=params, sets=sets, survey=survey, allow_exec=bool(allow_exec)
         )
     if allow_exec is False:
-        problems += [p for scenario in scenarios.values() for p in exec_problems(scenario)]
+        problems += [problem for scenario in scenarios.values() for problem in exec_problems(scenario)]
     refuse(problems)
     return [scenarios[file] for file in files]
 
@@ -117,14 +117,23 @@ def load_gate(
     from runner.networks import drivers
 
     with campaign_errors():
-        read = read_gate(file, network=network, survey=survey or drivers.survey, allow_exec=allow_exec)
-    print_notes(read.notes)
-    problems = [*read.problems, *read.missing]
+        loaded_gate = read_gate(file, network=network, survey=survey or drivers.survey, allow_exec=allow_exec)
+    print_notes(loaded_gate.notes)
+    problems = [*loaded_gate.problems, *loaded_gate.missing]
     if not allow_exec:
-        problems += [p for s in read.scenarios.values() for p in exec_problems(s)]
-    refuse(problems + [p for s in read.scenarios.values() for p in plan_problems(Path(s.file), s)[0]])
-    print_notes(f"{file}: warning: {warning}" for warning in read.warnings)
-    return read
+        problems += [
+            problem for scenario in loaded_gate.scenarios.values() for problem in exec_problems(scenario)
+        ]
+    refuse(
+        problems
+        + [
+            problem
+            for scenario in loaded_gate.scenarios.values()
+            for problem in plan_problems(Path(scenario.file), scenario)[0]
+        ]
+    )
+    print_notes(f"{file}: warning: {warning}" for warning in loaded_gate.warnings)
+    return loaded_gate
 
 
 def stored_scenario(folder: Path, *, allow_exec: bool | None = None) -> Scenario:
@@ -148,7 +157,13 @@ def refuse(problems: Sequence[Problem]) -> None:
 
 def require_plannable(scenarios: Iterable[tuple[Path, Scenario]], seed: int | None) -> None:
     """Raise InputError if a scenario cannot be planned."""
-    refuse([p for file, scenario in dict(scenarios).items() for p in plan_problems(file, scenario, seed)[0]])
+    refuse(
+        [
+            problem
+            for file, scenario in dict(scenarios).items()
+            for problem in plan_problems(file, scenario, seed)[0]
+        ]
+    )
 
 
 def sweep_problems(
@@ -171,7 +186,8 @@ def sweep_problems(
         for problem in plan_problems(file, loaded.scenario)[0] if loaded.scenario else loaded.problems:
             problems.setdefault(problem, ", ".join(f"{name}={value}" for name, value in cell.items()))
     return [
-        replace(one, message=f"{one.message} (in the sweep, at {cell})") for one, cell in problems.items()
+        replace(problem, message=f"{problem.message} (in the sweep, at {cell})")
+        for problem, cell in problems.items()
     ]
 
 
@@ -215,11 +231,14 @@ def plan_problems(
 
     if not scenario.network.surveyed:
         return [], ()
-    drawn = seed if seed is not None else scenario.seed or 0
+    effective_seed = seed if seed is not None else scenario.seed or 0
     try:
-        return [], all_warnings(make(scenario, nodes_of(scenario.network), drawn))
+        return [], all_warnings(make(scenario, nodes_of(scenario.network), effective_seed))
     except PlanError as error:
-        return [Problem(str(file), p.line, 1 if p.line else 0, str(p)) for p in error.problems], ()
+        return [
+            Problem(str(file), problem.line, 1 if problem.line else 0, str(problem))
+            for problem in error.problems
+        ], ()
 
 
 def wall_seconds(option: str, text: str) -> float:

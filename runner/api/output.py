@@ -32,26 +32,26 @@ def trial_reporter(count: int, *, quiet: bool) -> Callable[[Result], None]:
         nonlocal count
         count += 1
         if not quiet:
-            why = f": {result.reasons[0]}" if result.reasons and result.outcome != "held" else ""
-            note(f"{count:>4}  {result.trial}: {result.outcome}{why}")
+            reason = f": {result.reasons[0]}" if result.reasons and result.outcome != "held" else ""
+            note(f"{count:>4}  {result.trial}: {result.outcome}{reason}")
 
     return report
 
 
 def append(file: Path, text: str) -> None:
     """Append to a report, such as a CI job summary that has other content."""
-    _put(file, text, "a")
+    _write_or_warn(file, text, "a")
 
 
 def write(file: Path, text: str) -> None:
     """Write a report, creating its directory. A failure only warns, so the verdict is not lost."""
-    _put(file, text, "w")
+    _write_or_warn(file, text, "w")
 
 
-def _put(file: Path, text: str, mode: str) -> None:
+def _write_or_warn(file: Path, text: str, mode: str) -> None:
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
-        with file.open(mode, encoding="utf-8", newline="") as page:
-            page.write(text)
+        with file.open(mode, encoding="utf-8", newline="") as stream:
+            stream.write(text)
     except OSError as error:
         warn(f"{file} could not be written: {error.strerror}")

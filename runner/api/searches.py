@@ -76,15 +76,15 @@ def explore(
         [arguments.path(scenario)], network=session.network, allow_exec=session.allow_exec,
         params=arguments.assignments("params", params), sets=arguments.assignments("overrides", overrides),
     )  # fmt: skip
-    (max_trials, within_s), shared = parse_budget(str(budget)), shared_network(loaded.network)
+    (max_trials, within_s), is_shared = parse_budget(str(budget)), shared_network(loaded.network)
     with loading.campaign_errors():
-        candidates = arguments.path(faults) if faults else None
-        most_steps = arguments.integer("steps", steps, 8) or 3
-        space = load_space(candidates, most_steps, loaded, allow_exec=session.allow_exec)
-        reset_command = parse_reset(reset) if shared else None
-    if reset and not shared:
+        faults_file = arguments.path(faults) if faults else None
+        max_steps = arguments.integer("steps", steps, 8) or 3
+        space = load_space(faults_file, max_steps, loaded, allow_exec=session.allow_exec)
+        reset_command = parse_reset(reset) if is_shared else None
+    if reset and not is_shared:
         output.note("--reset is ignored, because each trial starts its own network")
-    jobs = 1 if shared else session.jobs or 1
+    jobs = 1 if is_shared else session.jobs or 1
     search = Search(
         loaded,
         space,
@@ -95,11 +95,11 @@ def explore(
         note=session.note,
         allow_exec=session.allow_exec,
         processes=lambda: session.processes(jobs),
-        per_network=per_network or (1 if shared or loaded.limits.time else PER_NETWORK),
+        per_network=per_network or (1 if is_shared or loaded.limits.time else PER_NETWORK),
         keep_going=keep_going,
     )
-    if not faults and (why := why_no_disk_faults(loaded.network)):
-        search.coverage.skipped.append(f"disk faults except wipes: {why}")
+    if not faults and (reason := why_no_disk_faults(loaded.network)):
+        search.coverage.skipped.append(f"disk faults except wipes: {reason}")
     if not (faults or session.allow_exec) and (commands := needing_exec(loaded)):
         search.coverage.skipped.append(f"operations that need --allow-exec: {', '.join(commands)}")
         session.note(f"skipping {search.coverage.skipped[-1]}")
@@ -109,8 +109,8 @@ def explore(
                 search.run(most=max_trials, within_s=within_s, rehearsals=SIMULATIONS)
             except (DirectoryError, OSError) as error:
                 raise SearchError(str(error), exit_codes.ABORTED) from None
-    except Interrupted as ended:
-        return session.finish(SearchResult(search, _with_trials(f"interrupted ({ended})", search)))
+    except Interrupted as interruption:
+        return session.finish(SearchResult(search, _with_trials(f"interrupted ({interruption})", search)))
     except SearchError as error:
         raise error_of(error.exit_code, [_with_trials(str(error), search)], None) from None
     result = SearchResult(search)
@@ -125,7 +125,8 @@ def _with_trials(reason: str, search: Search) -> str:
 
 
 def _describe(search: Search, tally: SearchTally) -> str:
-    trials, page = count(search.trials, "trial"), search.folder / FILE
+    """Summarise a search for the terminal: its coverage, and each finding or why there is none."""
+    trials, report_file = count(search.trials, "trial"), search.folder / FILE
     faults = search.coverage.faults.values()
     lines = [
         f"ran {count(search.coverage.schedules, 'schedule')} with "
@@ -133,21 +134,32 @@ def _describe(search: Search, tally: SearchTally) -> str:
         f"({sum(row.verified for row in faults)} verified)"
     ]
     if unverified := search.coverage.unverified():
-        lines.append(f"unverified, so not tested: {', '.join(f'{k} ({n})' for k, n in unverified.items())}")
+        lines.append(
+            f"unverified, so not tested: {', '.join(f'{kind} ({n})' for kind, n in unverified.items())}"
+        )
     lines += [f"skipped: {reason}" for reason in search.coverage.skipped]
     if not search.findings and tally.doubt:
-        lines.append(f"INCONCLUSIVE ({tally}): {tally.doubt}; {page}")
+        lines.append(f"INCONCLUSIVE ({tally}): {tally.doubt}; {report_file}")
     elif not search.findings:
         scope = " under the verified faults" if unverified else ""
-        lines.append(f"no violation found in {trials} ({tally}){scope}; {page}")
-    for one in search.findings:
-        lines += [f"VIOLATED by this schedule ({trials}):", *(f"  - {flow(step)}" for step in one.timeline)]
-        lines += [one.reason, *([f"log of {one.error_line}"] if one.error_line else [])]
-        reruns = f"reproduced in {one.broke} of {one.tried} reruns" if one.tried else "not shrunk or rerun"
+        lines.append(f"no violation found in {trials} ({tally}){scope}; {report_file}")
+    for finding in search.findings:
+        lines += [
+            f"VIOLATED by this schedule ({trials}):",
+            *(f"  - {flow(step)}" for step in finding.timeline),
+        ]
+        lines += [finding.reason, *([f"log of {finding.error_line}"] if finding.error_line else [])]
+        reruns = (
+            f"reproduced in {finding.broke} of {finding.tried} reruns"
+            if finding.tried
+            else "not shrunk or rerun"
+        )
         lines.append(f"the violation was {reruns}")
-        if one.duplicates:
-            lines.append(f"{count(one.duplicates, 'other schedule')} had the same symptom")
-        if one.hazards:
-            lines.append(f"beyond the usual fault model ({', '.join(one.hazards)}): this need not be a bug")
-        lines += [f"report for the upstream tracker: {one.report}", str(one.file)]
+        if finding.duplicates:
+            lines.append(f"{count(finding.duplicates, 'other schedule')} had the same symptom")
+        if finding.hazards:
+            lines.append(
+                f"beyond the usual fault model ({', '.join(finding.hazards)}): this need not be a bug"
+            )
+        lines += [f"report for the upstream tracker: {finding.report}", str(finding.file)]
     return "\n".join(map(clean, lines))

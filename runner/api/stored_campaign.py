@@ -50,30 +50,31 @@ class Campaign:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         if not self.runs and not state.is_gate(folder):
-            raise InputError(*self._unread or [f"{folder}: the folder contains no runs"])
+            raise InputError(*self._read_errors or [f"{folder}: the folder contains no runs"])
         _ = self._summary  # issues the warnings
 
     @cached_property
-    def _found(self) -> FoundRuns:
+    def _found_runs(self) -> FoundRuns:
         return find([self.folder])
 
     @property
-    def _unread(self) -> list[str]:
-        return [f"{path}: {why}" for path, why in self._found.unread.items()]
+    def _read_errors(self) -> list[str]:
+        return [f"{path}: {reason}" for path, reason in self._found_runs.unread.items()]
 
     @cached_property
     def runs(self) -> tuple[Run, ...]:
         """The trials that can be read."""
-        return tuple(Run(record.folder.absolute()) for record in self._found.records)
+        return tuple(Run(record.folder.absolute()) for record in self._found_runs.records)
 
     @cached_property
     def summary(self) -> Mapping[str, Any]:
         """The output of ``seatrial summary --json``."""
-        return summarize(self._found)
+        return summarize(self._found_runs)
 
     @cached_property
     def _summary(self) -> Mapping[str, Any]:
-        for text in (*self._unread, *self.summary["warnings"]):
+        """The summary. Its first use issues its warnings, and those about unreadable runs."""
+        for text in (*self._read_errors, *self.summary["warnings"]):
             warnings.warn(clean(text), stacklevel=4)
         return self.summary
 

@@ -155,6 +155,7 @@ def _scenario(folder: Path) -> Scenario:
 
 @contextmanager
 def _journal(folder: Path) -> Iterator[Reader]:
+    """Open a run's journal, and turn the errors of reading it into InputError."""
     journal = Reader(RunDirectory(folder).journal)
     try:
         with gc_disabled():

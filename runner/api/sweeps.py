@@ -90,27 +90,28 @@ def _new_sweep(
 ) -> Sweep:
     """Build a sweep, and check every value against the scenario."""
     network = session.network
-    given, sets = arguments.assignments("params", params), arguments.assignments("overrides", overrides)
+    param_pairs, sets = arguments.assignments("params", params), arguments.assignments("overrides", overrides)
     (scenario,) = loading.load(
-        [file], network=network, params=given, sets=sets, allow_exec=session.allow_exec
+        [file], network=network, params=param_pairs, sets=sets, allow_exec=session.allow_exec
     )
-    lists = arguments.to_json(values or {})
-    if not isinstance(lists, dict):
+    plain_values = arguments.to_json(values or {})
+    if not isinstance(plain_values, dict):
         raise InputError(f"values: expected a dict such as {{'loss': ['0%', '5%']}}, got {values!r}")
-    texts = {
-        n: [*map(arguments.text, v)] if isinstance(v, list) else arguments.text(v) for n, v in lists.items()
+    value_texts = {
+        name: [*map(arguments.text, value)] if isinstance(value, list) else arguments.text(value)
+        for name, value in plain_values.items()
     }
     has_no_seed = seed is None and scenario.seed is None
     definition = Sweep(
         scenario.name,
         str(file.absolute()),
         scenario.sha256,
-        sweep_setup.swept_values(file, scenario, texts),
+        sweep_setup.swept_values(file, scenario, value_texts),
         times,
         *parse_budget(None if budget == "" else budget),
         seed,
         str(network.absolute()) if network else "",
-        loading.parse_pairs("--param", given),
+        loading.parse_pairs("--param", param_pairs),
         loading.parse_pairs("--set", sets),
         shared_network(scenario.network),
         first_seed=random.SystemRandom().randrange(1, 2**30) if has_no_seed else None,
@@ -123,38 +124,43 @@ def _new_sweep(
 
 
 def _describe_size(definition: Sweep, chosen: int) -> str:
-    part = f"{chosen} of " if chosen < definition.combinations else ""
-    each = f"{definition.times} trials each" if definition.times > 1 else "one trial each"
+    """Describe how many combinations a sweep runs (``chosen``), and how many trials of each."""
+    subset = f"{chosen} of " if chosen < definition.combinations else ""
+    trials_each = f"{definition.times} trials each" if definition.times > 1 else "one trial each"
     return (
-        f"{definition.name}: {part}{count(definition.combinations, 'combination')} of "
-        f"{', '.join(definition.values)}, {each}"
+        f"{definition.name}: {subset}{count(definition.combinations, 'combination')} of "
+        f"{', '.join(definition.values)}, {trials_each}"
     )
 
 
 def outcome_of(scheduler: CampaignScheduler, gate: Gate) -> tuple[int, str]:
     """Return a sweep's exit code, and why the sweep is incomplete. A spent time budget completes it."""
-    is_spent, results = scheduler.ended_by.startswith(TIME_LIMIT_REACHED), scheduler.results
-    ended = scheduler.decision().invalid or ("" if is_spent else scheduler.ended_by)
-    conclusive = {r.trial.series for r in results if r.counts}
-    required = {r.trial.series for r in results} if is_spent else {s.name for s in gate.series}
+    is_budget_spent, results = scheduler.ended_by.startswith(TIME_LIMIT_REACHED), scheduler.results
+    ended_by = scheduler.decision().invalid or ("" if is_budget_spent else scheduler.ended_by)
+    conclusive = {result.trial.series for result in results if result.counts}
+    required = (
+        {result.trial.series for result in results}
+        if is_budget_spent
+        else {series.name for series in gate.series}
+    )
     code = exit_codes.HELD if conclusive and required <= conclusive else exit_codes.INCONCLUSIVE
-    left = any(r.exit_code == exit_codes.NOT_HEALED for r in results)
-    return exit_codes.NOT_HEALED if left else exit_codes.ABORTED if ended else code, ended
+    has_unhealed = any(result.exit_code == exit_codes.NOT_HEALED for result in results)
+    return exit_codes.NOT_HEALED if has_unhealed else exit_codes.ABORTED if ended_by else code, ended_by
 
 
 def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> CampaignResult:
     """Write the sweep's state and reports."""
-    (code, ended), path, invalid = outcome_of(scheduler, gate), folder.path, scheduler.decision().invalid
+    (code, ended_by), path, invalid = outcome_of(scheduler, gate), folder.path, scheduler.decision().invalid
     try:
-        folder.write(gate, scheduler.decision(), scheduler.results, is_over=not ended)
+        folder.write(gate, scheduler.decision(), scheduler.results, is_over=not ended_by)
     except DirectoryError as error:
-        code, ended = exit_codes.worst([code, exit_codes.ABORTED]), ended or str(error)
-    result = CampaignResult(path, code, ended)
+        code, ended_by = exit_codes.worst([code, exit_codes.ABORTED]), ended_by or str(error)
+    result = CampaignResult(path, code, ended_by)
     output.write(path / "table.csv", csv_table.render_csv(result.summary))
     output.write(path / "plot.svg", plot.plot(result.summary))
     html_reports.write_summary(path, result.summary)
-    if ended:
-        output.warn(f"{ended}; {'start a new sweep' if invalid else f'to resume: seatrial sweep {path}'}")
+    if ended_by:
+        output.warn(f"{ended_by}; {'start a new sweep' if invalid else f'to resume: seatrial sweep {path}'}")
     elif code == exit_codes.INCONCLUSIVE:
         conclusive = {trial.trial.series for trial in scheduler.results if trial.counts}
         incomplete = [series.name for series in gate.series if series.name not in conclusive]

@@ -67,6 +67,7 @@ def _run(task: Mapping[str, Any], stop: Stop) -> dict[str, Any]:
 
 
 def _run_trial(request: TrialRequest, stop: Stop, listeners: list[Listener]) -> dict[str, Any]:
+    """Run a trial, emit its progress to the parent, write its reports, and return its outcome."""
     scenario, out = _load(request), Path(request.out)
     reporter = ProgressReporter() if request.progress else None
 

@@ -35,23 +35,23 @@ def configure_control(event_registry: Any = None, **_: Any) -> None:
     """Capture the Chaos Toolkit journal, the only place that records an interruption."""
     from chaoslib.run import RunEventHandler
 
-    class Keeper(RunEventHandler):  # type: ignore[misc]
+    class JournalRecorder(RunEventHandler):  # type: ignore[misc]
         def running(self, experiment: Experiment, journal: dict[str, Any], *_: Any) -> None:
             _journals[:] = [journal]
 
         def start_continuous_hypothesis(self, frequency: int) -> None:
-            if (here := network_client.current_or_none()) is not None:
-                here.continuous = True
+            if (network := network_client.current_or_none()) is not None:
+                network.continuous = True
 
-    event_registry.register(Keeper())
+    event_registry.register(JournalRecorder())
 
 
 def validate_control(control: Mapping[str, Any]) -> None:
     """Reject an invalid network description; called by ``chaos validate``."""
     from chaoslib.exceptions import InvalidActivity
 
-    given = control["provider"].get("arguments", {}).get("scenario")
-    _, problems = _scenario(given, (), ()) if given is not None else ({}, [])
+    scenario = control["provider"].get("arguments", {}).get("scenario")
+    _, problems = _build_scenario(scenario, (), ()) if scenario is not None else ({}, [])
     if problems:
         raise InvalidActivity(f"control '{control['name']}': {'; '.join(problems)}")
 
@@ -66,40 +66,42 @@ def before_experiment_control(
     """Start the network and wait for its steady state; interrupt the experiment on failure."""
     from chaoslib.exceptions import ActivityFailed, InterruptExecution
 
-    here = LiveNetwork()
-    here.missing = "there is no network to experiment on"  # never fall back to another network
-    here.method = "ahead"
-    network_client.use(here)
+    network = LiveNetwork()
+    network.missing = "there is no network to experiment on"  # never fall back to another network
+    network.method = "ahead"
+    network_client.use(network)
     try:
-        method = list(_method(context, configuration, secrets, here))
-        probes = _probes(context, configuration, secrets)
+        method = list(_method_activities(context, configuration, secrets, network))
+        probes = _hypothesis_probes(context, configuration, secrets)
         if scenario is None:
-            network = LiveNetwork(network_client.running(configuration))
-            here.missing = "the experiment cannot run"
-            _refuse(scenario_builder.scenario_of(network.scenario(), method, probes)[1])
-            here.found = network.found
+            existing = LiveNetwork(network_client.running(configuration))
+            network.missing = "the experiment cannot run"
+            _fail_on_problems(scenario_builder.scenario_of(existing.scenario(), method, probes)[1])
+            network.found = existing.found
         else:
-            _start(here, out, *_scenario(inline_scenario(context) or scenario, method, probes))
+            _start_network(
+                network, out, *_build_scenario(inline_scenario(context) or scenario, method, probes)
+            )
     except ActivityFailed as error:
-        here.missing += f": {error}"
-        raise InterruptExecution(here.missing) from None
-    here.missing = ""
+        network.missing += f": {error}"
+        raise InterruptExecution(network.missing) from None
+    network.missing = ""
 
 
-def _start(here: LiveNetwork, out: str, document: Mapping[str, Any], problems: list[str]) -> None:
+def _start_network(network: LiveNetwork, out: str, document: Mapping[str, Any], problems: list[str]) -> None:
     """Start a network. Raises ActivityFailed with all validation errors or the startup error."""
     from chaoslib.exceptions import ActivityFailed
 
-    _refuse(problems)
-    here.expected = document["expect"]
-    here.announced = {step["name"]: step for step in document["timeline"]}
-    here.child = NetworkProcess(document, out)
-    if why := here.child.await_steady():
-        raise ActivityFailed(why)
-    logger.info(f"The network is up and in its steady state: {here.child.run}")
+    _fail_on_problems(problems)
+    network.expected = document["expect"]
+    network.announced = {step["name"]: step for step in document["timeline"]}
+    network.child = NetworkProcess(document, out)
+    if failure := network.child.await_steady():
+        raise ActivityFailed(failure)
+    logger.info(f"The network is up and in its steady state: {network.child.run}")
 
 
-def _refuse(problems: list[str]) -> None:
+def _fail_on_problems(problems: list[str]) -> None:
     from chaoslib.exceptions import ActivityFailed
 
     if problems:
@@ -113,24 +115,28 @@ def before_method_control(
     **_: Any,
 ) -> None:
     """Start the fault timeline when the experiment's activities begin."""
-    if (here := network_client.current_or_none()) is not None:
+    if (network := network_client.current_or_none()) is not None:
         try:
-            here.begin(scenario_builder.schedulable_steps(_method(context, configuration, secrets, here)))
+            network.begin(
+                scenario_builder.schedulable_steps(
+                    _method_activities(context, configuration, secrets, network)
+                )
+            )
         finally:
-            here.method = "on"
+            network.method = "on"
 
 
 def after_method_control(context: Experiment, **_: Any) -> None:
     """Record that the method has finished, so no further faults will be injected."""
-    if (here := network_client.current_or_none()) is not None:
-        here.method = "over"
+    if (network := network_client.current_or_none()) is not None:
+        network.method = "over"
 
 
 def before_rollback_control(context: Experiment, **_: Any) -> None:
     """Enter the rollback phase, in which ``heal`` ends the run."""
-    if (here := network_client.current_or_none()) is not None:
-        here.over = _early_end_reason()
-        here.evaluate_remaining()
+    if (network := network_client.current_or_none()) is not None:
+        network.over = _early_end_reason()
+        network.evaluate_remaining()
 
 
 def after_activity_control(
@@ -143,31 +149,40 @@ def after_activity_control(
     """
     from chaoslib.exceptions import InterruptExecution
 
-    is_taken = state and any("InterruptExecution" in line for line in state.get("exception") or ())
-    is_ended = isinstance(sys.exc_info()[1], KeyboardInterrupt | SystemExit | InterruptExecution)
-    if (is_taken or is_ended) and (here := network_client.current_or_none()) is not None:
-        here.stop("the experiment was interrupted")
-    if is_taken:
+    interrupt_was_swallowed = state and any(
+        "InterruptExecution" in line for line in state.get("exception") or ()
+    )
+    is_exiting = isinstance(sys.exc_info()[1], KeyboardInterrupt | SystemExit | InterruptExecution)
+    if (interrupt_was_swallowed or is_exiting) and (network := network_client.current_or_none()) is not None:
+        network.stop("the experiment was interrupted")
+    if interrupt_was_swallowed:
         raise InterruptExecution(f"interrupted during '{context.get('name')}'")
-    is_foreign = not func_of(context) and "tolerance" not in context  # excludes hypothesis probes
-    if is_foreign and state and "status" in state and (here := network_client.current_or_none()) is not None:
-        here.broken += filter(None, [experiment_results.broken(context, state)])
+    is_third_party = not func_of(context) and "tolerance" not in context  # excludes hypothesis probes
+    if (
+        is_third_party
+        and state
+        and "status" in state
+        and (network := network_client.current_or_none()) is not None
+    ):
+        network.broken += filter(None, [experiment_results.broken(context, state)])
 
 
 def after_experiment_control(context: Experiment, state: dict[str, Any] | None = None, **_: Any) -> None:
     """Tear down the network; add the run directory and verdict to the Chaos Toolkit journal."""
     from chaoslib.extension import merge_extension
 
-    here = network_client.current_or_none()
-    outcome = _end(_early_end_reason())
-    if here is not None and outcome and state is not None:
+    network = network_client.current_or_none()
+    outcome = _end_network(_early_end_reason())
+    if network is not None and outcome and state is not None:
         merge_extension(state["experiment"], {"name": "seatrial", **outcome})
-        experiment_results.downgrade_journal(state, outcome, is_asked=bool(here.answered or here.broken))
+        experiment_results.downgrade_journal(
+            state, outcome, is_asked=bool(network.answered or network.broken)
+        )
 
 
 def cleanup_control() -> None:
     """Tear down the network if no earlier hook did."""
-    _end("the experiment ended prematurely")
+    _end_network("the experiment ended prematurely")
 
 
 def _early_end_reason() -> str:
@@ -176,58 +191,58 @@ def _early_end_reason() -> str:
     return f"the experiment was {status}" if status in ("interrupted", "aborted") else ""
 
 
-def _end(why: str) -> dict[str, Any]:
+def _end_network(stop_reason: str) -> dict[str, Any]:
     """Stop or detach from the experiment's network, and return the outcome for the journal."""
-    here = network_client.current_or_none()
-    if here is None or (here.child is None and here.missing):
+    network = network_client.current_or_none()
+    if network is None or (network.child is None and network.missing):
         network_client.use(None)
         return {}
     outcome: Mapping[str, Any] = experiment_results.INITIAL_OUTCOME
-    if here.child is None:
-        here.detach()
+    if network.child is None:
+        network.detach()
     else:
-        why = why or ("" if here.begun else "the experiment's method never started")
-        if not why:
-            here.evaluate_remaining()
-        here.finish(why)
-        outcome = here.child.close(why)
-    outcome = experiment_results.merge_outcome(outcome, here.results, here.broken)
+        stop_reason = stop_reason or ("" if network.begun else "the experiment's method never started")
+        if not stop_reason:
+            network.evaluate_remaining()
+        network.finish(stop_reason)
+        outcome = network.child.close(stop_reason)
+    outcome = experiment_results.merge_outcome(outcome, network.results, network.broken)
     network_client.use(None)
     for reason in outcome.get("reasons", ()):
         logger.info(f"Seatrial: {outcome.get('verdict')}: {reason}")
     if outcome.get("exit_code") == NOT_HEALED:
         logger.error(f"Seatrial: something could not be healed: {outcome.get('message')}")
-    return {"run": str(here.run), **{key: value for key, value in outcome.items() if value}}
+    return {"run": str(network.run), **{key: value for key, value in outcome.items() if value}}
 
 
-def _scenario(
-    given: Any, method: Iterable[Activity], probes: Iterable[Activity]
+def _build_scenario(
+    source: Any, method: Iterable[Activity], probes: Iterable[Activity]
 ) -> tuple[Mapping[str, Any], list[str]]:
     """Return the experiment's scenario and errors; ``given`` is an inline scenario or a path."""
-    if not isinstance(given, Mapping):
-        loaded = load(str(given))
+    if not isinstance(source, Mapping):
+        loaded = load(str(source))
         for line in loaded.notes:
             logger.info(f"Seatrial: {line}")
         if loaded.scenario is None:
             return {}, [str(problem) for problem in loaded.problems]
-        given = loaded.scenario.resolved
-    return scenario_builder.scenario_of(given, method, probes)
+        source = loaded.scenario.resolved
+    return scenario_builder.scenario_of(source, method, probes)
 
 
-def _method(
-    experiment: Experiment, configuration: Any, secrets: Any, here: LiveNetwork
+def _method_activities(
+    experiment: Experiment, configuration: Any, secrets: Any, network: LiveNetwork
 ) -> Iterator[Activity]:
     """Yield the method's activities with variables expanded; dry-run steps are unscheduled."""
     for activity in _substitute(experiment.get("method", ()), configuration, secrets):
         arguments = activity["provider"]["arguments"] or {}
         if _is_dry(activity, experiment, "actions"):
-            here.dry = here.dry or func_of(activity).startswith("actions.")
-            here.undone |= {arguments["name"]} if "name" in arguments else set()
+            network.dry = network.dry or func_of(activity).startswith("actions.")
+            network.undone |= {arguments["name"]} if "name" in arguments else set()
             arguments = {k: v for k, v in arguments.items() if k not in ("at", "when", "within")}
         yield {**activity, "provider": {**activity["provider"], "arguments": arguments}}
 
 
-def _probes(experiment: Experiment, configuration: Any, secrets: Any) -> Iterator[Activity]:
+def _hypothesis_probes(experiment: Experiment, configuration: Any, secrets: Any) -> Iterator[Activity]:
     """Yield the hypothesis probes that will run, with variables expanded."""
     probes = (experiment.get("steady-state-hypothesis") or {}).get("probes", ())
     for probe in _substitute(probes, configuration, secrets):
@@ -236,15 +251,17 @@ def _probes(experiment: Experiment, configuration: Any, secrets: Any) -> Iterato
 
 
 def _substitute(activities: Iterable[Activity], configuration: Any, secrets: Any) -> Iterator[Activity]:
+    """Yield the activities with the variables in their arguments expanded, skipping references."""
     from chaoslib import substitute
 
     for activity in activities:
         if "ref" not in activity:  # a reference runs when reached and is not scheduled in advance
             provider = activity["provider"]
-            put = substitute(provider.get("arguments"), configuration, secrets)
-            yield {**activity, "provider": {**provider, "arguments": put}}
+            expanded = substitute(provider.get("arguments"), configuration, secrets)
+            yield {**activity, "provider": {**provider, "arguments": expanded}}
 
 
 def _is_dry(activity: Activity, experiment: Experiment, kind: str) -> bool:
+    """Return whether a dry run skips this activity. ``kind`` is ``actions`` or ``probes``."""
     dry = activity.get("dry", experiment.get("dry"))
     return getattr(dry, "value", dry) in (kind, "activities")

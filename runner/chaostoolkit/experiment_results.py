@@ -30,25 +30,38 @@ CODES = {"violated": VIOLATED, "unknown": INCONCLUSIVE, "held": HELD}
 
 def without_shutdown(events: Sequence[Event]) -> Sequence[Event]:
     """Drop the shutdown events of a run whose network was kept, so that it appears ongoing."""
-    kept = max((n for n, e in enumerate(events) if e["event"] == "kept"), default=-1)
-    return [e for n, e in enumerate(events) if n > kept or e["event"] not in ("heal", "healed", "end")]
+    last_kept_index = max(
+        (index for index, event in enumerate(events) if event["event"] == "kept"), default=-1
+    )
+    return [
+        event
+        for index, event in enumerate(events)
+        if index > last_kept_index or event["event"] not in ("heal", "healed", "end")
+    ]
 
 
 def restrict_to_steps(verdict: Verdict, events: Iterable[Event], steps: Collection[str]) -> Verdict:
     """Restrict a verdict to the experiment's faults; ``steps`` names steps or occurrences."""
-    of = {e["trial"]: e["step"] for e in events if e["event"] == "step"}
-    step_names = {of.get(name, name) for name in steps}
-    return replace(verdict, faults=tuple(f for f in verdict.faults if of.get(f.name) in step_names))
+    step_of_occurrence = {event["trial"]: event["step"] for event in events if event["event"] == "step"}
+    step_names = {step_of_occurrence.get(name, name) for name in steps}
+    return replace(
+        verdict,
+        faults=tuple(fault for fault in verdict.faults if step_of_occurrence.get(fault.name) in step_names),
+    )
 
 
 def combine_results(found: Collection[ExpectationVerdict]) -> Answer:
     """Combine the results of a step's occurrences into the worst result and its reasons."""
     for verdict in ("violated", "unknown"):
-        if those := [e.reason for e in found if e.verdict == verdict]:
-            return {"verdict": verdict, "reason": "; ".join(dict.fromkeys(those))}
-    recovery = max((e.recovery_s for e in found if e.recovery_s is not None), default=None)
-    more = {} if recovery is None else {"recovery_s": round(recovery, 3)}
-    return {"verdict": "held", "reason": "; ".join(dict.fromkeys(e.reason for e in found)), **more}
+        if reasons := [result.reason for result in found if result.verdict == verdict]:
+            return {"verdict": verdict, "reason": "; ".join(dict.fromkeys(reasons))}
+    recovery = max((result.recovery_s for result in found if result.recovery_s is not None), default=None)
+    recovery_field = {} if recovery is None else {"recovery_s": round(recovery, 3)}
+    return {
+        "verdict": "held",
+        "reason": "; ".join(dict.fromkeys(result.reason for result in found)),
+        **recovery_field,
+    }
 
 
 def fault_verification(verdict: Verdict) -> Answer:
@@ -56,13 +69,15 @@ def fault_verification(verdict: Verdict) -> Answer:
     faults = verdict.faults
     if not faults:
         return dict(NOTHING_INJECTED)
-    unverified = [f for f in faults if not is_proved(f)]
-    statuses = {f.name: "proved" if is_proved(f) else f.reason or "not proved" for f in faults}
+    unverified = [fault for fault in faults if not is_proved(fault)]
+    statuses = {
+        fault.name: "proved" if is_proved(fault) else fault.reason or "not proved" for fault in faults
+    }
     reason = (
-        "; ".join(f"'{f.name}': {statuses[f.name]}" for f in unverified)
+        "; ".join(f"'{fault.name}': {statuses[fault.name]}" for fault in unverified)
         or f"{len(faults)} verified as injected and removed"
     )
-    has_unhealed = any(f.healed is False for f in faults)
+    has_unhealed = any(fault.healed is False for fault in faults)
     return {
         "verdict": "violated" if has_unhealed else "unknown" if unverified else "held",
         "reason": reason,
@@ -91,18 +106,19 @@ def broken(activity: Mapping[str, Any], run: Mapping[str, Any]) -> str:
     kind, output = activity["provider"]["type"], run.get("output")
     status = output.get("status") if isinstance(output, Mapping) and activity["type"] == "action" else None
     if run["status"] != "succeeded":
-        why = (run.get("exception") or ["no error message"])[-1].strip().partition("ActivityFailed: ")
-        return f"the activity '{activity['name']}' failed: {why[2] or why[0]}"
+        # (text before the exception's name, the name, its message)
+        error_parts = (run.get("exception") or ["no error message"])[-1].strip().partition("ActivityFailed: ")
+        return f"the activity '{activity['name']}' failed: {error_parts[2] or error_parts[0]}"
     if isinstance(status, int) and kind != "python" and is_error(kind, status):
         return f"the activity '{activity['name']}' failed: it ended with status {status}"
     return ""
 
 
 def downgrade_journal(journal: dict[str, Any], over: Mapping[str, Any], *, is_asked: bool) -> None:
-    """Downgrade the Chaos Toolkit journal, and thus its exit code, to match the run's outcome.
+    """Downgrade the Chaos Toolkit journal, and thus its exit code, to match the run's outcome ``over``.
 
-    An inconclusive run counts as failed only with ``is_asked``, because an experiment may evaluate its
-    hypothesis only before the method.
+    An inconclusive run counts as failed only with ``is_asked`` (a probe was evaluated or an activity failed),
+    because an experiment may evaluate its hypothesis only before the method.
     """
     code = over.get("exit_code", HELD)
     if over.get("verdict") == "violated":
@@ -114,19 +130,27 @@ def downgrade_journal(journal: dict[str, Any], over: Mapping[str, Any], *, is_as
 def merge_outcome(
     over: Mapping[str, Any], results: Mapping[str, Answer], broken: Sequence[str] = ()
 ) -> dict[str, Any]:
-    """Merge the run's outcome with extra probe results (``results``) and activity failures."""
+    """Merge the run's outcome ``over`` with extra probe ``results`` and failed activities (``broken``).
+
+    They can only make a run that held worse.
+    """
     faults, over = over.get("faults"), {key: value for key, value in over.items() if key != "faults"}
     if over.get("verdict") == "held" and broken:
         over = {**over, "verdict": "inconclusive", "exit_code": INCONCLUSIVE, "reasons": list(broken)}
     if over.get("verdict") != "held" or not results:
         return dict(over)
-    answers = {
-        v: [f"{label}: {a['reason']}" for label, a in results.items() if a["verdict"] == v] for v in CODES
+    reasons_by_verdict = {
+        result_verdict: [
+            f"{label}: {result['reason']}"
+            for label, result in results.items()
+            if result["verdict"] == result_verdict
+        ]
+        for result_verdict in CODES
     }
     for verdict, code in CODES.items():
-        if code and answers[verdict]:
+        if code and reasons_by_verdict[verdict]:
             outcome = "violated" if verdict == "violated" else "inconclusive"
-            return {**over, "verdict": outcome, "exit_code": code, "reasons": answers[verdict]}
+            return {**over, "verdict": outcome, "exit_code": code, "reasons": reasons_by_verdict[verdict]}
     # A run without expectations of its own contributes only its faults.
     reasons = over["reasons"] if faults is None else [", ".join(faults)]
-    return {**over, "reasons": [*answers["held"], *filter(None, reasons)]}
+    return {**over, "reasons": [*reasons_by_verdict["held"], *filter(None, reasons)]}

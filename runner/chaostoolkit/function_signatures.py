@@ -41,8 +41,15 @@ def function(
     models require or that are ``needed`` come first and are mandatory. Fields in ``last`` follow the
     configuration, so that a new field does not shift released positional arguments.
     """
-    schemas = {k: s for model in fields for k, s in _properties(model).items() if k not in without}
-    required = {k for model in fields for k in _schema(model).get("required", ())} | set(needed)
+    schemas = {
+        field_name: schema
+        for model in fields
+        for field_name, schema in _properties(model).items()
+        if field_name not in without
+    }
+    required = {field_name for model in fields for field_name in _schema(model).get("required", ())} | set(
+        needed
+    )
     order = sorted(schemas, key=lambda key: key not in required)
     parameters = [
         inspect.Parameter(
@@ -57,14 +64,18 @@ def function(
     ordered = sorted([*parameters, configuration_parameter], key=lambda parameter: parameter.name in last)
     signature = inspect.Signature(ordered, return_annotation=dict)
 
-    def call(*args: Any, **given: Any) -> Answer:
-        arguments = {k: v for k, v in signature.bind(*args, **given).arguments.items() if v is not None}
+    def call(*args: Any, **keywords: Any) -> Answer:
+        arguments = {
+            field_name: v
+            for field_name, v in signature.bind(*args, **keywords).arguments.items()
+            if v is not None
+        }
         configuration = arguments.pop("configuration", None)
         return do(arguments, configuration)
 
     call.__name__ = call.__qualname__ = name
     call.__module__ = module
-    call.__doc__ = "\n\n".join(filter(None, [inspect.cleandoc(about), "\n".join(_help(schemas))]))
+    call.__doc__ = "\n\n".join(filter(None, [inspect.cleandoc(about), "\n".join(_help_lines(schemas))]))
     call.__signature__ = signature  # type: ignore[attr-defined]
     return call
 
@@ -78,22 +89,22 @@ def _properties(model: type[BaseModel]) -> dict[str, Any]:
     return properties
 
 
-def _forms(schema: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+def _alternatives(schema: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     """Return the non-null alternatives of a JSON schema."""
     return [form for form in schema.get("anyOf", [schema]) if form.get("type") != "null"]
 
 
 def _type(schema: Mapping[str, Any]) -> Any:
     """Return the Python type for a schema, or ``Any`` if it allows several types."""
-    names = {str(form.get("type")) for form in _forms(schema)}
+    names = {str(form.get("type")) for form in _alternatives(schema)}
     return TYPES.get(names.pop(), Any) if len(names) == 1 else Any
 
 
-def _help(schemas: Mapping[str, Any]) -> Iterator[str]:
+def _help_lines(schemas: Mapping[str, Any]) -> Iterator[str]:
     """Yield a help line for each argument that has choices or an example."""
     for key, schema in schemas.items():
-        choices = [c for form in _forms(schema) for c in form.get("enum", ())]
-        examples = [e for form in _forms(schema) for e in form.get("examples", ())]
+        choices = [c for form in _alternatives(schema) for c in form.get("enum", ())]
+        examples = [e for form in _alternatives(schema) for e in form.get("examples", ())]
         if choices:
             yield f"{argument_name(key)}: one of {', '.join(map(str, choices))}"
         elif examples:

@@ -39,18 +39,19 @@ def journal(
     """Build the journal from a run's events and the content of its ``verdict.json``."""
     experiment = export(replace(scenario, resolved=without_secrets(scenario.resolved))).experiment
     clock = _Clock.of(events)
-    probes = {p["name"]: p for p in experiment["steady-state-hypothesis"]["probes"]}
-    before = [e for e in verdict.get("expectations", ()) if e.get("phase") == "before"]
-    after = [e for e in verdict.get("expectations", ()) if e.get("phase") != "before"]
+    probes = {probe["name"]: probe for probe in experiment["steady-state-hypothesis"]["probes"]}
+    before = [result for result in verdict.get("expectations", ()) if result.get("phase") == "before"]
+    after = [result for result in verdict.get("expectations", ()) if result.get("phase") != "before"]
     faults = verdict.get("faults", ())
-    zero = next((e["zero"] for e in events if e["event"] == "steady"), None)
+    steady_at = next((e["zero"] for e in events if e["event"] == "steady"), None)
     end = events[-1]["t"] if events else 0.0
-    asked_before = [
-        _expectation_entry(e, probes, clock.span(0.0, end if zero is None else zero)) for e in before
+    entries_before = [
+        _expectation_entry(result, probes, clock.span(0.0, end if steady_at is None else steady_at))
+        for result in before
     ]
-    span = clock.span(end if zero is None else zero, end)
-    asked_after = [
-        *(_expectation_entry(e, probes, span) for e in after),
+    span = clock.span(end if steady_at is None else steady_at, end)
+    entries_after = [
+        *(_expectation_entry(result, probes, span) for result in after),
         _verification_entry(faults, probes[PROVED], span),
     ]
     return {
@@ -62,14 +63,14 @@ def journal(
         "status": _status(events, verdict),
         "deviated": verdict.get("verdict") == "violated",
         "steady_states": {
-            "before": _state(asked_before),
-            "after": None if zero is None else _state(asked_after),
+            "before": _state(entries_before),
+            "after": None if steady_at is None else _state(entries_after),
             "during": [],
         },
         "run": [
-            r
-            for f in faults
-            if (r := _occurrence_entry(f, experiment["method"], events, clock, zero)) is not None
+            entry
+            for fault in faults
+            if (entry := _occurrence_entry(fault, experiment["method"], events, clock, steady_at)) is not None
         ],
         "rollbacks": _rollbacks(events, experiment["rollbacks"], clock),
         "end": clock.at(end),
@@ -80,10 +81,10 @@ def journal(
 def _status(events: Sequence[Mapping[str, Any]], verdict: Mapping[str, Any]) -> str:
     """Map a run's outcome to a Chaos Toolkit status."""
     code = verdict.get("exit_code")
-    why = next((e.get("why") for e in reversed(events) if e["event"] == "end"), "killed")
+    end_reason = next((e.get("why") for e in reversed(events) if e["event"] == "end"), "killed")
     if code == NOT_HEALED:
         return "failed"
-    if why in ("interrupt", "killed"):
+    if end_reason in ("interrupt", "killed"):
         return "interrupted"
     if code == ABORTED:
         return "aborted"
@@ -134,7 +135,9 @@ def _verification_entry(
     faults: Iterable[Mapping[str, Any]], activity: Mapping[str, Any], span: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Build the final probe's entry, which checks that all faults took effect and healed."""
-    unverified = [f"{f['name']}: {_missing_evidence(f)}" for f in faults if _missing_evidence(f)]
+    unverified = [
+        f"{fault['name']}: {_missing_evidence(fault)}" for fault in faults if _missing_evidence(fault)
+    ]
     reason = "; ".join(unverified)
     output = {"verdict": "unknown" if unverified else "held", "reason": reason}
     return {**_entry(activity, span, output, reason), "tolerance_met": not unverified}
@@ -160,7 +163,8 @@ def _missing_evidence(fault: Mapping[str, Any]) -> str:
 
 
 def _state(probes: list[dict[str, Any]]) -> dict[str, Any]:
-    return {"steady_state_met": all(p["tolerance_met"] for p in probes), "probes": probes}
+    """Build a steady-state entry, which is met only if every probe's tolerance is."""
+    return {"steady_state_met": all(probe["tolerance_met"] for probe in probes), "probes": probes}
 
 
 def _occurrence_entry(
@@ -168,36 +172,42 @@ def _occurrence_entry(
     method: Sequence[Mapping[str, Any]],
     events: Sequence[Mapping[str, Any]],
     clock: _Clock,
-    zero: float | None,
+    steady_at: float | None,
 ) -> dict[str, Any] | None:
     """Build the action entry for one occurrence of a step; return None if it never started."""
     name = str(fault["name"])
     step, _, number = name.partition(".")
     activity = next(
-        (a for a in method if _step_of(a) == step),
+        (candidate for candidate in method if _step_of(candidate) == step),
         seatrial_activity("action", step, f"actions.{fault['kind']}"),
     )
     activity = {**activity, "name": name} if number else activity
     if (event := next((e for e in events if _is_activity(e, name)), None)) is not None:
         return _activity_entry(event, activity, clock)
-    starts = [i["started_s"] for i in fault.get("intervals", ()) if i.get("started_s") is not None]
-    if not starts or zero is None:
+    starts = [
+        interval["started_s"]
+        for interval in fault.get("intervals", ())
+        if interval.get("started_s") is not None
+    ]
+    if not starts or steady_at is None:
         return None
-    ends = [i.get("healed_s") or i.get("ended_s") for i in fault["intervals"]]
-    ended_at = max((e for e in ends if e is not None), default=events[-1]["t"] - zero)
+    ends = [interval.get("healed_s") or interval.get("ended_s") for interval in fault["intervals"]]
+    ended_at = max((e for e in ends if e is not None), default=events[-1]["t"] - steady_at)
     output = {key: fault.get(key) for key in ("targets", "effective", "healed", "evidence")}
-    return _entry(activity, clock.span(zero + min(starts), zero + ended_at), output, _missing_evidence(fault))
+    return _entry(
+        activity, clock.span(steady_at + min(starts), steady_at + ended_at), output, _missing_evidence(fault)
+    )
 
 
 def _step_of(activity: Mapping[str, Any]) -> str:
     """Return the name of the step that corresponds to a method activity."""
     arguments = activity["provider"].get("arguments")
-    named = arguments.get("name") if isinstance(arguments, Mapping) else None
-    return str(named or activity["name"])
+    step_name = arguments.get("name") if isinstance(arguments, Mapping) else None
+    return str(step_name or activity["name"])
 
 
-def _is_activity(event: Mapping[str, Any], trial: str) -> bool:
-    return event["event"] == "activity" and event.get("trial") == trial
+def _is_activity(event: Mapping[str, Any], occurrence: str) -> bool:
+    return event["event"] == "activity" and event.get("trial") == occurrence
 
 
 def _activity_entry(event: Mapping[str, Any], activity: Mapping[str, Any], clock: _Clock) -> dict[str, Any]:
@@ -212,21 +222,25 @@ def _rollbacks(
     events: Sequence[Mapping[str, Any]], activities: Sequence[Mapping[str, Any]], clock: _Clock
 ) -> list[dict[str, Any]]:
     """Build entries for healing and then the rollbacks, as far as the run reached them."""
-    begun = next((e["t"] for e in events if e["event"] == "heal"), None)
+    heal_started_at = next((e["t"] for e in events if e["event"] == "heal"), None)
     healed = next((e for e in events if e["event"] == "healed"), None)
     entries = []
-    if begun is not None:
-        left = (
-            [str(x) for x in healed.get("left") or ()]
+    if heal_started_at is not None:
+        unhealed = (
+            [str(item) for item in healed.get("left") or ()]
             if healed
             else ["the run ended before healing finished"]
         )
         ended_at = healed["t"] if healed else events[-1]["t"]
-        entries.append(_entry(activities[0], clock.span(begun, ended_at), {"left": left}, "; ".join(left)))
-    named = {a["name"]: a for a in activities}
+        entries.append(
+            _entry(
+                activities[0], clock.span(heal_started_at, ended_at), {"left": unhealed}, "; ".join(unhealed)
+            )
+        )
+    by_name = {activity["name"]: activity for activity in activities}
     for event in events:
         if event["event"] == "activity" and event.get("of") == "rollback":
             entries.append(
-                _activity_entry(event, named.get(event.get("name"), {"name": event.get("name")}), clock)
+                _activity_entry(event, by_name.get(event.get("name"), {"name": event.get("name")}), clock)
             )
     return entries

@@ -56,9 +56,9 @@ class LiveNetwork:
         """The network's subprocess, if the experiment started the network."""
         self.announced: dict[str, Mapping[str, Any]] = {}
         """Steps scheduled in advance, by name; they start without a further request."""
-        self._since_s: float | None = None
+        self._method_start_s: float | None = None
         """The timeline offset that the method's times are relative to; None before it starts."""
-        self._before: dict[str, Answer] = {}
+        self._steady_results: dict[str, Answer] = {}
         """Cached steady-state results from before the method."""
         self.missing = ""
         """The reason that no network is available, if any."""
@@ -88,7 +88,7 @@ class LiveNetwork:
         """Whether the hypothesis runs during the method, so its results may not be awaited."""
         self.over: str | None = None
         """None until the rollback phase; then the reason for ending early, or an empty string."""
-        self._presence: ControlSession | None = None
+        self._session: ControlSession | None = None
         """The connection that shows an existing network that the experiment is still running."""
 
     @property
@@ -99,7 +99,7 @@ class LiveNetwork:
     @property
     def begun(self) -> bool:
         """Whether the experiment's method (its list of activities) has begun."""
-        return self._since_s is not None
+        return self._method_start_s is not None
 
     def ask(self, do: str, *, within_s: float | None = None, **fields: Any) -> Mapping[str, Any]:
         """Send a control request. Raises ActivityFailed with the network's error message."""
@@ -119,20 +119,20 @@ class LiveNetwork:
 
     def begin(self, steps: Iterable[Mapping[str, Any]] = ()) -> None:
         """Start the method and schedule ``steps`` in advance, so that each starts on time."""
-        if self._since_s is None:
-            self._since_s = self._announce_start()
-            ahead = [step for step in steps if self.announced.get(str(step.get("name"))) != step]
-            if ahead:
-                self.ask("inject", steps=ahead, since_s=self._since_s, **self._owner_fields)
-                self.announced |= {str(step["name"]): step for step in ahead}
+        if self._method_start_s is None:
+            self._method_start_s = self._announce_start()
+            unannounced = [step for step in steps if self.announced.get(str(step.get("name"))) != step]
+            if unannounced:
+                self.ask("inject", steps=unannounced, since_s=self._method_start_s, **self._owner_fields)
+                self.announced |= {str(step["name"]): step for step in unannounced}
 
     def _announce_start(self) -> float:
         """Announce the start of the method and return the current timeline offset."""
         if self.child is not None:
             return float(self.ask("begin")["since_s"])
         with self._translate_errors():
-            self._presence = ControlSession(self.run)
-        return float(self._presence.begin_reply["since_s"])
+            self._session = ControlSession(self.run)
+        return float(self._session.begin_reply["since_s"])
 
     def stop(self, why: str) -> None:
         """Abort the method and cancel its pending steps."""
@@ -145,8 +145,12 @@ class LiveNetwork:
     def finish(self, why: str) -> None:
         """End the run if the experiment owns it; ``why`` is the reason for ending early."""
         if self.child is not None:
-            nothing = [a["reason"] for a in self.results.values() if a == experiment_results.NOTHING_INJECTED]
-            failed = list(dict.fromkeys([*self.failed, *self.broken, *nothing]))
+            not_injected = [
+                result["reason"]
+                for result in self.results.values()
+                if result == experiment_results.NOTHING_INJECTED
+            ]
+            failed = list(dict.fromkeys([*self.failed, *self.broken, *not_injected]))
             skipped = not (why or failed or self.answered)
             self.child.finish(why, expect=self._extra_expectations, failed=failed, skipped=skipped)
 
@@ -159,11 +163,11 @@ class LiveNetwork:
 
     def detach(self) -> None:
         """Detach from an existing network and heal the experiment's faults on it."""
-        presence, self._presence = self._presence, None
-        if presence is None:
+        session, self._session = self._session, None
+        if session is None:
             return
         try:
-            healed = presence.leave()["healed"]
+            healed = session.leave()["healed"]
         except ControlError as error:
             logger.error(f"Seatrial: cannot confirm that the experiment's faults were removed: {error}")
         else:
@@ -172,7 +176,7 @@ class LiveNetwork:
 
     @property
     def _owner_fields(self) -> dict[str, Any]:
-        return {} if self._presence is None else {"whose": self._presence.whose}
+        return {} if self._session is None else {"whose": self._session.whose}
 
     def inject(self, step: Mapping[str, Any]) -> Answer:
         """Inject a step, wait until it is active, and return its targets and start time."""
@@ -181,7 +185,9 @@ class LiveNetwork:
         if self.announced.get(name) == step:
             del self.announced[name]
         else:
-            name = str(self.ask("inject", steps=[step], since_s=self._since_s, **self._owner_fields)["trial"])
+            name = str(
+                self.ask("inject", steps=[step], since_s=self._method_start_s, **self._owner_fields)["trial"]
+            )
         begun = dict(self.ask("begun", step=name))
         self.injected.add(name)
         return begun
@@ -194,7 +200,7 @@ class LiveNetwork:
     def wait(self, moment: Mapping[str, Any]) -> Answer:
         """Wait for a time or condition given in step syntax."""
         self.begin()
-        return dict(self.ask("await", step=moment, since_s=self._since_s))
+        return dict(self.ask("await", step=moment, since_s=self._method_start_s))
 
     def heal(self) -> Answer:
         """Heal active faults. During rollbacks, end the whole run if the experiment owns it."""
@@ -209,12 +215,16 @@ class LiveNetwork:
 
     def expect(self, expectation: Mapping[str, Any]) -> Answer:
         """Wait until an expectation can be judged, and return its result."""
-        steady = "before" in expectation
+        is_steady_state = "before" in expectation
         result = self._trivial_result(
-            repr(sorted(expectation.items())), names_in_expectation(expectation, {}), steady
+            repr(sorted(expectation.items())), names_in_expectation(expectation, {}), is_steady_state
         )
         if result is None:
-            result = self._steady(expectation) if steady else self._found(expectation)
+            result = (
+                self._steady_state_result(expectation)
+                if is_steady_state
+                else self._judge_expectation(expectation)
+            )
         return self._record_result(expectation, result)
 
     def proved(self) -> Answer:
@@ -228,15 +238,15 @@ class LiveNetwork:
                 result |= {"verdict": "unknown", "reason": "; ".join(self.broken)}
         return self._record_result(None, result)
 
-    def _trivial_result(self, key: str, about: frozenset[str], steady: bool) -> Answer | None:
+    def _trivial_result(self, key: str, step_names: frozenset[str], is_steady_state: bool) -> Answer | None:
         """Return the result if there is nothing to judge, or else None.
 
         This keeps an experiment that injected no fault from passing.
         """
         if self.failed:
             return {"verdict": "unknown", "reason": "; ".join(self.failed)}
-        if about & self.undone or (self.dry and not self.injected):
-            return None if steady else dict(experiment_results.DRY)
+        if step_names & self.undone or (self.dry and not self.injected):
+            return None if is_steady_state else dict(experiment_results.DRY)
         if self.injected:
             return None
         is_repeat, self._probes_before_faults = (
@@ -247,9 +257,10 @@ class LiveNetwork:
             return dict(experiment_results.NOTHING_INJECTED)
         if self.method == "" and (self.begun or is_repeat):
             return dict(experiment_results.METHOD_STATE_UNKNOWN)
-        return None if steady else dict(experiment_results.NOT_DUE)
+        return None if is_steady_state else dict(experiment_results.NOT_DUE)
 
     def _record_result(self, expectation: Mapping[str, Any] | None, result: Answer) -> Answer:
+        """Log a result that did not hold, note it for the experiment's final outcome, and return it."""
         label = experiment_results.expectation_label(expectation)
         if result["verdict"] in ("violated", "unknown"):
             logger.warning(f"Seatrial: {label}: {result['verdict']}: {result['reason']}")
@@ -261,7 +272,7 @@ class LiveNetwork:
             self.results[label] = result
         return result
 
-    def _steady(self, expectation: Mapping[str, Any]) -> Answer:
+    def _steady_state_result(self, expectation: Mapping[str, Any]) -> Answer:
         """Evaluate a steady-state expectation before the method; later calls reuse that result.
 
         A hypothesis that runs only during the method races with the method's start, so it waits for that.
@@ -269,13 +280,16 @@ class LiveNetwork:
         while self.method == "ahead" and threading.current_thread() is not threading.main_thread():
             time.sleep(BEGINS_S)
         key = repr(sorted(expectation.items()))
-        if key not in self._before and not self.begun:
-            self._before[key] = dict(self.ask("steady", expect=expectation))
-        return self._before[key] if key in self._before else self._found(expectation)
+        if key not in self._steady_results and not self.begun:
+            self._steady_results[key] = dict(self.ask("steady", expect=expectation))
+        return (
+            self._steady_results[key] if key in self._steady_results else self._judge_expectation(expectation)
+        )
 
-    def _found(self, expectation: Mapping[str, Any]) -> Answer:
-        known = lambda v: all(e.verdict != "unknown" for e in v.expectations)  # noqa: E731
-        result = experiment_results.combine_results(self._await_verdict(expectation, known).expectations)
+    def _judge_expectation(self, expectation: Mapping[str, Any]) -> Answer:
+        """Wait for an expectation's result from the journal, and add the expectation to the final verdict."""
+        is_decided = lambda verdict: all(e.verdict != "unknown" for e in verdict.expectations)  # noqa: E731
+        result = experiment_results.combine_results(self._await_verdict(expectation, is_decided).expectations)
         if expectation not in [*self.expected, *self._extra_expectations]:
             self._extra_expectations.append(expectation)
         return result
@@ -293,33 +307,43 @@ class LiveNetwork:
             response = self.ask("expect", expect=expectation)
             scenario = load(response["scenario"], file="the experiment").scenario
             assert scenario is not None  # the network has already validated it
-            left_s = None if response["closes_s"] is None else response["closes_s"] - response["now_s"]
-            if left_s is not None and left_s <= 0:
+            closes_in_s = None if response["closes_s"] is None else response["closes_s"] - response["now_s"]
+            if closes_in_s is not None and closes_in_s <= 0:
                 verdict = self._verdict(scenario)
-                if is_final(verdict) or left_s < -MEASURED_WITHIN_S or response["over"]:
+                if is_final(verdict) or closes_in_s < -MEASURED_WITHIN_S or response["over"]:
                     return verdict
-            elif left_s is not None and left_s <= _open_s(scenario) and time.monotonic() >= next_check_at:
+            elif (
+                closes_in_s is not None
+                and closes_in_s <= _longest_deadline_s(scenario)
+                and time.monotonic() >= next_check_at
+            ):
                 started_at = time.monotonic()
-                if early := held_early(scenario, self._events()):
-                    return early
+                if early_verdict := held_early(scenario, self._events()):
+                    return early_verdict
                 next_check_at = time.monotonic() + POLL_BACKOFF_FACTOR * (time.monotonic() - started_at)
-            if not has_logged and (left_s is None or left_s > PROGRESS_THRESHOLD_S):
-                until = (
+            if not has_logged and (closes_in_s is None or closes_in_s > PROGRESS_THRESHOLD_S):
+                awaited = (
                     "the end of its window is known"
-                    if left_s is None
-                    else f"it is decided, {left_s:.0f} s at most"
+                    if closes_in_s is None
+                    else f"it is decided, {closes_in_s:.0f} s at most"
                 )
                 logger.info(
-                    f"Seatrial: {experiment_results.expectation_label(expectation)}: waiting until {until}"
+                    f"Seatrial: {experiment_results.expectation_label(expectation)}: waiting until {awaited}"
                 )
                 has_logged = True
-            time.sleep(POLL_INTERVAL_S if left_s is None or left_s <= 0 else min(left_s, POLL_INTERVAL_S))
+            time.sleep(
+                POLL_INTERVAL_S
+                if closes_in_s is None or closes_in_s <= 0
+                else min(closes_in_s, POLL_INTERVAL_S)
+            )
 
     def _events(self) -> Sequence[Mapping[str, Any]]:
+        """Read the run's journal. For an existing network, leave out the events of its earlier shutdown."""
         events = list(Reader(self.run / "journal.jsonl").events())
         return events if self.child is not None else experiment_results.without_shutdown(events)
 
     def _verdict(self, scenario: Scenario) -> Verdict:
+        """Judge the journal so far. On an existing network, keep only this experiment's faults."""
         events = self._events()
         verdict = judge(scenario, events)
         return (
@@ -329,7 +353,7 @@ class LiveNetwork:
         )
 
 
-def _open_s(scenario: Scenario) -> float:
+def _longest_deadline_s(scenario: Scenario) -> float:
     """Return how many seconds before its window closes an expectation may be decided."""
     return max([e.within.seconds(scenario.network.units) for e in scenario.expect if e.within], default=0.0)
 
@@ -367,8 +391,8 @@ def running(configuration: Mapping[str, Any] | None) -> Path:
     """Return an existing network's run directory: as configured, or the newest in ``runs``."""
     from chaoslib.exceptions import ActivityFailed
 
-    named = (configuration or {}).get(KEY)
-    directory = named or newest_live_run("runs")
+    configured = (configuration or {}).get(KEY)
+    directory = configured or newest_live_run("runs")
     if directory is None:
         raise ActivityFailed(
             f"no live network in {Path('runs').absolute()}: start one with 'seatrial up FILE' in "

@@ -26,15 +26,17 @@ def schedulable_steps(activities: Iterable[Activity]) -> list[dict[str, Any]]:
     Such a step has a name and ``at`` or ``when``, and does not depend on any step that starts only when the
     method reaches it.
     """
-    ahead = [step for _, step in _steps(activities)]
-    called: set[str] = set()
-    speaks_of = {id(step): names_in_step(step) for step in ahead}
-    while left := [
-        s for s in ahead if not ({"at", "when"} & s.keys() and "name" in s) or speaks_of[id(s)] & called
+    schedulable = [step for _, step in _steps(activities)]
+    unscheduled_names: set[str] = set()
+    references = {id(step): names_in_step(step) for step in schedulable}
+    while unschedulable := [
+        step
+        for step in schedulable
+        if not ({"at", "when"} & step.keys() and "name" in step) or references[id(step)] & unscheduled_names
     ]:
-        called |= {s["name"] for s in left if "name" in s}
-        ahead = [s for s in ahead if s not in left]
-    return ahead
+        unscheduled_names |= {step["name"] for step in unschedulable if "name" in step}
+        schedulable = [step for step in schedulable if step not in unschedulable]
+    return schedulable
 
 
 def scenario_of(
@@ -46,26 +48,30 @@ def scenario_of(
     are their dependents.
     """
     method = list(method)
-    timeline, expected = list(_steps(method)), list(_expectations(probes))
-    done = [(n, {"at": "0s", **s}) for n, s in (*timeline, *_waits(method))]
-    problems = _problems(network, done, [*expected, *_expectations(method)])
-    ahead = schedulable_steps(method)
-    called = {s["name"] for _, s in timeline if "name" in s} - {s["name"] for s in ahead}
-    defined = network.get("define") or {}
+    timeline, expectations = list(_steps(method)), list(_expectations(probes))
+    timed_steps = [(name, {"at": "0s", **step}) for name, step in (*timeline, *_waits(method))]
+    problems = _problems(network, timed_steps, [*expectations, *_expectations(method)])
+    schedulable = schedulable_steps(method)
+    unscheduled_names = {step["name"] for _, step in timeline if "name" in step} - {
+        step["name"] for step in schedulable
+    }
+    definitions = network.get("define") or {}
     document = {
         **{key: value for key, value in network.items() if key not in ("timeline", "expect")},
         RESOLVED: {"folder": ".", **network.get(RESOLVED, {})},
-        "timeline": ahead,
+        "timeline": schedulable,
         "expect": [
-            e
-            for _, e in expected
-            if not names_in_expectation(e, defined) & (called if ahead else {*called, "faults"})
+            expectation
+            for _, expectation in expectations
+            if not names_in_expectation(expectation, definitions)
+            & (unscheduled_names if schedulable else {*unscheduled_names, "faults"})
         ],
     }
     return document, problems
 
 
 def _steps(activities: Iterable[Activity]) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield (activity name, step) for each of Seatrial's fault actions."""
     for activity in activities:
         kind = func_of(activity).removeprefix("actions.")
         if kind in available_faults():
@@ -80,6 +86,7 @@ def _waits(activities: Iterable[Activity]) -> Iterator[tuple[str, dict[str, Any]
 
 
 def _expectations(activities: Iterable[Activity]) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield (activity name, expectation) for each of Seatrial's ``expect`` probes."""
     for activity in activities:
         if func_of(activity) == "probes.expect":
             yield str(activity.get("name")), escape_dollars(_arguments(activity))
@@ -96,10 +103,10 @@ def _problems(
     expected: list[tuple[str, dict[str, Any]]],
 ) -> list[str]:
     """Validate the scenario with one item per line, so line numbers map errors to activities."""
-    head = {k: v for k, v in network.items() if k not in ("timeline", "expect")}
-    head.setdefault(RESOLVED, {"folder": "."})
+    other_sections = {k: v for k, v in network.items() if k not in ("timeline", "expect")}
+    other_sections.setdefault(RESOLVED, {"folder": "."})
     lines, owners = ["{"], [""]
-    for key, value in head.items():
+    for key, value in other_sections.items():
         lines.append(f"{json.dumps(key)}: {json.dumps(value)},")
         owners.append(key)
     for key, items in (("timeline", timeline), ("expect", expected)):
@@ -112,5 +119,8 @@ def _problems(
         owners.append(key)
     problems = load("\n".join(lines), file="the experiment").problems
     return [
-        f"{owners[p.line - 1]}: {p.message}" if 0 < p.line <= len(owners) else p.message for p in problems
+        f"{owners[problem.line - 1]}: {problem.message}"
+        if 0 < problem.line <= len(owners)
+        else problem.message
+        for problem in problems
     ]

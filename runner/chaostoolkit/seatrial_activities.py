@@ -24,8 +24,12 @@ def func_of(activity: Any) -> str:
 
 def names(method: Sequence[Any]) -> set[str]:
     """Return the explicit names of the Seatrial steps in a method."""
-    given = [a["provider"].get("arguments") for a in method if func_of(a)]
-    return {str(a["name"]) for a in given if isinstance(a, Mapping) and "name" in a}
+    argument_sets = [activity["provider"].get("arguments") for activity in method if func_of(activity)]
+    return {
+        str(arguments["name"])
+        for arguments in argument_sets
+        if isinstance(arguments, Mapping) and "name" in arguments
+    }
 
 
 def inline_scenario(experiment: Mapping[str, Any]) -> dict[str, Any]:
@@ -57,20 +61,21 @@ class Arguments:
     @classmethod
     def of(cls, experiment: Mapping[str, Any]) -> Arguments:
         """Create an instance from an experiment's configuration."""
-        given = experiment.get("configuration")
-        known = given if isinstance(given, Mapping) else {}
-        return cls({k: _constant(v) for k, v in known.items()}, bool(given or experiment.get("secrets")))
+        declared = experiment.get("configuration")
+        entries = declared if isinstance(declared, Mapping) else {}
+        return cls({k: _constant(v) for k, v in entries.items()}, bool(declared or experiment.get("secrets")))
 
     def read(self, provider: Mapping[str, Any]) -> dict[str, Any]:
         """Return a provider's arguments after substitution.
 
         Raises KeyError with the name of a variable whose value is known only at run time.
         """
-        given = provider.get("arguments")
-        arguments = self._substitute(given) if self.replaced else given
+        raw = provider.get("arguments")
+        arguments = self._substitute(raw) if self.replaced else raw
         return {k: v for k, v in arguments.items() if v is not None} if isinstance(arguments, Mapping) else {}
 
     def _substitute(self, value: Any) -> Any:
+        """Expand variables recursively. A string that is just one variable takes that variable's type."""
         if isinstance(value, Mapping):
             return {k: self._substitute(v) for k, v in value.items()}
         if isinstance(value, list):
@@ -80,9 +85,10 @@ class Arguments:
         full_match = _REFERENCE.fullmatch(value)
         if full_match and not full_match[1]:
             return self._value(full_match, value)
-        return _REFERENCE.sub(lambda m: "$" if m[1] else str(self._value(m, m[0])), value)
+        return _REFERENCE.sub(lambda match: "$" if match[1] else str(self._value(match, match[0])), value)
 
     def _value(self, reference: re.Match[str], text: str) -> Any:
+        """Return a variable's value, or ``text`` if it is undefined. Raises KeyError if it is dynamic."""
         name = reference[2] or reference[3]
         if name not in self.configuration:
             return text

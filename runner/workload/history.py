@@ -228,7 +228,7 @@ class NodeReadBack:
         return self.heights[index - 1] if index else self.heights[0] - 1
 
     def passed(self, more: int) -> float:
-        """Return the time from which at most ``more`` - 1 further heights were read, or -inf if too few were.
+        """Return when the block scan reached its last ``more`` heights, or -inf if it has read fewer.
 
         Writes acknowledged before that time have had at least ``more`` blocks in which to be included.
         """

@@ -114,75 +114,80 @@ def start(task: Task, life: int, close: tuple[int, ...]) -> RunningTask:
 
 class _Guard:
     def __init__(self, task: Task, life: int, answers: int, stops: int) -> None:
-        self._task, self._life, self._responses, self._stops = task, life, answers, stops
+        self._task, self._liveness_fd, self._response_fd, self._stop_fd = task, life, answers, stops
         self._result = b""
-        self._printed = _OutputLogger(task)
+        self._output_logger = _OutputLogger(task)
 
     def supervise(self) -> None:
         """Run the worker, send its response, and clean up its process tree."""
-        for number in _SIGNALS:
-            signal.signal(number, signal.SIG_IGN)
+        for signal_number in _SIGNALS:
+            signal.signal(signal_number, signal.SIG_IGN)
         set_parent_death_signal(signal.SIGCONT)
         become_subreaper()
-        since = time.monotonic()
-        child = self._fork()
-        ended = pidfd_open(child)
-        answer = self._wait(child, ended, since + self._task.within_s)
-        succeeded = answer.get("status") == "succeeded"
-        kept = self._task.keep and succeeded
-        stays = self._task.stay and succeeded and not kept
-        if kept:
-            os.waitid(os.P_PID, child, os.WEXITED)
-            answer["kept"] = descendants(os.getpid())
-        elif not stays:
-            self._end(child)
-        answer |= {"from": since, "to": time.monotonic()}
-        with suppress(BrokenPipeError), open(self._responses, "w") as file:
-            file.write(json.dumps(answer))
-        if stays:
+        started_at = time.monotonic()
+        worker_pid = self._fork_worker()
+        worker_pidfd = pidfd_open(worker_pid)
+        response = self._wait(worker_pid, worker_pidfd, started_at + self._task.within_s)
+        succeeded = response.get("status") == "succeeded"
+        keep_forever = self._task.keep and succeeded
+        keep_until_exit = self._task.stay and succeeded and not keep_forever
+        if keep_forever:
+            os.waitid(os.P_PID, worker_pid, os.WEXITED)
+            response["kept"] = descendants(os.getpid())
+        elif not keep_until_exit:
+            self._kill_process_tree(worker_pid)
+        response |= {"from": started_at, "to": time.monotonic()}
+        with suppress(BrokenPipeError), open(self._response_fd, "w") as file:
+            file.write(json.dumps(response))
+        if keep_until_exit:
             self._linger()
-            self._end(child)
+            self._kill_process_tree(worker_pid)
         while self._output_fd in self._poll(0):
             pass
-        self._printed.finish()
+        self._output_logger.finish()
 
-    def _fork(self) -> int:
+    def _fork_worker(self) -> int:
+        """Fork the worker with pipes for its result and its output, and return its PID."""
         result_read, result_write = os.pipe()
         output_read, output_write = os.pipe()
         child = os.fork()
         if child == 0:
-            for descriptor in (result_read, output_read, self._life, self._responses, self._stops):
+            for descriptor in (result_read, output_read, self._liveness_fd, self._response_fd, self._stop_fd):
                 os.close(descriptor)
-            _work(self._task, result_write, output_write)
+            _run_worker(self._task, result_write, output_write)
         os.close(result_write)
         os.close(output_write)
         self._result_fd, self._output_fd = result_read, output_read
         return child
 
-    def _wait(self, child: int, ended: int, until: float) -> Response:
+    def _wait(self, worker_pid: int, worker_pidfd: int, deadline: float) -> Response:
         """Return the worker's response, or report a timeout, cancellation, crash or memory limit."""
         while not self._result.endswith(b"\n"):
-            left_s = until - time.monotonic()
-            if left_s <= 0:
+            remaining_s = deadline - time.monotonic()
+            if remaining_s <= 0:
                 return {
                     "status": "timeout",
                     "why": f"it timed out after {self._task.within_s:g} s and was killed",
                 }
-            ready = self._poll(min(left_s, MEMORY_POLL_S), ended, self._stops)
-            if {self._life, self._stops} & ready:
+            ready = self._poll(min(remaining_s, MEMORY_POLL_S), worker_pidfd, self._stop_fd)
+            if {self._liveness_fd, self._stop_fd} & ready:
                 return {"status": "unfinished", "why": "it was cancelled"}
-            if ended in ready and self._result_fd not in ready:
-                return {"status": "failed", "why": f"{_describe_exit(child)} before returning a result"}
-            if _memory_mb(child) > MEMORY_MB:
-                why = f"its process used more than {MEMORY_MB} MB of memory and was killed"
-                return {"status": "failed", "why": why}
+            if worker_pidfd in ready and self._result_fd not in ready:
+                return {"status": "failed", "why": f"{_describe_exit(worker_pid)} before returning a result"}
+            if _memory_mb(worker_pid) > MEMORY_MB:
+                reason = f"its process used more than {MEMORY_MB} MB of memory and was killed"
+                return {"status": "failed", "why": reason}
         response: Response = json.loads(self._result)
         return response
 
-    def _poll(self, within_s: float, *more: int) -> set[int]:
+    def _poll(self, within_s: float, *extra_fds: int) -> set[int]:
         """Poll and read the response and output pipes; return the ready descriptors."""
         poll = select.poll()
-        for descriptor in (self._life, *more, *(d for d in (self._result_fd, self._output_fd) if d >= 0)):
+        for descriptor in (
+            self._liveness_fd,
+            *extra_fds,
+            *(fd for fd in (self._result_fd, self._output_fd) if fd >= 0),
+        ):
             poll.register(descriptor, select.POLLIN)
         ready = {fd for fd, _ in poll.poll(math.ceil(within_s * 1000))}
         if self._result_fd in ready:
@@ -191,22 +196,22 @@ class _Guard:
             if not result_chunk:
                 self._result_fd = -1
         if self._output_fd in ready:
-            printed = os.read(self._output_fd, _CHUNK)
-            self._printed.take(printed)
-            if not printed:
+            output_chunk = os.read(self._output_fd, _CHUNK)
+            self._output_logger.take(output_chunk)
+            if not output_chunk:
                 self._output_fd = -1
         return ready
 
     def _linger(self) -> None:
         """Wait until the server exits or the task has no processes left."""
-        while reap()[1] and self._life not in self._poll(IDLE_S):
+        while reap()[1] and self._liveness_fd not in self._poll(IDLE_S):
             pass
 
-    def _end(self, child: int) -> None:
+    def _kill_process_tree(self, worker_pid: int) -> None:
         with suppress(OSError):
-            os.killpg(child, signal.SIGKILL)  # atomic, so no group member can escape by forking
+            os.killpg(worker_pid, signal.SIGKILL)  # atomic, so no group member can escape by forking
         if not kill_and_reap(GONE_WITHIN_S):
-            self._printed.take(b"something of it could not be ended\n")
+            self._output_logger.take(b"something of it could not be ended\n")
 
 
 def _describe_exit(child: int) -> str:
@@ -214,8 +219,8 @@ def _describe_exit(child: int) -> str:
     status = os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT)
     if status is None or status.si_code == os.CLD_EXITED:
         return f"its process exited with code {status.si_status if status else '?'}"
-    short = " (possibly by the OOM killer)" if status.si_status == signal.SIGKILL else ""
-    return f"its process was killed by {signal.Signals(status.si_status).name}{short}"
+    oom_hint = " (possibly by the OOM killer)" if status.si_status == signal.SIGKILL else ""
+    return f"its process was killed by {signal.Signals(status.si_status).name}{oom_hint}"
 
 
 def _memory_mb(pid: int) -> float:
@@ -224,23 +229,25 @@ def _memory_mb(pid: int) -> float:
     return 0.0
 
 
-def _work(task: Task, response_fd: int, prints: int) -> NoReturn:
+def _run_worker(task: Task, response_fd: int, output_fd: int) -> NoReturn:
     """Run the task in a new session, write its response, and exit."""
     os.setsid()
     pid = os.getpid()
     if task.yields:
         _lower_priority()
-    for number in _SIGNALS:
-        signal.signal(number, signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL)
-    os.dup2(prints, 1)
-    os.dup2(prints, 2)
+    for signal_number in _SIGNALS:
+        signal.signal(
+            signal_number, signal.default_int_handler if signal_number == signal.SIGINT else signal.SIG_DFL
+        )
+    os.dup2(output_fd, 1)
+    os.dup2(output_fd, 2)
     try:
-        answer = json.dumps({"status": "succeeded", **task.work()})
+        response = json.dumps({"status": "succeeded", **task.work()})
     except BaseException as error:  # includes SystemExit: third-party code may raise anything
         if not isinstance(error, ActivityError):
             traceback.print_exc()
         subject = error.about if isinstance(error, ActivityError) else ""
-        answer = json.dumps(
+        response = json.dumps(
             {"status": "failed", "why": format_error(error, task.hide)[:MAX_REASON_CHARS], "about": subject}
         )
     for stream in (sys.stdout, sys.stderr):
@@ -248,7 +255,7 @@ def _work(task: Task, response_fd: int, prints: int) -> NoReturn:
             stream.flush()
     if os.getpid() == pid:  # if the task forked, only the original process responds
         with suppress(OSError), open(response_fd, "w") as file:
-            file.write(answer + "\n")
+            file.write(response + "\n")
     os._exit(0)
 
 
@@ -261,8 +268,8 @@ def _lower_priority() -> None:
     os.setpriority(os.PRIO_PROCESS, 0, max(NICE, os.getpriority(os.PRIO_PROCESS, 0)))
     with suppress(OSError), open("/proc/self/autogroup", "w") as group:
         group.write(str(NICE))
-    with suppress(OSError), open("/proc/self/oom_score_adj", "w") as first:
-        first.write("1000")
+    with suppress(OSError), open("/proc/self/oom_score_adj", "w") as oom_score:
+        oom_score.write("1000")
 
 
 def format_error(error: BaseException, hide: Callable[[str], str] = str) -> str:
@@ -278,29 +285,29 @@ class _OutputLogger:
 
     def __init__(self, task: Task) -> None:
         self._task = task
-        self._rest = b""
+        self._partial_line = b""
         self._written = 0
-        self._long = False
+        self._skipping_long_line = False
 
     def take(self, data: bytes) -> None:
         """Process the next chunk of output."""
-        *lines, self._rest = (self._rest + data).split(b"\n")
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in lines:
-            if not self._long:
-                self._line(line)
-            self._long = False
-        if len(self._rest) > MAX_LINE_BYTES:
-            if not self._long:
-                self._line(b"(a line that is too long was left out)")
-            self._rest, self._long = b"", True
+            if not self._skipping_long_line:
+                self._log_line(line)
+            self._skipping_long_line = False
+        if len(self._partial_line) > MAX_LINE_BYTES:
+            if not self._skipping_long_line:
+                self._log_line(b"(a line that is too long was left out)")
+            self._partial_line, self._skipping_long_line = b"", True
 
     def finish(self) -> None:
         """Flush the last line, even if it has no newline."""
-        if self._rest and not self._long:
-            self._line(self._rest)
-        self._rest = b""
+        if self._partial_line and not self._skipping_long_line:
+            self._log_line(self._partial_line)
+        self._partial_line = b""
 
-    def _line(self, line: bytes) -> None:
+    def _log_line(self, line: bytes) -> None:
         if self._written > MAX_LOGGED_CHARS:
             return
         text = f"{self._task.name}: {self._task.hide(line.decode(errors='replace'))}\n"

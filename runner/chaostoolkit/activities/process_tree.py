@@ -42,6 +42,7 @@ def descendants(pid: int, spare: frozenset[int] = frozenset()) -> list[int]:
     """Return the descendants of ``pid``, excluding the subtrees rooted at ``spare``."""
     children: dict[int, list[int]] = {}
     for name in filter(str.isdigit, os.listdir("/proc")):
+        # The parent's PID is the second field after the command name, which may contain spaces.
         with suppress(OSError, IndexError), open(f"/proc/{name}/stat") as stat:
             parent = int(stat.read().rsplit(")", 1)[1].split()[1])
             children.setdefault(parent, []).append(int(name))
@@ -65,10 +66,10 @@ def kill_and_reap(within_s: float, spare: frozenset[int] = frozenset()) -> bool:
 
     The scan is repeated, because a process may fork during it.
     """
-    until = time.monotonic() + within_s
+    deadline = time.monotonic() + within_s
     while reap()[1] and descendants(os.getpid(), spare):
         kill_descendants(spare)
-        if time.monotonic() > until:
+        if time.monotonic() > deadline:
             return False
         time.sleep(0.005)
     return True
@@ -79,9 +80,9 @@ def reap() -> tuple[set[int], bool]:
     reaped = set[int]()
     while True:
         try:
-            ended = os.waitpid(-1, os.WNOHANG)[0]
+            pid = os.waitpid(-1, os.WNOHANG)[0]
         except ChildProcessError:
             return reaped, False
-        if ended == 0:
+        if pid == 0:
             return reaped, True
-        reaped.add(ended)
+        reaped.add(pid)

@@ -22,16 +22,18 @@ def mentions(raw: Any, names: Collection[str]) -> bool:
 
 def inline_definitions(resolved: Mapping[str, Any], steps: Collection[str]) -> dict[str, Any]:
     """Return a resolved scenario in which each definition that depends on a step is written out."""
-    kept, inlined = dict(resolved.get("define") or {}), dict[str, Any]()
-    while dependent := [name for name, raw in kept.items() if mentions(raw, {*steps, *inlined})]:
-        inlined |= {name: kept.pop(name) for name in dependent}
+    independent, inlined = dict(resolved.get("define") or {}), dict[str, Any]()
+    while dependent := [name for name, raw in independent.items() if mentions(raw, {*steps, *inlined})]:
+        inlined |= {name: independent.pop(name) for name in dependent}
 
     def expand(raw: Any) -> Any:
         if isinstance(raw, Mapping):
-            return {key: expand(one) if key in (*_CONDITIONS, "roll") else one for key, one in raw.items()}
+            return {key: expand(item) if key in (*_CONDITIONS, "roll") else item for key, item in raw.items()}
         if isinstance(raw, list | tuple):
-            return [expand(one) for one in raw]
+            return [expand(item) for item in raw]
         return expand(inlined[raw]) if isinstance(raw, str) and raw in inlined else raw
 
     changed = {key: expand(resolved[key]) for key in ("timeline", "expect", "abort") if key in resolved}
-    return {key: value for key, value in {**resolved, **changed, "define": kept}.items() if value != {}}
+    return {
+        key: value for key, value in {**resolved, **changed, "define": independent}.items() if value != {}
+    }

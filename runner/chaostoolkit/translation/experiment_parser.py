@@ -30,7 +30,7 @@ class ExperimentError(ValueError):
 def _duplicate_key(keys: list[str]) -> str:
     """Return the first duplicate key, or an empty string."""
     seen: set[str] = set()
-    return next((k for k in keys if k in seen or seen.add(k)), "")  # type: ignore[func-returns-value]
+    return next((key for key in keys if key in seen or seen.add(key)), "")  # type: ignore[func-returns-value]
 
 
 class _Loader(yaml.CSafeLoader):
@@ -39,9 +39,9 @@ class _Loader(yaml.CSafeLoader):
     def construct_mapping(self, node: Any, deep: bool = False) -> dict[Any, Any]:
         if isinstance(node, yaml.MappingNode):
             keys = [key.value for key, _ in node.value if isinstance(key, yaml.ScalarNode)]
-            if twice := _duplicate_key(keys):
+            if duplicate := _duplicate_key(keys):
                 raise yaml.constructor.ConstructorError(
-                    None, None, f"'{twice}' is given twice", node.start_mark
+                    None, None, f"'{duplicate}' is given twice", node.start_mark
                 )
         return super().construct_mapping(node, deep)
 
@@ -64,29 +64,31 @@ def parse(raw: bytes, file: str) -> dict[str, Any]:
         text = raw.decode("utf-8-sig")
     except UnicodeDecodeError:
         raise ExperimentError(f"{file}: not UTF-8 text") from None
-    data = _json(text, file) if file.endswith(".json") else _yaml(text, file)
-    budget = [MAX_VALUES]
-    plain = _plain(data, file, (), budget)
-    if not isinstance(plain, dict):
+    data = _parse_json(text, file) if file.endswith(".json") else _parse_yaml(text, file)
+    values_left = [MAX_VALUES]
+    experiment = _to_plain_data(data, file, (), values_left)
+    if not isinstance(experiment, dict):
         raise ExperimentError(f"{file}: not an experiment: expected a mapping with 'title' and 'method'")
-    if "seatrial" in plain or "timeline" in plain:
+    if "seatrial" in experiment or "timeline" in experiment:
         raise ExperimentError(f"{file}: this is already a scenario, not a Chaos Toolkit experiment")
-    if not isinstance(plain.get("method"), list):
+    if not isinstance(experiment.get("method"), list):
         raise ExperimentError(f"{file}: not an experiment: the list 'method' is missing (it may be empty)")
-    return plain
+    return experiment
 
 
-def _json(text: str, file: str) -> Any:
-    def refuse(constant: str) -> NoReturn:
+def _parse_json(text: str, file: str) -> Any:
+    """Parse JSON, rejecting duplicate keys and non-finite numbers. Raises ExperimentError."""
+
+    def reject_constant(constant: str) -> NoReturn:
         raise ExperimentError(f"{file}: {constant} is not a finite number")
 
-    def once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-        if twice := _duplicate_key([key for key, _ in pairs]):
-            raise ExperimentError(f"{file}: '{twice}' is given twice")
+    def reject_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+        if duplicate := _duplicate_key([key for key, _ in pairs]):
+            raise ExperimentError(f"{file}: '{duplicate}' is given twice")
         return dict(pairs)
 
     try:
-        return json.loads(text, parse_constant=refuse, object_pairs_hook=once)
+        return json.loads(text, parse_constant=reject_constant, object_pairs_hook=reject_duplicates)
     except json.JSONDecodeError as error:
         raise ExperimentError(f"{file}:{error.lineno}:{error.colno}: not JSON: {error.msg}") from None
     except RecursionError:
@@ -97,7 +99,8 @@ def _json(text: str, file: str) -> Any:
         raise ExperimentError(f"{file}: a number of more than {DIGITS} digits: put it in quotes") from None
 
 
-def _yaml(text: str, file: str) -> Any:
+def _parse_yaml(text: str, file: str) -> Any:
+    """Parse YAML within the size limits. Raises ExperimentError, with the position if it is known."""
     try:
         yaml_size.check(text, depth=DEPTH)
         return yaml.load(text, Loader=_Loader)
@@ -115,8 +118,11 @@ def _yaml(text: str, file: str) -> Any:
         ) from None
 
 
-def _plain(value: Any, file: str, path: tuple[str, ...], budget: list[int]) -> Any:
-    """Convert keys and dates to strings, and reject values that a scenario cannot represent."""
+def _to_plain_data(value: Any, file: str, path: tuple[str, ...], budget: list[int]) -> Any:
+    """Convert keys and dates to strings, and reject values that a scenario cannot represent.
+
+    ``budget`` holds one counter, shared by all recursive calls: the number of values still allowed.
+    """
     budget[0] -= 1
     location = f"{file}: {'.'.join(path)}" if path else file
     if budget[0] < 0:
@@ -127,9 +133,12 @@ def _plain(value: Any, file: str, path: tuple[str, ...], budget: list[int]) -> A
         mapping = {k if isinstance(k, str) else json.dumps(k, default=str): v for k, v in value.items()}
         if "<<" in mapping:
             raise ExperimentError(f"{location}: '<<' cannot be a key")
-        return {_text(k, location): _plain(v, file, (*path, k), budget) for k, v in mapping.items()}
+        return {
+            _require_valid_unicode(k, location): _to_plain_data(v, file, (*path, k), budget)
+            for k, v in mapping.items()
+        }
     if isinstance(value, list):
-        return [_plain(v, file, (*path, str(i)), budget) for i, v in enumerate(value)]
+        return [_to_plain_data(v, file, (*path, str(i)), budget) for i, v in enumerate(value)]
     if isinstance(value, int) and not -(10 ** (DIGITS - 1)) < value < 10**DIGITS:
         raise ExperimentError(f"{location}: a number of more than {DIGITS} digits: put it in quotes")
     if isinstance(value, float) and (value != value or abs(value) == float("inf")):
@@ -139,11 +148,11 @@ def _plain(value: Any, file: str, path: tuple[str, ...], budget: list[int]) -> A
     if value is None or isinstance(value, bool | int | float):
         return value
     if isinstance(value, str):
-        return _text(value, location)
+        return _require_valid_unicode(value, location)
     raise ExperimentError(f"{location}: unsupported value: expected a string, number, list or mapping")
 
 
-def _text(text: str, location: str) -> str:
+def _require_valid_unicode(text: str, location: str) -> str:
     if any("\ud800" <= c <= "\udfff" for c in text):
         raise ExperimentError(f"{location}: invalid Unicode character (unpaired surrogate)")
     return text

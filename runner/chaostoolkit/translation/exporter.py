@@ -24,7 +24,7 @@ from runner.scenario.model import Scenario, Step
 TOLERANCE = {"type": "regex", "target": "verdict", "pattern": "^(held|not due)$"}
 """The tolerance of every expectation: neither violated nor unknown."""
 PROVED = "every fault took effect and is gone"
-_FOLDERS = frozenset({"run", "files", "setup", "bugs_path", "log", "data", "command"})
+_PATH_KEYS = frozenset({"run", "files", "setup", "bugs_path", "log", "data", "command"})
 """Network keys whose values may contain relative paths."""
 
 
@@ -38,31 +38,31 @@ class ExportResult:
 
 def export(scenario: Scenario) -> ExportResult:
     """Convert a scenario to an experiment."""
-    one = _Export(scenario)
+    exporter = _Export(scenario)
     for kind in ("rollback", "control"):
         for number, part in enumerate(getattr(scenario.chaostoolkit, f"{kind}s"), 1):
-            one.foreign_part(f"{kind} '{part.get('name', number)}'", part)
+            exporter.foreign_part(f"{kind} '{part.get('name', number)}'", part)
     experiment = {
         "title": scenario.name,
         "description": scenario.about or DEFAULT_DESCRIPTION,
         "tags": ["seatrial"],
         "runtime": {"rollbacks": {"strategy": "always"}},
-        **one.around,
-        "controls": [one.control(), *scenario.chaostoolkit.controls],
+        **exporter.around,
+        "controls": [exporter.control(), *scenario.chaostoolkit.controls],
         "steady-state-hypothesis": {
             "title": f"What {scenario.name} expects",
             "probes": [
-                *one.probes(),
+                *exporter.probes(),
                 seatrial_activity("probe", PROVED, "probes.proved", tolerance=TOLERANCE),
             ],
         },
-        "method": list(one.method()),
+        "method": list(exporter.method()),
         "rollbacks": [seatrial_activity("action", "heal", "actions.heal"), *scenario.chaostoolkit.rollbacks],
     }
-    if one.left_out:
-        listed = [{"what": item.what, "why": item.why} for item in one.left_out]
-        experiment["extensions"] = [{"name": "seatrial", "left_out": listed}]
-    return ExportResult(json.loads(json.dumps(experiment)), tuple(one.left_out))
+    if exporter.left_out:
+        omissions = [{"what": item.what, "why": item.why} for item in exporter.left_out]
+        experiment["extensions"] = [{"name": "seatrial", "left_out": omissions}]
+    return ExportResult(json.loads(json.dumps(experiment)), tuple(exporter.left_out))
 
 
 def seatrial_activity(
@@ -99,17 +99,19 @@ class _Export:
     """The steps that start only when the method reaches them."""
 
     def __post_init__(self) -> None:
-        given = self.scenario.resolved.get("chaostoolkit") or {}
-        configuration = {**self._parameters(), **given.get("configuration", {})}
-        around = {"configuration": configuration, "secrets": given.get("secrets")}
-        self.around = {key: value for key, value in around.items() if value}
-        self.foreign = frozenset(s.name for s in self.scenario.timeline if s.fault.toolkit_activity())
+        toolkit_section = self.scenario.resolved.get("chaostoolkit") or {}
+        configuration = {**self._parameters(), **toolkit_section.get("configuration", {})}
+        context = {"configuration": configuration, "secrets": toolkit_section.get("secrets")}
+        self.around = {key: value for key, value in context.items() if value}
+        self.foreign = frozenset(
+            step.name for step in self.scenario.timeline if step.fault.toolkit_activity()
+        )
         steps = {step.name for step in self.scenario.timeline}
         self.resolved = inline_definitions(self.scenario.resolved, steps)
         for number, rule in enumerate(self.resolved.get("abort", ()), 1):
             if mentions(rule.get("when"), steps):
                 self.omit(f"abort rule {number}", "it names a step; select its nodes by name or group")
-                self.resolved["abort"] = [one for one in self.resolved["abort"] if one is not rule]
+                self.resolved["abort"] = [other for other in self.resolved["abort"] if other is not rule]
 
     def omit(self, label: str, why: str) -> None:
         """Record an item that is omitted from the experiment."""
@@ -132,10 +134,12 @@ class _Export:
             embedded["chaostoolkit"] = self.around
         folder = self.scenario.folder
         is_local = (
-            _local_module_path(p["module"], folder) if "module" in p else "/" in p.get("path", "")
-            for p in providers
+            _local_module_path(probe_provider["module"], folder)
+            if "module" in probe_provider
+            else "/" in probe_provider.get("path", "")
+            for probe_provider in providers
         )
-        if _keys(embedded["network"]) & _FOLDERS or any(is_local):
+        if _keys(embedded["network"]) & _PATH_KEYS or any(is_local):
             embedded["resolved"] = {"folder": folder}
         provider = {"type": "python", "module": f"{MODULES}.controls", "arguments": {"scenario": embedded}}
         return {"name": "seatrial", "provider": provider}
@@ -151,7 +155,7 @@ class _Export:
                 )
                 self.omit(f"expectation '{expectation.name}'", reason)
             else:
-                arguments = self._literal(unescape_dollars(fields))
+                arguments = self._escape_dollars(unescape_dollars(fields))
                 yield seatrial_activity(
                     "probe", expectation.name, "probes.expect", arguments, tolerance=TOLERANCE
                 )
@@ -164,20 +168,31 @@ class _Export:
         """
         names = (step.name for step in self.scenario.timeline)
         raw = dict(zip(names, self.resolved.get("timeline", ()), strict=True))
-        now, last, slow = 0.0, "", ""
-        for start, step in in_order(self.scenario):
-            if (at := self._schedule_fields(step)) is not None:
-                func, arguments = arguments_of({**raw[step.name], **at, "name": step.name})
-                yield seatrial_activity("action", step.name, f"actions.{func}", self._literal(arguments))
-                slow = ""
+        # ``unbounded_step`` is the last third-party activity, of unknown duration, that later steps wait for.
+        previous_start_s, previous_step, unbounded_step = 0.0, "", ""
+        for start_s, step in in_order(self.scenario):
+            if (schedule_fields := self._schedule_fields(step)) is not None:
+                func, arguments = arguments_of({**raw[step.name], **schedule_fields, "name": step.name})
+                yield seatrial_activity(
+                    "action", step.name, f"actions.{func}", self._escape_dollars(arguments)
+                )
+                unbounded_step = ""
             else:
                 self.reached.add(step.name)
-                after = step.at.name if step.at is not None and step.at.anchor == "end" else ""
-                if unsure := (after if after != last else "") if after in self.foreign else slow:
-                    self.omit(f"exact start time of '{step.name}'", f"the duration of '{unsure}' is unknown")
-                yield self._sequential_activity(step, raw[step.name], start - now)
-                slow = step.name if step.name in self.foreign else slow
-            now, last = start, step.name
+                awaited_step = step.at.name if step.at is not None and step.at.anchor == "end" else ""
+                # The start time is uncertain if it depends on the end of an activity that is not the previous
+                # step, or if the pause follows an activity of unknown duration.
+                if (
+                    uncertain_step := (awaited_step if awaited_step != previous_step else "")
+                    if awaited_step in self.foreign
+                    else unbounded_step
+                ):
+                    self.omit(
+                        f"exact start time of '{step.name}'", f"the duration of '{uncertain_step}' is unknown"
+                    )
+                yield self._sequential_activity(step, raw[step.name], start_s - previous_start_s)
+                unbounded_step = step.name if step.name in self.foreign else unbounded_step
+            previous_start_s, previous_step = start_s, step.name
 
     def _schedule_fields(self, step: Step) -> dict[str, Any] | None:
         """Return field overrides for a step that can be scheduled, or None if it cannot be."""
@@ -201,7 +216,9 @@ class _Export:
                     )
         else:
             func, arguments = arguments_of({**{k: v for k, v in raw.items() if k != "at"}, "name": step.name})
-            activity = seatrial_activity("action", step.name, f"actions.{func}", self._literal(arguments))
+            activity = seatrial_activity(
+                "action", step.name, f"actions.{func}", self._escape_dollars(arguments)
+            )
         wait_s = round(wait_s, 3)
         pause = {"before": int(wait_s) if wait_s.is_integer() else wait_s} if wait_s else {}
         pauses = {**pause, **activity.get("pauses", {})}
@@ -219,19 +236,19 @@ class _Export:
             why = f"to import {path}, run 'chaos' with PYTHONPATH={self.scenario.folder}"
             self.omit(f"module '{provider['module']}' of {label}", why)
 
-    def _literal(self, arguments: Any) -> Any:
+    def _escape_dollars(self, arguments: Any) -> Any:
         """Escape ``$`` if configuration or secrets exist, since they enable substitution."""
         if isinstance(arguments, Mapping):
-            return {k: self._literal(v) for k, v in arguments.items()}
+            return {k: self._escape_dollars(v) for k, v in arguments.items()}
         if isinstance(arguments, list):
-            return [self._literal(v) for v in arguments]
+            return [self._escape_dollars(v) for v in arguments]
         return arguments.replace("$", "$$") if self.around and isinstance(arguments, str) else arguments
 
 
 def _local_module_path(module: str, folder: str) -> str:
     """Return a module's path in the scenario's directory, or an empty string."""
-    first = Path(folder, module.partition(".")[0])
-    return next((str(p) for p in (first.with_suffix(".py"), first) if p.exists()), "")
+    top_package = Path(folder, module.partition(".")[0])
+    return next((str(path) for path in (top_package.with_suffix(".py"), top_package) if path.exists()), "")
 
 
 def _probes(raw: Any) -> Iterator[Mapping[str, Any]]:

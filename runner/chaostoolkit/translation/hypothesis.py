@@ -56,21 +56,23 @@ class Hypothesis:
         """Convert the next probe; ``number`` counts from 1."""
         if isinstance(raw, Mapping) and str(raw.get("ref")) in self.activities:
             raw = self.activities[str(raw["ref"])]
-        called = raw.get("name") if isinstance(raw, Mapping) else None
-        label = f"probe '{called}'" if called else f"probe {number} of the hypothesis"
+        name = raw.get("name") if isinstance(raw, Mapping) else None
+        label = f"probe '{name}'" if name else f"probe {number} of the hypothesis"
         if func := seatrial_activities.func_of(raw):
             self._seatrial_probe(func, raw, label)
             return
         if isinstance(raw, Mapping):
             for key in ("pauses", "background"):
                 if raw.get(key):
-                    why = "probes are polled concurrently, once per second"
-                    self.left_out.append(Omission(f"'{key}' of {label}", why))
+                    reason = "probes are polled concurrently, once per second"
+                    self.left_out.append(Omission(f"'{key}' of {label}", reason))
             raw = {k: v for k, v in raw.items() if k not in ("pauses", "background")}
-        kept = third_party.supported_fields(raw, Probe, label, self.left_out)
-        if kept is not None:
-            self._allow_blocking(kept)
-            self.predicates.append({"probe": {k: v for k, v in kept.items() if (k, v) != ("type", "probe")}})
+        fields = third_party.supported_fields(raw, Probe, label, self.left_out)
+        if fields is not None:
+            self._allow_blocking(fields)
+            self.predicates.append(
+                {"probe": {k: v for k, v in fields.items() if (k, v) != ("type", "probe")}}
+            )
 
     def _allow_blocking(self, probe: dict[str, Any]) -> None:
         """Add the time for which a probe may wait to ``blocking_s``, and let each call last that long."""
@@ -95,6 +97,7 @@ class Hypothesis:
         return total if 0 < total < inf else 0.0
 
     def _seatrial_probe(self, func: str, raw: Mapping[str, Any], label: str) -> None:
+        """Restore the expectation that one of Seatrial's own probes was exported from."""
         if func == "probes.proved":
             return  # every run checks this anyway
         if func != "probes.expect":
@@ -102,9 +105,9 @@ class Hypothesis:
             return
         try:
             self.expect.append(escape_dollars(self.arguments.read(raw["provider"])))
-        except KeyError as unknown:
-            why = f"'${{{unknown.args[0]}}}' is resolved only at run time: replace it with a literal value"
-            self.left_out.append(Omission(label, why))
+        except KeyError as error:
+            reason = f"'${{{error.args[0]}}}' is resolved only at run time: replace it with a literal value"
+            self.left_out.append(Omission(label, reason))
 
     def add_expectations(self, strategy: str, steps: Sequence[Any], pause_s: float) -> None:
         """Add expectations for the third-party probes, following the hypothesis strategy.
@@ -119,8 +122,8 @@ class Hypothesis:
             self.predicates = []
             return
         if not steps or strategy not in ("after-method-only", "during-method-only"):
-            longer = {"within": seconds(self.blocking_s)} if self.blocking_s > BEFORE_WITHIN_S else {}
-            self.expect.insert(0, {"before": "faults", **longer, "that": STEADY})
+            deadline_field = {"within": seconds(self.blocking_s)} if self.blocking_s > BEFORE_WITHIN_S else {}
+            self.expect.insert(0, {"before": "faults", **deadline_field, "that": STEADY})
         if steps and strategy not in ("before-method-only", "during-method-only"):
             self.expect.append({"after": "faults", "within": self._deadline(pause_s), "that": STEADY})
         if steps and strategy in ("during-method-only", "continuously"):

@@ -45,7 +45,7 @@ UNREACHABLE_NOTE = (
 FAILED_PROBE_NOTE = (
     "A failed probe in the timeline makes the run inconclusive; Chaos Toolkit only logs the failure."
 )
-_KNOWN = frozenset(
+_IMPORTED_KEYS = frozenset(
     {"title", "description", "method", "steady-state-hypothesis", "rollbacks"}
     | {"configuration", "secrets", "controls", "runtime"}
 )
@@ -90,10 +90,10 @@ class _Import:
 
     def items(self, key: str) -> list[Any]:
         """Return the experiment's list under ``key``; record any other type as omitted."""
-        given = self.experiment.get(key)
-        if given is not None and not isinstance(given, list):
+        value = self.experiment.get(key)
+        if value is not None and not isinstance(value, list):
             self.omit(f"'{key}'", "not a list")
-        return given if isinstance(given, list) else []
+        return value if isinstance(value, list) else []
 
 
 def import_(experiment: Mapping[str, Any], *, network: str = "", file: str = "scenario.yaml") -> ImportResult:
@@ -102,187 +102,201 @@ def import_(experiment: Mapping[str, Any], *, network: str = "", file: str = "sc
     ``network`` is the path of a network file, relative to the output ``file``. A scenario without a network
     gets a comment that asks for one. Raises ExperimentError if the result is not a valid scenario.
     """
-    one = _Import(experiment, _control_scenario(experiment))
-    one.data["seatrial"] = 1
+    state = _Import(experiment, _control_scenario(experiment))
+    state.data["seatrial"] = 1
     if network:
-        one.data["network"] = network
-        one.data.pop(RESOLVED, None)
-    taken = _reserved_names(one.data.get("network"), file)
-    _title(one)
-    _timeline(one, taken)
-    _toolkit(one)
-    _omit_remaining_keys(one)
-    text = _text(one)
-    _check(text, file, "network" in one.data)
-    return ImportResult(text, tuple(one.left_out), tuple(one.notes), "network" in one.data)
+        state.data["network"] = network
+        state.data.pop(RESOLVED, None)
+    reserved_names = _reserved_names(state.data.get("network"), file)
+    _import_title(state)
+    _import_timeline(state, reserved_names)
+    _import_toolkit_section(state)
+    _omit_remaining_keys(state)
+    text = _render(state)
+    _validate(text, file, "network" in state.data)
+    return ImportResult(text, tuple(state.left_out), tuple(state.notes), "network" in state.data)
 
 
 def _control_scenario(experiment: Mapping[str, Any]) -> dict[str, Any]:
     """Return the partial scenario in the experiment's control, inline or loaded from a file."""
-    named = seatrial_activities.scenario_argument(experiment)
-    if not isinstance(named, str):
+    source = seatrial_activities.scenario_argument(experiment)
+    if not isinstance(source, str):
         return seatrial_activities.inline_scenario(experiment)
-    loaded = load(Path(named))
+    loaded = load(Path(source))
     if loaded.scenario is None:
         raise ExperimentError(str(loaded.problems[0]))
-    kept = {k: v for k, v in loaded.scenario.resolved.items() if k not in ("timeline", "expect", "about")}
-    return {**kept, RESOLVED: {"folder": loaded.scenario.folder}}
+    sections = {k: v for k, v in loaded.scenario.resolved.items() if k not in ("timeline", "expect", "about")}
+    return {**sections, RESOLVED: {"folder": loaded.scenario.folder}}
 
 
 def _reserved_names(network: Any, file: str) -> set[str]:
     """Return the names that steps cannot use."""
-    words = {*RESERVED, *AMOUNTS, *CLOCK_UNITS, STEADY}
+    reserved = {*RESERVED, *AMOUNTS, *CLOCK_UNITS, STEADY}
     if network is None:
-        return words
+        return reserved
     loaded = load({"seatrial": 1, "network": network}, file=file)
     if loaded.scenario is None:
-        first = loaded.problems[0]
-        raise ExperimentError(first.message if first.file == file else str(first))
-    described = loaded.scenario.network
-    units = {word for unit in described.units for word in (unit, f"{unit}s")}
-    return words.union(units, *({group.name, *group.members} for group in described.groups))
+        problem = loaded.problems[0]
+        raise ExperimentError(problem.message if problem.file == file else str(problem))
+    loaded_network = loaded.scenario.network
+    units = {word for unit in loaded_network.units for word in (unit, f"{unit}s")}
+    return reserved.union(units, *({group.name, *group.members} for group in loaded_network.groups))
 
 
-def _title(one: _Import) -> None:
+def _import_title(state: _Import) -> None:
     """Set the scenario's ``name`` and ``about`` from the title and description."""
-    title = " ".join(str(one.experiment.get("title") or "").split())
-    description = " ".join(str(one.experiment.get("description") or "").split())
-    if "name" not in one.data:
+    title = " ".join(str(state.experiment.get("title") or "").split())
+    description = " ".join(str(state.experiment.get("description") or "").split())
+    if "name" not in state.data:
         if name := third_party.Names().make(title, "").replace("_", "-"):
-            one.data["name"] = name
+            state.data["name"] = name
         if title and title != name and title not in description:
             description = f"{title}{'' if title[-1] in '.?!' else '.'} {description}".strip()
     if description and description != seatrial_activities.DEFAULT_DESCRIPTION:
-        one.data["about"] = escape_dollars(description)
+        state.data["about"] = escape_dollars(description)
 
 
-def _timeline(one: _Import, taken: set[str]) -> None:
+def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
     """Convert the method and hypothesis to ``timeline`` and ``expect``."""
-    given = one.experiment.get("steady-state-hypothesis") or {}
-    around = given if isinstance(given, Mapping) else {"probes": given}
-    probes = around.get("probes")
+    raw_hypothesis = state.experiment.get("steady-state-hypothesis") or {}
+    hypothesis_fields = raw_hypothesis if isinstance(raw_hypothesis, Mapping) else {"probes": raw_hypothesis}
+    probes = hypothesis_fields.get("probes")
     probes = probes if isinstance(probes, list) else []
-    rollbacks = one.experiment.get("rollbacks")
-    everything = [*probes, *one.experiment["method"], *(rollbacks if isinstance(rollbacks, list) else [])]
-    one.activities |= {
-        str(a["name"]): a for a in reversed(everything) if isinstance(a, Mapping) and a.get("name")
+    rollbacks = state.experiment.get("rollbacks")
+    all_activities = [
+        *probes,
+        *state.experiment["method"],
+        *(rollbacks if isinstance(rollbacks, list) else []),
+    ]
+    state.activities |= {
+        str(activity["name"]): activity
+        for activity in reversed(all_activities)
+        if isinstance(activity, Mapping) and activity.get("name")
     }
-    arguments = seatrial_activities.Arguments.of(one.experiment)
-    names = third_party.Names(taken | seatrial_activities.names(one.experiment["method"]))
-    method = Method(names, one.activities, one.left_out, arguments)
-    hypothesis = Hypothesis(one.activities, one.left_out, arguments)
+    arguments = seatrial_activities.Arguments.of(state.experiment)
+    names = third_party.Names(reserved_names | seatrial_activities.names(state.experiment["method"]))
+    method = Method(names, state.activities, state.left_out, arguments)
+    hypothesis = Hypothesis(state.activities, state.left_out, arguments)
     for number, raw in enumerate(probes, 1):
         hypothesis.take(raw, number)
-    for number, raw in enumerate(one.experiment["method"], 1):
+    for number, raw in enumerate(state.experiment["method"], 1):
         (hypothesis if seatrial_activities.func_of(raw).startswith("probes.") else method).take(raw, number)
-    strategy = _strategy(one, "hypothesis")
+    strategy = _strategy(state, "hypothesis")
     if strategy not in _STRATEGIES:
-        why = f"treated as 'default'; the known strategies are {', '.join(_STRATEGIES)}"
-        one.omit(f"the strategy '{strategy}' of the hypothesis", why)
+        reason = f"treated as 'default'; the known strategies are {', '.join(_STRATEGIES)}"
+        state.omit(f"the strategy '{strategy}' of the hypothesis", reason)
     hypothesis.add_expectations(strategy, method.steps, method.pause_s)
-    one.notes += hypothesis.notes if hypothesis.predicates else ()
-    if any(p["probe"]["provider"]["type"] == "http" for p in hypothesis.predicates):
-        one.notes.append(UNREACHABLE_NOTE)
+    state.notes += hypothesis.notes if hypothesis.predicates else ()
+    if any(predicate["probe"]["provider"]["type"] == "http" for predicate in hypothesis.predicates):
+        state.notes.append(UNREACHABLE_NOTE)
     if any(step.get("activity", {}).get("type") == "probe" for step in method.steps):
-        one.notes.append(FAILED_PROBE_NOTE)
-    for key in around:
+        state.notes.append(FAILED_PROBE_NOTE)
+    for key in hypothesis_fields:
         if key not in ("title", "probes"):
-            one.omit(f"'{key}' of the hypothesis", "controls run only around activities and probes")
+            state.omit(f"'{key}' of the hypothesis", "controls run only around activities and probes")
     if hypothesis.predicates:
-        one.data["define"] = {**one.data.get("define", {}), STEADY: hypothesis.predicates}
-    one.data |= {k: v for k, v in (("timeline", method.steps), ("expect", hypothesis.expect)) if v}
+        state.data["define"] = {**state.data.get("define", {}), STEADY: hypothesis.predicates}
+    state.data |= {k: v for k, v in (("timeline", method.steps), ("expect", hypothesis.expect)) if v}
 
 
-def _strategy(one: _Import, of: str) -> str:
+def _strategy(state: _Import, section: str) -> str:
     """Return the runtime strategy for the hypothesis or the rollbacks."""
-    runtime = one.experiment.get("runtime")
-    settings = runtime.get(of) if isinstance(runtime, Mapping) else None
+    runtime = state.experiment.get("runtime")
+    settings = runtime.get(section) if isinstance(runtime, Mapping) else None
     return str(settings.get("strategy") or "default") if isinstance(settings, Mapping) else "default"
 
 
-def _toolkit(one: _Import) -> None:
+def _import_toolkit_section(state: _Import) -> None:
     """Convert configuration, secrets, controls and rollbacks to the ``chaostoolkit`` section."""
     settings: dict[str, Any] = {}
     for key in ("configuration", "secrets"):
-        given = one.experiment.get(key)
-        if given and not isinstance(given, Mapping):
-            one.omit(f"'{key}'", "not a mapping")
-        elif given:
-            settings[key] = given
-    controls = [c for i, c in enumerate(one.items("controls"), 1) if _control(one, c, i)]
-    taken = (_rollback(one, r, i) for i, r in enumerate(one.items("rollbacks"), 1))
-    rollbacks = [r for r in taken if r is not None]
-    if _strategy(one, "rollbacks") not in ("default", "always"):
-        one.omit("the strategy of the rollbacks", "rollbacks always run at the end of a run")
+        section = state.experiment.get(key)
+        if section and not isinstance(section, Mapping):
+            state.omit(f"'{key}'", "not a mapping")
+        elif section:
+            settings[key] = section
+    controls = [
+        control
+        for number, control in enumerate(state.items("controls"), 1)
+        if _accept_control(state, control, number)
+    ]
+    converted = (
+        _convert_rollback(state, rollback, number)
+        for number, rollback in enumerate(state.items("rollbacks"), 1)
+    )
+    rollbacks = [rollback for rollback in converted if rollback is not None]
+    if _strategy(state, "rollbacks") not in ("default", "always"):
+        state.omit("the strategy of the rollbacks", "rollbacks always run at the end of a run")
     settings |= {k: v for k, v in (("controls", controls), ("rollbacks", rollbacks)) if v}
-    one.data.pop("chaostoolkit", None)
+    state.data.pop("chaostoolkit", None)
     if settings:
-        one.data["chaostoolkit"] = settings
+        state.data["chaostoolkit"] = settings
 
 
-def _control(one: _Import, raw: Any, number: int) -> bool:
+def _accept_control(state: _Import, raw: Any, number: int) -> bool:
     """Return whether to import a Chaos Toolkit control; Seatrial's own control is not needed."""
     if seatrial_activities.func_of(raw) == "controls":
         return False
-    called = raw.get("name") if isinstance(raw, Mapping) else None
-    if why := third_party.problems(raw, ControlFields):
-        one.omit(f"control '{called}'" if called else f"control {number}", why)
-    return not why
+    name = raw.get("name") if isinstance(raw, Mapping) else None
+    if problems := third_party.problems(raw, ControlFields):
+        state.omit(f"control '{name}'" if name else f"control {number}", problems)
+    return not problems
 
 
-def _rollback(one: _Import, raw: Any, number: int) -> dict[str, Any] | None:
+def _convert_rollback(state: _Import, raw: Any, number: int) -> dict[str, Any] | None:
+    """Convert a rollback, or return None for Seatrial's own ``heal`` and for an invalid activity."""
     if seatrial_activities.func_of(raw) == "actions.heal":
         return None
-    raw = third_party.resolve_ref(raw, one.activities)
-    called = raw.get("name") if isinstance(raw, Mapping) else None
-    label = f"rollback '{called}'" if called else f"rollback {number}"
+    raw = third_party.resolve_ref(raw, state.activities)
+    name = raw.get("name") if isinstance(raw, Mapping) else None
+    label = f"rollback '{name}'" if name else f"rollback {number}"
     if isinstance(raw, Mapping) and raw.get("background") is True:
-        one.omit(f"'background' of {label}", "rollbacks are run one after another")
+        state.omit(f"'background' of {label}", "rollbacks are run one after another")
         raw = {k: v for k, v in raw.items() if k != "background"}
-    kept = third_party.supported_fields(raw, Activity, label, one.left_out)
-    return kept and {k: v for k, v in kept.items() if (k, v) != ("type", "action")}
+    fields = third_party.supported_fields(raw, Activity, label, state.left_out)
+    return fields and {k: v for k, v in fields.items() if (k, v) != ("type", "action")}
 
 
-def _omit_remaining_keys(one: _Import) -> None:
+def _omit_remaining_keys(state: _Import) -> None:
     """Record the remaining top-level keys as omitted."""
-    for key, value in one.experiment.items():
+    for key, value in state.experiment.items():
         if key == "tags":
             tags = (
                 [str(tag) for tag in value if tag != "seatrial"] if isinstance(value, list) else [str(value)]
             )
             if tags:
-                one.omit(f"tags {', '.join(tags)}", "scenarios do not support tags")
+                state.omit(f"tags {', '.join(tags)}", "scenarios do not support tags")
         elif key == "extensions":
-            for extension in one.items(key):
+            for extension in state.items(key):
                 name = extension.get("name") if isinstance(extension, Mapping) else extension
                 if name != "seatrial":
-                    one.omit(f"extension '{name}'", "the extension belongs to another tool")
-        elif key not in _KNOWN:
-            one.omit(f"'{key}'", _OMISSION_REASONS.get(key, "unknown experiment key"))
+                    state.omit(f"extension '{name}'", "the extension belongs to another tool")
+        elif key not in _IMPORTED_KEYS:
+            state.omit(f"'{key}'", _OMISSION_REASONS.get(key, "unknown experiment key"))
 
 
-def _text(one: _Import) -> str:
+def _render(state: _Import) -> str:
     """Render the scenario, with omissions and notes as leading comments."""
-    title = " ".join(str(one.experiment.get("title") or "").split())
+    title = " ".join(str(state.experiment.get("title") or "").split())
     source = f"the experiment '{title}'" if title else "an experiment"
     lines = yaml_writer.comment(f"Generated by 'seatrial import' from {source} (Chaos Toolkit).")
-    lines += ["# Left out:"] if one.left_out else []
-    for item in one.left_out:
+    lines += ["# Left out:"] if state.left_out else []
+    for item in state.left_out:
         first, *rest = yaml_writer.comment(str(item))
         lines += [f"# - {first[2:]}", *(f"#   {line[2:]}" for line in rest)]
-    for note in one.notes:
+    for note in state.notes:
         lines += yaml_writer.comment(f"Note: {note}")
     for key in (*TOP_KEYS, RESOLVED):
-        if key in ("timeline", "expect") and key in one.data:
-            lines += yaml_writer.items(key, one.data[key])
-        elif key in one.data:
-            lines += yaml_writer.lines(key, one.data[key])
+        if key in ("timeline", "expect") and key in state.data:
+            lines += yaml_writer.items(key, state.data[key])
+        elif key in state.data:
+            lines += yaml_writer.lines(key, state.data[key])
         elif key == "network":
             lines += yaml_writer.comment(NO_NETWORK)
     return "\n".join(lines) + "\n"
 
 
-def _check(text: str, file: str, complete: bool) -> None:
+def _validate(text: str, file: str, complete: bool) -> None:
     """Raise ExperimentError if the scenario is invalid; ``PLACEHOLDER_NETWORK`` fills a missing network."""
     if not complete:
         text += "\n".join(yaml_writer.lines("network", PLACEHOLDER_NETWORK)) + "\n"

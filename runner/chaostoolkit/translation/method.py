@@ -44,54 +44,56 @@ class Method:
 
     def take(self, raw: Any, number: int) -> None:
         """Convert the method's next activity; ``number`` counts from 1."""
-        called = raw.get("name") or raw.get("ref") if isinstance(raw, Mapping) else None
-        label = f"activity '{called}'" if called else f"activity {number} of the method"
+        given_name = raw.get("name") or raw.get("ref") if isinstance(raw, Mapping) else None
+        label = f"activity '{given_name}'" if given_name else f"activity {number} of the method"
         raw = third_party.resolve_ref(raw, self.activities)
         if not isinstance(raw, Mapping):
             third_party.supported_fields(raw, Activity, label, self.left_out)
             return
-        before, after, pauses = _pauses(raw.get("pauses"))
+        before_s, after_s, unresolved_pauses = _pauses(raw.get("pauses"))
         if func := seatrial_activities.func_of(raw):
-            self._seatrial_action(func, raw, label, before, after)
+            self._seatrial_action(func, raw, label, before_s, after_s)
             return
-        plain = {k: v for k, v in raw.items() if k not in ("background", "pauses")}
-        kept = third_party.supported_fields({**plain, **pauses}, Activity, label, self.left_out)
-        if kept is None:
+        without_timing = {k: v for k, v in raw.items() if k not in ("background", "pauses")}
+        fields = third_party.supported_fields(
+            {**without_timing, **unresolved_pauses}, Activity, label, self.left_out
+        )
+        if fields is None:
             return
         name = self.names.make(raw.get("name"), "activity")
-        if kept.get("name") == name:
-            del kept["name"]
-        if kept.get("type") == "action":
-            del kept["type"]
-        self.steps.append({"at": self.next_start(before), **self.until, "name": name, "activity": kept})
+        if fields.get("name") == name:
+            del fields["name"]
+        if fields.get("type") == "action":
+            del fields["type"]
+        self.steps.append({"at": self.next_start(before_s), **self.until, "name": name, "activity": fields})
         self.until = {}
         if raw.get("background") is not True:
-            self.anchor, self.pause_s = f"end of {name}", after
+            self.anchor, self.pause_s = f"end of {name}", after_s
 
     def _seatrial_action(
-        self, func: str, raw: Mapping[str, Any], label: str, before: float, after: float
+        self, func: str, raw: Mapping[str, Any], label: str, before_s: float, after_s: float
     ) -> None:
         """Convert a Seatrial action. It returns once active, so its start anchors the next step."""
         kind = func.removeprefix("actions.")
         try:
             arguments = self.arguments.read(raw["provider"])
-        except KeyError as unknown:
-            why = f"'${{{unknown.args[0]}}}' is resolved only at run time: replace it with a literal value"
-            self.left_out.append(Omission(label, why))
+        except KeyError as error:
+            reason = f"'${{{error.args[0]}}}' is resolved only at run time: replace it with a literal value"
+            self.left_out.append(Omission(label, reason))
             return
         if kind == "wait":
-            self._wait({k: escape_dollars(v) for k, v in arguments.items()}, label, before, after)
+            self._wait({k: escape_dollars(v) for k, v in arguments.items()}, label, before_s, after_s)
         elif kind not in available_faults():
-            known = kind == "heal"
-            why = "every fault ends after its 'for'" if known else f"Seatrial has no action '{kind}'"
-            self.left_out.append(Omission(label, why))
+            is_heal = kind == "heal"
+            reason = "every fault ends after its 'for'" if is_heal else f"Seatrial has no action '{kind}'"
+            self.left_out.append(Omission(label, reason))
         else:
             step = step_of(kind, arguments)
             name = str(step.get("name") or self.names.make(raw.get("name"), kind))
-            timing = {} if "at" in step or "when" in step else {"at": self.next_start(before), **self.until}
+            timing = {} if "at" in step or "when" in step else {"at": self.next_start(before_s), **self.until}
             self.until = {} if timing else self.until
             self.steps.append({**timing, **step, "name": name})
-            self.anchor, self.pause_s = name, after
+            self.anchor, self.pause_s = name, after_s
 
     def _wait(self, arguments: Mapping[str, Any], label: str, before_s: float, after_s: float) -> None:
         """Apply a ``wait`` action's time or condition to the next step."""
@@ -117,17 +119,17 @@ class Method:
 
     def next_start(self, more_s: float = 0.0) -> str:
         """Return the ``at`` value for the next activity, delayed by ``more_s``."""
-        wait = self.pause_s + more_s
+        offset_s = self.pause_s + more_s
         if not self.anchor:
-            return seconds(wait)
-        return self.anchor + (f" {'+' if wait > 0 else '-'} {seconds(abs(wait))}" if wait else "")
+            return seconds(offset_s)
+        return self.anchor + (f" {'+' if offset_s > 0 else '-'} {seconds(abs(offset_s))}" if offset_s else "")
 
 
 def _pauses(raw: Any) -> tuple[float, float, dict[str, Any]]:
     """Return the pauses before and after in seconds, plus unresolved ones such as ``${pause}``."""
-    given = raw if isinstance(raw, Mapping) else {}
-    known = {k: v for k, v in given.items() if isinstance(v, int | float) and v >= 0}
-    rest = {k: v for k, v in given.items() if k not in known and v is not None}
+    pauses = raw if isinstance(raw, Mapping) else {}
+    numeric = {k: v for k, v in pauses.items() if isinstance(v, int | float) and v >= 0}
+    unresolved = {k: v for k, v in pauses.items() if k not in numeric and v is not None}
     if raw is not None and not isinstance(raw, Mapping):
         return 0.0, 0.0, {"pauses": raw}
-    return known.get("before", 0.0), known.get("after", 0.0), {"pauses": rest} if rest else {}
+    return numeric.get("before", 0.0), numeric.get("after", 0.0), {"pauses": unresolved} if unresolved else {}

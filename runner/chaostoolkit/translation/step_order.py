@@ -16,27 +16,30 @@ from runner.scenario.model import Scenario, Step
 def in_order(scenario: Scenario) -> list[tuple[float, Step]]:
     """Return (seconds after the steady state, step) in start order; ties keep file order."""
     by_name = {step.name: step for step in scenario.timeline}
-    known: dict[str, float] = {}
+    start_times: dict[str, float] = {}
     for step in scenario.timeline:
-        _start_s(step, by_name, scenario.network.units, known)
-    return sorted(((known[s.name], s) for s in scenario.timeline), key=lambda one: one[0])
+        _start_s(step, by_name, scenario.network.units, start_times)
+    return sorted(((start_times[step.name], step) for step in scenario.timeline), key=lambda entry: entry[0])
 
 
 def _start_s(
-    step: Step, steps: Mapping[str, Step], units: Mapping[str, float], known: dict[str, float]
+    step: Step, steps: Mapping[str, Step], units: Mapping[str, float], start_times: dict[str, float]
 ) -> float:
-    """Return the seconds from the steady state to the step's start."""
+    """Return the seconds from the steady state to the step's start.
+
+    The start times of the step and of the steps that it is anchored to are cached in ``start_times``.
+    """
     chain = [step]
-    while (other := _anchor_step(chain[-1], steps)) is not None and other.name not in known:
-        chain.append(other)
-    for one in reversed(chain):
-        other = _anchor_step(one, steps)
-        at = one.at or Moment("steady")
-        since = 0.0 if other is None else known[other.name]
-        if other is not None and at.anchor == "end":
-            since += _duration_s(other, units)
-        known[one.name] = since + at.sign * at.plus.seconds(units)
-    return known[step.name]
+    while (anchor := _anchor_step(chain[-1], steps)) is not None and anchor.name not in start_times:
+        chain.append(anchor)
+    for current in reversed(chain):
+        anchor = _anchor_step(current, steps)
+        at = current.at or Moment("steady")
+        anchor_s = 0.0 if anchor is None else start_times[anchor.name]
+        if anchor is not None and at.anchor == "end":
+            anchor_s += _duration_s(anchor, units)
+        start_times[current.name] = anchor_s + at.sign * at.plus.seconds(units)
+    return start_times[step.name]
 
 
 def _anchor_step(step: Step, steps: Mapping[str, Step]) -> Step | None:
@@ -47,10 +50,11 @@ def _anchor_step(step: Step, steps: Mapping[str, Step]) -> Step | None:
 
 
 def _duration_s(step: Step, units: Mapping[str, float]) -> float:
-    length = step.lasting.seconds(units) if isinstance(step.lasting, Duration) else 0.0
+    """Estimate a step's duration, including its repeats and a gradual heal."""
+    duration_s = step.lasting.seconds(units) if isinstance(step.lasting, Duration) else 0.0
     if step.repeat is not None:
-        length += (step.repeat.times - 1) * step.repeat.every.seconds(units)
-    return length + (step.heal.over.seconds(units) if step.heal is not None else 0.0)
+        duration_s += (step.repeat.times - 1) * step.repeat.every.seconds(units)
+    return duration_s + (step.heal.over.seconds(units) if step.heal is not None else 0.0)
 
 
 def without(step: Step, other: Step) -> Moment | None:
@@ -61,5 +65,5 @@ def without(step: Step, other: Step) -> Moment | None:
     at, base = step.at, other.at
     if at is None or at.anchor != "start" or base is None or base.plus.is_protocol or at.plus.is_protocol:
         return None
-    plus = base.sign * base.plus.seconds() + at.sign * at.plus.seconds()
-    return replace(base, plus=Duration(round(abs(plus), 3)), sign=1 if plus >= 0 else -1)
+    offset_s = base.sign * base.plus.seconds() + at.sign * at.plus.seconds()
+    return replace(base, plus=Duration(round(abs(offset_s), 3)), sign=1 if offset_s >= 0 else -1)

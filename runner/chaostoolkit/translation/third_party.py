@@ -22,7 +22,7 @@ _PROVIDERS: Mapping[Any, type[Provider]] = {
     "process": ProcessProvider,
     "http": HttpProvider,
 }
-_LONGEST = 40
+_MAX_NAME_LENGTH = 40
 
 
 def supported_fields(
@@ -41,28 +41,31 @@ def supported_fields(
         left_out.append(Omission(what, "'ref' does not name an activity in the experiment"))
         return None
     provider = raw.get("provider")
-    kept = _known(raw, keys_of(cls), what, left_out)
-    if isinstance(provider, Mapping) and (known := _PROVIDERS.get(str(provider.get("type")))):
-        kept["provider"] = _known(provider, keys_of(known), what, left_out, "provider.")
+    fields = _keep_known_keys(raw, keys_of(cls), what, left_out)
+    if isinstance(provider, Mapping) and (provider_class := _PROVIDERS.get(str(provider.get("type")))):
+        fields["provider"] = _keep_known_keys(provider, keys_of(provider_class), what, left_out, "provider.")
     if isinstance(pauses := raw.get("pauses"), Mapping):
-        kept["pauses"] = {k: v for k, v in pauses.items() if v}
-        if not kept["pauses"]:
-            del kept["pauses"]
-    if why := problems(kept, cls):
-        left_out.append(Omission(what, why))
+        fields["pauses"] = {k: v for k, v in pauses.items() if v}
+        if not fields["pauses"]:
+            del fields["pauses"]
+    if errors := problems(fields, cls):
+        left_out.append(Omission(what, errors))
         return None
-    return kept
+    return fields
 
 
 def problems(raw: Any, cls: Any) -> str:
     """Validate ``raw`` against a scenario model; return the errors or an empty string."""
 
-    def where(loc: Loc, key: bool) -> Position:
+    def locate(loc: Loc, key: bool) -> Position:
+        # There is no file, so a position's file name carries the path of the key.
         return Position(".".join(map(str, loc)), 1, int(key))
 
-    report = Report(where)
+    report = Report(locate)
     validate_model(cls, raw, (), report)
-    return "; ".join(f"{p.file}: {p.message}" if p.file else p.message for p in report.found)
+    return "; ".join(
+        f"{problem.file}: {problem.message}" if problem.file else problem.message for problem in report.found
+    )
 
 
 def resolve_ref(raw: Any, activities: Mapping[str, Any]) -> Any:
@@ -75,15 +78,20 @@ def resolve_ref(raw: Any, activities: Mapping[str, Any]) -> Any:
     return {k: v for k, v in activities[str(raw["ref"])].items() if k != "tolerance"}
 
 
-def _known(
-    raw: Mapping[str, Any], known: Iterable[str], label: str, left_out: list[Omission], within: str = ""
+def _keep_known_keys(
+    raw: Mapping[str, Any],
+    known_keys: Iterable[str],
+    label: str,
+    left_out: list[Omission],
+    key_prefix: str = "",
 ) -> dict[str, Any]:
-    names = set(known)
+    """Return the non-null entries with a known key, and record the other keys in ``left_out``."""
+    names = set(known_keys)
     for key in raw:
         if key not in names:
             left_out.append(
                 Omission(
-                    f"'{within}{key}' of {label}",
+                    f"'{key_prefix}{key}' of {label}",
                     _OMISSION_REASONS.get(key, "scenarios have no equivalent setting"),
                 )
             )
@@ -104,11 +112,11 @@ class Names:
 
     def make(self, text: Any, otherwise: str) -> str:
         """Return a valid, unused step name based on ``text``, falling back to ``otherwise``."""
-        words = re.sub(r"[^a-z0-9_-]+", "_", str(text or "").lower()).strip("_-")
-        words = words.lstrip("0123456789_-")
-        if len(words) > _LONGEST:
-            words = words[:_LONGEST].rpartition("_")[0] or words[:_LONGEST]
-        base = name = words or otherwise
+        slug = re.sub(r"[^a-z0-9_-]+", "_", str(text or "").lower()).strip("_-")
+        slug = slug.lstrip("0123456789_-")
+        if len(slug) > _MAX_NAME_LENGTH:
+            slug = slug[:_MAX_NAME_LENGTH].rpartition("_")[0] or slug[:_MAX_NAME_LENGTH]
+        base = name = slug or otherwise
         number = 2
         while name in self.taken:
             name, number = f"{base}_{number}", number + 1

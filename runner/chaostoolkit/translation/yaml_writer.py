@@ -15,24 +15,24 @@ WIDTH = 120
 
 _PLAIN = re.compile(r"[A-Za-z0-9_./$+<=(-](?:[A-Za-z0-9_./$+%<>=@()*;|!?'~^&-]|:(?=[^\s,?])| (?=[^\s#]))*")
 """Strings that are valid plain scalars in both block and flow context."""
-_OTHER = re.compile(
+_OTHER_TYPE = re.compile(
     r"(?:null|~|true|false|yes|no|on|off|[-+]?[0-9._]*(?:[eE][-+]?[0-9]*)?|0[ox][0-9a-f]+|[-+0-9:.]+|<<|=)",
     re.IGNORECASE,
 )
 """Strings that some YAML parsers read as another type, such as a number, time or boolean."""
-_HIDDEN = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
+_NEEDS_ESCAPE = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 
 
 def format_scalar(value: Any) -> str:
     """Format a scalar, quoting it only if necessary."""
     if not isinstance(value, str):
         return json.dumps(value)
-    plain = _PLAIN.fullmatch(value) and not _OTHER.fullmatch(value)
+    plain = _PLAIN.fullmatch(value) and not _OTHER_TYPE.fullmatch(value)
     if plain and not value.startswith(("- ", "? ", "---", "...")) and not value.endswith((":", " ")):
         return value
     if '"' in value and "'" not in value and value.isprintable():
         return f"'{value}'"
-    return _HIDDEN.sub(lambda m: f"\\u{ord(m[0]):04x}", json.dumps(value, ensure_ascii=False))
+    return _NEEDS_ESCAPE.sub(lambda m: f"\\u{ord(m[0]):04x}", json.dumps(value, ensure_ascii=False))
 
 
 def flow(value: Any) -> str:
@@ -46,43 +46,45 @@ def flow(value: Any) -> str:
 
 def lines(key: str, value: Any, indent: int = 0) -> list[str]:
     """Format ``key: value`` on one line if it fits, and otherwise in block style."""
-    start = f"{' ' * indent}{format_scalar(key)}:"
+    prefix = f"{' ' * indent}{format_scalar(key)}:"
     if isinstance(value, str):
-        return _text(start, value, indent)
-    one_line = f"{start} {flow(value)}"
+        return _string_lines(prefix, value, indent)
+    one_line = f"{prefix} {flow(value)}"
     if not value or not isinstance(value, Mapping | list | tuple):
         return [one_line]
     if len(one_line) <= WIDTH and not any(isinstance(v, Mapping) and len(v) > 1 for v in value):
         return [one_line]
-    return [start, *_below(value, indent + 2)]
+    return [prefix, *_block_lines(value, indent + 2)]
 
 
-def _text(start: str, value: str, indent: int) -> list[str]:
+def _string_lines(prefix: str, value: str, indent: int) -> list[str]:
     """Format a string in block context, where commas and brackets are safe; fold long text."""
-    neutral = re.sub(r"(?<=.)[,\[\]{}\"]", "_", value)
-    one_line = f"{start} {value if format_scalar(neutral) == neutral else format_scalar(value)}"
+    masked = re.sub(r"(?<=.)[,\[\]{}\"]", "_", value)
+    one_line = f"{prefix} {value if format_scalar(masked) == masked else format_scalar(value)}"
     if len(one_line) <= WIDTH or value != " ".join(value.split()) or not value.isprintable():
         return [one_line]
     folded = textwrap.wrap(value, WIDTH - indent - 2, break_long_words=False, break_on_hyphens=False)
-    return [f"{start} >-", *(f"{' ' * (indent + 2)}{line}" for line in folded)]
+    return [f"{prefix} >-", *(f"{' ' * (indent + 2)}{line}" for line in folded)]
 
 
 def items(key: str, values: list[Any]) -> list[str]:
     """Format a top-level list, with each item on a single line if it fits."""
-    return [f"{key}:", *_below(values, 2)]
+    return [f"{key}:", *_block_lines(values, 2)]
 
 
-def _below(value: Any, indent: int) -> list[str]:
+def _block_lines(value: Any, indent: int) -> list[str]:
+    """Format the entries of a mapping, or the items of a list, in block style."""
     if isinstance(value, Mapping):
         return [line for k, v in value.items() for line in lines(str(k), v, indent)]
-    return [line for one in value for line in _item(one, indent)]
+    return [line for item in value for line in _list_item_lines(item, indent)]
 
 
-def _item(value: Any, indent: int) -> list[str]:
+def _list_item_lines(value: Any, indent: int) -> list[str]:
+    """Format a list item on one line if it fits, and otherwise in block style."""
     one_line = f"{' ' * indent}- {flow(value)}"
     if len(one_line) <= WIDTH or not value or not isinstance(value, Mapping | list | tuple):
         return [one_line]
-    inner = _below(value, indent + 2)
+    inner = _block_lines(value, indent + 2)
     return [f"{' ' * indent}- {inner[0].lstrip()}", *inner[1:]]
 
 
