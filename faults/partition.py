@@ -132,6 +132,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
 
     @model_validator(mode="after")
     def _one_form(self) -> Partition:
+        """Require exactly one of ``shape`` and ``sides``, and reject fields that do not go with it."""
         if (self.shape is None) == (self.sides is None):
             raise ValueError("a partition needs exactly one of 'shape' (halves, thirds, …) and 'sides'")
         if self.over is not None and self.shape != "bridge":

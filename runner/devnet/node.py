@@ -170,6 +170,7 @@ class Node:
             self._read(connection)
 
     def _read(self, connection: _Connection) -> None:
+        """Read from a peer, and pass each complete frame, or the connection's end, to the core."""
         try:
             data = connection.sock.recv(1 << 18)
         except BlockingIOError:

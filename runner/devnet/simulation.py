@@ -287,6 +287,7 @@ class Simulation:
             self._schedule_tick(machine, soon)
 
     def _handle(self, machine: Machine, event: Event) -> None:
+        """Run an event through a node's core, perform its actions, and check any new finalized block."""
         core, name = machine.core, machine.config.name
         if core is None:
             return

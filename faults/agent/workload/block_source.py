@@ -41,6 +41,7 @@ class BlockSource:
     def __init__(
         self, loop: MonitorLoop, asker: QueryRouter, described: Mapping[str, Any], timeout: float
     ) -> None:
+        """Prepare the block query in the settings ``described``, to be sent through the router ``asker``."""
         self._loop, self._router, self._timeout = loop, asker, max(timeout, _MIN_TIMEOUT_S)
         described = {**described, "key": described.get("node"), "value": None}
         self._entry = Entry(described)

@@ -88,6 +88,10 @@ class ChainReader:
         described: Mapping[str, Any],
         timeout: float,
     ) -> None:
+        """Set up a reader from the settings ``described``: the block query, ``from`` and ``behind``.
+
+        ``asker`` sends the queries, and ``finder`` extracts keys from blocks. Call ``step`` to start.
+        """
         self._loop, self._finder = loop, finder
         self._source = BlockSource(loop, asker, described, timeout)
         self.node = self._source.node
@@ -326,8 +330,8 @@ def _record_keys(found_keys: FoundKeys, block: _Block) -> None:
         found_keys.note("wrong", key)
 
 
-def _integer_field(described: Mapping[str, Any], name: str, default: int) -> int:
-    value = described.get(name, default)
+def _integer_field(settings: Mapping[str, Any], name: str, default: int) -> int:
+    value = settings.get(name, default)
     if isinstance(value, bool) or not isinstance(value, int) or value < 0:
-        raise Refused(f"node {described.get('node')}: {name!r} must be a whole number, not {value!r:.50}")
+        raise Refused(f"node {settings.get('node')}: {name!r} must be a whole number, not {value!r:.50}")
     return value

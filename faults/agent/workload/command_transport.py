@@ -31,6 +31,7 @@ class CommandTransport:
         done: Callable[[Key, float, Outcome], None],
         compare: Callable[[Key, bytes], Outcome],
     ) -> None:
+        """Prepare the command in the settings ``described``. ``compare`` judges a successful run's output."""
         self._compare = compare
         self._command = read_command(str(described["node"]), described)
         self._commands, self._random_words, self._done = Commands(loop, nodes), words, done

@@ -188,6 +188,7 @@ class Pool:
         answered: ResponseCallback,
         failed: FailureCallback,
     ) -> None:
+        """Create a pool of at most ``most`` connections to the endpoint of the query ``place``."""
         self.loop, self._nodes, self._endpoint, self._max_connections = loop, nodes, place, most
         self.answered, self._failed = answered, failed
         self.heads: dict[bytes, tuple[int, int]] = {}

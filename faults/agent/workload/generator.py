@@ -47,6 +47,10 @@ class Workload:
         request: Request,
         most: int,
     ) -> None:
+        """Create the streams and readers of a ``load`` request, and schedule them with ``turns``.
+
+        ``most`` is the connection limit of each transport.
+        """
         fields = request.fields
         self.name = str(fields["load"])
         self._loop, self._scheduler, self._emit = loop, turns, emit

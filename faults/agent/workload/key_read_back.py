@@ -42,6 +42,10 @@ class KeyReadBack:
         timeout: float,
         done: Callable[[bool | str], None],
     ) -> None:
+        """Prepare a read-back that records into ``finds`` and retries missing keys until ``until``.
+
+        The caller sets the transport, ``way``, and then calls ``advance``.
+        """
         self._loop, self._found_keys, self._deadline, self._timeout = loop, finds, until, timeout
         self._end_by = until + max(_FINAL_ROUND_S, until - monotonic())
         self._done, self.node = done, finds.node

@@ -61,6 +61,7 @@ class ProgramTransport:
         done: Callable[[Key, float, Outcome], None],
         compare: Callable[[Key, bytes], Outcome] | None,
     ) -> None:
+        """Schedule the start of the program in the settings ``described``. ``done`` gets each outcome."""
         node = str(described["node"])
         command = read_command(node, {**described, "command": described["program"]})
         env = {"PYTHONUNBUFFERED": "1", **command.env}  # or Python would buffer the responses

@@ -50,6 +50,7 @@ class Template:
     """An HTTP request with placeholders, given as a ``fetch`` entry. Raises Refused if invalid."""
 
     def __init__(self, node: str, described: Mapping[str, Any], key_length: int, words: RandomWords) -> None:
+        """Serialize the request in the settings ``described``, for keys of ``key_length`` bytes."""
         described = dict(described)
         if "post" in described:
             # Unquote a bare $number, so that it is sent as a JSON number. Then restore literal dollar signs

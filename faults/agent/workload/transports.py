@@ -79,6 +79,10 @@ class HttpTransport:
     def __init__(
         self, means: TransportFactory, described: Mapping[str, Any], done: Done, finding: bool
     ) -> None:
+        """Build the request template and the connection pool from the settings ``described``.
+
+        ``means`` supplies the shared resources, and ``finding`` means that the requests are lookups.
+        """
         node = str(described["node"])
         template = Template(node, described, len(key_text(means.prefix, (0, 0))), means.words)
         classify, fill = ResponseClassifier(described, finding).judge, means.fill
