@@ -51,8 +51,13 @@ class ChartPins:
         if scenarios is None and not _deploys_chart(gate.series[0]):
             return gate  # a sweep may have thousands of series, all of one scenario
         try:
-            series = tuple(self._pinned(one, (scenarios or {}).get(one.name)) for one in gate.series)
-            rows = [{"chart": c, "requested": r, "version": v} for (c, r), v in self._versions.items()]
+            series = tuple(
+                self._pinned(unpinned, (scenarios or {}).get(unpinned.name)) for unpinned in gate.series
+            )
+            rows = [
+                {"chart": chart, "requested": requested, "version": version}
+                for (chart, requested), version in self._versions.items()
+            ]
             if rows and not self._is_fixed:
                 RunDirectory(campaign).write(campaign / FILE, json.dumps(rows, indent=2) + "\n")
         except (NetworkError, DirectoryError) as error:
@@ -60,6 +65,7 @@ class ChartPins:
         return replace(gate, series=series)
 
     def _pinned(self, series: Series, scenario: Scenario | None) -> Series:
+        """Return the series with its chart version overridden by the pin, if it needs one."""
         scenario = scenario or scenario_of(series)
         if not (scenario and (version := self._version_for(scenario.network, scenario.folder))):
             return series

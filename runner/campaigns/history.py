@@ -25,7 +25,7 @@ class Entry:
 
     @property
     def is_interrupted(self) -> bool:
-        """Whether the trial stopped with its campaign before it showed anything. It is then run again."""
+        """Whether the trial was stopped with its campaign while still inconclusive. It is then run again."""
         ending = self.attempt.ending
         stopped = ending.cancelled if ending else self.result.ended == "interrupt"
         return stopped and not self.result.counts and self.result.exit_code == ABORTED
@@ -52,28 +52,34 @@ class History:
     def results(self) -> list[Result]:
         """The results of all trials that were not interrupted, in start order.
 
-        A trial that finds an existing network unhealthy blames its predecessor there, unless that one was
-        broken off. Without a predecessor it is an ordinary inconclusive trial.
+        If a trial finds an existing network unhealthy, the previous trial on that network is blamed, unless
+        it was aborted. Without a predecessor it is an ordinary inconclusive trial.
         """
         by_sequence: dict[int, Result] = {}
-        last: dict[str, int] = {}
+        last_on_network: dict[str, int] = {}
         for sequence, entry in sorted(self.entries.items()):
             by_sequence[sequence], network = entry.result, entry.attempt.network
             if network and entry.result.unhealthy and not entry.is_interrupted:
-                previous = self.entries[last[network]].result if network in last else None
+                previous = (
+                    self.entries[last_on_network[network]].result if network in last_on_network else None
+                )
                 if previous is None:
                     by_sequence[sequence] = replace(entry.result, unhealthy=False)
                 elif not previous.unhealthy and previous.exit_code != ABORTED:
-                    by_sequence[last[network]] = replace(previous, left_unhealthy=True)
+                    by_sequence[last_on_network[network]] = replace(previous, left_unhealthy=True)
             if not entry.is_interrupted or entry.result.began:
-                last[network] = sequence
+                last_on_network[network] = sequence
         return [
             result for sequence, result in by_sequence.items() if not self.entries[sequence].is_interrupted
         ]
 
 
 def read_history(campaign: Path, *, never: Sequence[str] = (), listed: Sequence[Result] = ()) -> History:
-    """Read a gate's or sweep's folder. ``listed`` stands in for the records that old folders lack."""
+    """Read the trials in a gate's or sweep's folder.
+
+    ``listed`` are the results in ``gate.json`` or ``sweep.json``. They replace the trial records in folders
+    of earlier versions, which have none.
+    """
     has_records = (campaign / trial_records.FOLDER).is_dir()
     records, damage = trial_records.read(campaign)
     if not has_records:
@@ -81,8 +87,8 @@ def read_history(campaign: Path, *, never: Sequence[str] = (), listed: Sequence[
             trial_records.from_legacy_result(number, result) for number, result in enumerate(listed, 1)
         ]
     damage += unrecorded(campaign, listed)
-    known = {record.run for record in records}
-    for run in sorted(p.name for p in (campaign / TRIALS).glob("*/") if p.name not in known):
+    recorded_runs = {record.run for record in records}
+    for run in sorted(p.name for p in (campaign / TRIALS).glob("*/") if p.name not in recorded_runs):
         trial = GateTrial(run, 1)
         result = read_result(trial, campaign / TRIALS / run)
         if has_records:
@@ -97,8 +103,10 @@ def unrecorded(campaign: Path, listed: Sequence[Result]) -> list[str]:
     """Describe the trials that the campaign's last result lists, but whose records are gone."""
     if not listed or not (campaign / trial_records.FOLDER).is_dir():
         return []
-    known = {record.trial for record in trial_records.read(campaign)[0]}
-    return [f"the record of {r.trial} ({r.outcome}) is missing" for r in listed if r.trial not in known]
+    recorded_trials = {record.trial for record in trial_records.read(campaign)[0]}
+    return [
+        f"the record of {r.trial} ({r.outcome}) is missing" for r in listed if r.trial not in recorded_trials
+    ]
 
 
 def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
@@ -125,10 +133,11 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
             is_unreadable=result.is_unreadable or is_deleted,
             broken=tuple(sorted({*result.broken, *ending.broken})),
         )
-    return Entry(attempt, _on_its_network(attempt, result), problem)
+    return Entry(attempt, _reclassify_failed_start(attempt, result), problem)
 
 
 def _mismatch(attempt: Attempt, ending: TrialExit, result: Result) -> str:
+    """Return why a trial's result contradicts its record or cannot be trusted, or an empty string."""
     if ending.outcome == result.outcome or (ending.outcome, result.outcome) == ("inconclusive", "violated"):
         is_edited = ending.edited and result.counts
         return f"{ending.edited[0]} changed while {attempt.trial} ran" if is_edited else ""
@@ -136,7 +145,7 @@ def _mismatch(attempt: Attempt, ending: TrialExit, result: Result) -> str:
     return f"{attempt.trial} was recorded as {ending.outcome}, but {TRIALS}/{attempt.run} {state}"
 
 
-def _on_its_network(attempt: Attempt, result: Result) -> Result:
+def _reclassify_failed_start(attempt: Attempt, result: Result) -> Result:
     """Reclassify a trial that never reached the steady state, according to the network it ran on."""
     if attempt.imported:
         return replace(result, unhealthy=attempt.imported[0], left_unhealthy=attempt.imported[1])

@@ -22,26 +22,29 @@ class Variant:
         Runs of one parameter combination (``cell``) must agree in every input.
         """
         identity = replace(identity, settings={k: v for k, v in identity.settings.items() if k != "seed"})
-        known = self._cells.get(cell, identity)
-        first = next((one for one in self._cells.values() if one.programs), None)
-        first = first or next(iter(self._cells.values()), identity)
-        if changes := differences(known, identity) or conflicts(first, identity):
+        cell_identity = self._cells.get(cell, identity)
+        reference = next((member for member in self._cells.values() if member.programs), None)
+        reference = reference or next(iter(self._cells.values()), identity)
+        if changes := differences(cell_identity, identity) or conflicts(reference, identity):
             return changes
         # A run that recorded less is compatible with anything, so it must not stand for the cell.
-        files = identity.files if known.files is None else known.files
-        variables = identity.variables if known.variables is None else known.variables
-        programs = known.programs or identity.programs
-        self._cells[cell] = replace(known, programs=programs, files=files, variables=variables)
+        files = identity.files if cell_identity.files is None else cell_identity.files
+        variables = identity.variables if cell_identity.variables is None else cell_identity.variables
+        programs = cell_identity.programs or identity.programs
+        self._cells[cell] = replace(cell_identity, programs=programs, files=files, variables=variables)
         return []
 
 
 def assign(variants: list[Variant], cell: Hashable, identity: Identity) -> int:
-    """Add a run to the first group with matching inputs, or to a new one; return the group's index."""
+    """Add a run to the first group with matching inputs, or to a new one; return the group's index.
+
+    ``cell`` identifies the run's combination of parameter values.
+    """
     changes: list[str] = []
     for index, variant in enumerate(variants):
-        if not (admitted := variant.admit(cell, identity)):
+        if not (mismatches := variant.admit(cell, identity)):
             return index
-        changes = changes or admitted
+        changes = changes or mismatches
     variants.append(Variant(changes))
     variants[-1].admit(cell, identity)
     return len(variants) - 1

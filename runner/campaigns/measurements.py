@@ -46,88 +46,109 @@ def measure(verdict: Verdict) -> dict[Metric, Measurement]:
 
 
 def _recoveries(verdict: Verdict) -> dict[Metric, Measurement]:
+    """Return the recovery time of each ``after`` expectation. A missed deadline is censored."""
     measurements: dict[Metric, Measurement] = {}
-    for one in verdict.expectations:
-        if one.phase == "after" and one.verdict != "unknown":
-            seconds = one.recovery_s if one.verdict == "held" and one.recovery_s is not None else CENSORED
-            metric = Metric("recovery", one.name)
+    for expectation in verdict.expectations:
+        if expectation.phase == "after" and expectation.verdict != "unknown":
+            seconds = (
+                expectation.recovery_s
+                if expectation.verdict == "held" and expectation.recovery_s is not None
+                else CENSORED
+            )
+            metric = Metric("recovery", expectation.name)
             if (
                 metric not in measurements or seconds > measurements[metric].value
             ):  # expectations can share a name
-                measurements[metric] = Measurement(seconds, one.within_s, verdict.sampled_s or 0.0)
+                measurements[metric] = Measurement(seconds, expectation.within_s, verdict.sampled_s or 0.0)
     return measurements
 
 
-def _propagation(pattern: str, spread: Propagation) -> Iterator[tuple[Metric, Measurement]]:
-    for phase in (phase for phase in PHASES if phase in spread["phases"]):
-        seen = spread["phases"][phase]
-        percent = 100 * seen["deliveries"] / seen["expected_deliveries"]
+def _propagation(pattern: str, propagation: Propagation) -> Iterator[tuple[Metric, Measurement]]:
+    """Yield each phase's delivery percentage, and its times to reach 50%, 90% and 100% of the nodes."""
+    for phase in (phase for phase in PHASES if phase in propagation["phases"]):
+        phase_stats = propagation["phases"][phase]
+        percent = 100 * phase_stats["deliveries"] / phase_stats["expected_deliveries"]
         yield Metric("delivery", pattern, phase), Measurement(percent)
         times = {
-            "propagation_50": seen["reach_50_s"],
-            "propagation": seen["reach_90_s"],
-            "propagation_100": seen["reach_100_s"],
+            "propagation_50": phase_stats["reach_50_s"],
+            "propagation": phase_stats["reach_90_s"],
+            "propagation_100": phase_stats["reach_100_s"],
         }
         for name, seconds in times.items():
             ms = CENSORED if seconds is None else 1000 * seconds
-            yield Metric(name, pattern, phase), Measurement(ms, None, 1000 * spread["resolution_s"])
+            yield Metric(name, pattern, phase), Measurement(ms, None, 1000 * propagation["resolution_s"])
 
 
-def _workload(name: str, load: WorkloadVerdict) -> Iterator[tuple[Metric, Measurement]]:
-    if not load.sent:
+def _workload(name: str, workload: WorkloadVerdict) -> Iterator[tuple[Metric, Measurement]]:
+    """Yield a workload's outage time, its latency percentiles in each phase, and its lost writes."""
+    if not workload.sent:
         return
-    outage = load.outage
+    outage = workload.outage
     seconds = outage.to_s - outage.from_s if outage else 0.0
     is_ongoing = outage is not None and outage.ongoing
     yield Metric("outage", name), Measurement(CENSORED, seconds) if is_ongoing else Measurement(seconds)
     for phase in PHASES:
-        if seen := load.latency.get(phase):
-            values = seen.p50_ms, seen.p95_ms, seen.p99_ms
-        elif phase in load.unserved:
+        if latency := workload.latency.get(phase):
+            values = latency.p50_ms, latency.p95_ms, latency.p99_ms
+        elif phase in workload.unserved:
             values = CENSORED, CENSORED, CENSORED
         else:
             continue
         for quantity, ms in zip(("latency", "latency_p95", "latency_p99"), values, strict=True):
             yield Metric(quantity, name, phase), Measurement(ms)
-    if load.lost is not None:
-        yield Metric("lost_writes", name), Measurement(load.lost)
+    if workload.lost is not None:
+        yield Metric("lost_writes", name), Measurement(workload.lost)
 
 
 def measurement_to_json(metric: Metric, one: Measurement) -> dict[str, Any]:
-    """Return an item of a trial's ``measurements``."""
+    """Serialize a measurement (``one``) as an item of a trial's ``measurements``."""
     is_censored = one.value == CENSORED
-    limit = _finite(one.limit) if is_censored else None
-    return {**_identity(metric), "value": _finite(one.value), "censored": is_censored, "limit": limit}
+    limit = _rounded_or_none(one.limit) if is_censored else None
+    return {
+        **_metric_fields(metric),
+        "value": _rounded_or_none(one.value),
+        "censored": is_censored,
+        "limit": limit,
+    }
 
 
 def estimate(trials: Sequence[Mapping[Metric, Measurement]]) -> list[dict[str, Any]]:
     """Return a group's ``quantities`` from the measurements of its conclusive trials. None means censored."""
     order = list(QUANTITIES)
-    metrics = sorted(dict.fromkeys(m for trial in trials for m in trial), key=lambda m: order.index(m.name))
+    metrics = sorted(
+        dict.fromkeys(metric for trial in trials for metric in trial),
+        key=lambda metric: order.index(metric.name),
+    )
     return [_estimate(m, [trial[m] for trial in trials if m in trial]) for m in metrics]
 
 
 def _estimate(metric: Metric, measurements: Sequence[Measurement]) -> dict[str, Any]:
-    values = [one.value for one in measurements]
+    """Return a metric's median over the trials, with its confidence interval and worst value."""
+    values = [measurement.value for measurement in measurements]
     low, high, confidence = median_interval(values)
     return {
-        **_identity(metric),
+        **_metric_fields(metric),
         "trials": len(values),
         "censored": values.count(CENSORED),
-        "median": _finite(median_of(values)),
-        "low": _finite(low),
-        "high": _finite(high),
+        "median": _rounded_or_none(median_of(values)),
+        "low": _rounded_or_none(low),
+        "high": _rounded_or_none(high),
         "confidence": round(confidence, 4),
-        "worst": _finite(min(values) if metric.name == "delivery" else max(values)),
-        "limit": _finite(min((one.limit for one in measurements if one.limit is not None), default=None)),
-        "resolution": max(one.resolution for one in measurements),
-        "each": [_finite(value) for value in values],
+        "worst": _rounded_or_none(min(values) if metric.name == "delivery" else max(values)),
+        "limit": _rounded_or_none(
+            min(
+                (measurement.limit for measurement in measurements if measurement.limit is not None),
+                default=None,
+            )
+        ),
+        "resolution": max(measurement.resolution for measurement in measurements),
+        "each": [_rounded_or_none(value) for value in values],
     }
 
 
-def _identity(metric: Metric) -> dict[str, str]:
+def _metric_fields(metric: Metric) -> dict[str, str]:
     return {"quantity": metric.name, "of": metric.of, "phase": metric.phase, "unit": metric.quantity.unit}
 
 
-def _finite(value: float | None) -> float | None:
+def _rounded_or_none(value: float | None) -> float | None:
     return round(float(value), 6) if value is not None and math.isfinite(value) else None

@@ -34,7 +34,7 @@ def command(reset: Reset) -> list[str]:
 
 
 def describe_failure(reset: Reset, code: int, last_words: str) -> str:
-    """Describe a failed reset from its exit code and last line of stderr."""
+    """Describe a failed reset from its exit code and its last line of stderr (``last_words``)."""
     detail = f": {last_words}" if last_words else ""
     if code in TIMED_OUT:
         return f"'{' '.join(reset.run)}' did not end within {reset.within_s:g} s{detail}"

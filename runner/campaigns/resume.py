@@ -32,8 +32,10 @@ class Sources:
     def __init__(self, gate: Gate) -> None:
         pairs = {(series.file, series.network) for series in gate.series}
         files = {path for file, network in pairs for path in (file, network or network_file_of(file))}
-        reset = (os.path.join(gate.folder, word) for word in (gate.reset.run if gate.reset else ()))
-        self._files = sorted(os.path.normpath(f) for f in (*files, *filter(is_program, reset)) if f)
+        reset_paths = (
+            os.path.join(gate.folder, argument) for argument in (gate.reset.run if gate.reset else ())
+        )
+        self._files = sorted(os.path.normpath(f) for f in (*files, *filter(is_program, reset_paths)) if f)
         self._image = {_IMAGE: gate.image} if gate.image else {}
 
     def hashes(self) -> dict[str, str]:
@@ -97,19 +99,20 @@ def locked(campaign: Path, note: Callable[[str], None]) -> Iterator[int]:
                 raise DirectoryError(f"{path}: cannot be opened: {error.strerror}") from None
             stack.callback(os.close, descriptors[-1])
         own_fd, inherited = descriptors
-        if not _lock(own_fd):
+        if not _try_lock(own_fd):
             raise DirectoryError(f"{campaign}: another process is running this campaign; wait for it to end")
         deadline = time.monotonic() + ORPHAN_TIMEOUT_S
-        if not _lock(inherited):
+        if not _try_lock(inherited):
             note("waiting for earlier trials to heal and end")
-        while not _lock(inherited):
+        while not _try_lock(inherited):
             if time.monotonic() > deadline:
                 raise DirectoryError(f"{campaign}: earlier trials are still running; wait for them to end")
             time.sleep(0.2)
         yield inherited
 
 
-def _lock(descriptor: int) -> bool:
+def _try_lock(descriptor: int) -> bool:
+    """Lock a file without blocking. Return False only if another process holds the lock."""
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:

@@ -86,14 +86,14 @@ class FoundRuns:
 
 def find(paths: Sequence[Path]) -> FoundRuns:
     """Find all runs in and below these folders."""
-    discovered, seen = FoundRuns(), set[Path]()
+    discovered, visited = FoundRuns(), set[Path]()
     for path in paths:
         if not os.path.exists(path):
             discovered.unread[str(path)] = "there is no such folder"
             continue
-        before = len(seen) + len(discovered.unread)
-        _search_folder(path if path.is_dir() else path.parent, discovered, seen, None, MAX_DEPTH)
-        if len(seen) + len(discovered.unread) == before:
+        count_before = len(visited) + len(discovered.unread)
+        _search_folder(path if path.is_dir() else path.parent, discovered, visited, None, MAX_DEPTH)
+        if len(visited) + len(discovered.unread) == count_before:
             discovered.unread[str(path)] = "the folder contains no runs, or only runs already listed"
     _drop_copies(discovered)
     return discovered
@@ -101,49 +101,49 @@ def find(paths: Sequence[Path]) -> FoundRuns:
 
 def _drop_copies(discovered: FoundRuns) -> None:
     """Keep one folder of each run: if copies disagree, the one with the worst outcome."""
-    kept: dict[str, RunRecord] = {}
+    unique_records: dict[str, RunRecord] = {}
     for record in sorted(discovered.records, key=lambda r: (r.outcome != "violated", r.outcome == "held")):
         started = record.header.get("wall") or record.folder
-        first = kept.setdefault(f"{record.verdict.run} {record.verdict.seed} {started}", record)
+        first = unique_records.setdefault(f"{record.verdict.run} {record.verdict.seed} {started}", record)
         if first is not record:
             discovered.unread[str(record.folder)] = f"the run is a copy of {first.folder}"
-    folders = {record.folder for record in kept.values()}
+    folders = {record.folder for record in unique_records.values()}
     discovered.records = [record for record in discovered.records if record.folder in folders]
 
 
 def _search_folder(
     folder: Path,
     discovered: FoundRuns,
-    seen: set[Path],
-    known_results: Mapping[str, Result] | None,
+    visited: set[Path],
+    campaign_results: Mapping[str, Result] | None,
     depth: int,
 ) -> None:
-    """Search a folder recursively. ``known_results`` holds the enclosing campaign's runs; no others count."""
+    """Search a folder recursively for runs. Inside a campaign, only runs in ``campaign_results`` count."""
     try:
-        subfolders, known_results = _read_run_or_list(folder, discovered, seen, known_results)
+        subfolders, campaign_results = _read_run_or_list(folder, discovered, visited, campaign_results)
     except OSError as error:
         discovered.unread[str(folder)] = f"the folder cannot be read: {error.strerror}"
         return
     for path in subfolders if depth else ():
-        _search_folder(path, discovered, seen, known_results, depth - 1)
+        _search_folder(path, discovered, visited, campaign_results, depth - 1)
 
 
 def _read_run_or_list(
-    folder: Path, discovered: FoundRuns, seen: set[Path], known_results: Mapping[str, Result] | None
+    folder: Path, discovered: FoundRuns, visited: set[Path], campaign_results: Mapping[str, Result] | None
 ) -> tuple[Sequence[Path], Mapping[str, Result] | None]:
     """Read a run folder, or return a folder's subfolders and campaign results. Raises OSError."""
     run = RunDirectory(folder)
     if run.has_journal or run.verdict.exists():
-        if (resolved := folder.resolve()) not in seen:
-            seen.add(resolved)
-            if known_results is None or folder.name in known_results:
-                _add_run(run, discovered, known_results[folder.name] if known_results else None)
+        if (resolved := folder.resolve()) not in visited:
+            visited.add(resolved)
+            if campaign_results is None or folder.name in campaign_results:
+                _add_run(run, discovered, campaign_results[folder.name] if campaign_results else None)
             else:
                 discovered.unread[str(folder)] = "the trial was interrupted or is still running"
-        return (), known_results
+        return (), campaign_results
     if any((folder / name).exists() for name in (*CAMPAIGN_FILES, trial_records.FOLDER)):
-        known_results = _campaign_results(folder, discovered)
-    return sorted(p for p in folder.iterdir() if p.is_dir()), known_results
+        campaign_results = _campaign_results(folder, discovered)
+    return sorted(p for p in folder.iterdir() if p.is_dir()), campaign_results
 
 
 def _campaign_results(folder: Path, discovered: FoundRuns) -> dict[str, Result] | None:
@@ -160,15 +160,16 @@ def _campaign_results(folder: Path, discovered: FoundRuns) -> dict[str, Result] 
         return None
     if history.problems:
         discovered.unread[str(folder)] = "; ".join(history.problems)
-    known = history.results
-    for result in (r for r in known if not r.run):
+    results = history.results
+    for result in (r for r in results if not r.run):
         discovered.unread[f"{folder}: {result.trial}"] = result.reasons[0]
-    return {r.run: r for r in known if r.run}
+    return {r.run: r for r in results if r.run}
 
 
-def _add_run(run: RunDirectory, discovered: FoundRuns, known_result: Result | None) -> None:
+def _add_run(run: RunDirectory, discovered: FoundRuns, campaign_result: Result | None) -> None:
+    """Add a run's record to ``discovered``, or else the reason why it cannot be read."""
     try:
-        discovered.records.append(_record(run, known_result))
+        discovered.records.append(_read_record(run, campaign_result))
     except (OSError, ValueError, VerdictError, JournalError) as error:
         discovered.unread[str(run.path)] = _unreadable_reason(run, error)
 
@@ -179,10 +180,11 @@ def _unreadable_reason(run: RunDirectory, error: Exception) -> str:
     return str(error).removeprefix(f"{run.path}/")
 
 
-def _record(run: RunDirectory, known_result: Result | None) -> RunRecord:
+def _read_record(run: RunDirectory, campaign_result: Result | None) -> RunRecord:
+    """Read a run's folder. ``campaign_result`` is its result in the enclosing gate or sweep, if any."""
     verdict = Verdict.from_json(read_json(run.verdict))
-    _check(verdict)
-    document = _scenario(run.scenario)
+    _validate_verdict(verdict)
+    document = _read_scenario(run.scenario)
     resolved = document.get(RESOLVED)
     parameters = resolved.get("parameters") if isinstance(resolved, dict) else None
     return RunRecord(
@@ -192,13 +194,13 @@ def _record(run: RunDirectory, known_result: Result | None) -> RunRecord:
         dict(_leaves({k: v for k, v in document.items() if k not in _NO_CONDITION})),
         _header(run),
         trial_results.run_duration_s(run),
-        is_blamed=known_result is not None and known_result.counts and not known_result.held,
+        is_blamed=campaign_result is not None and campaign_result.counts and not campaign_result.held,
         identity=of_run(run.path),
         is_brief=trial_results.is_brief(run),
     )
 
 
-def _check(verdict: Verdict) -> None:
+def _validate_verdict(verdict: Verdict) -> None:
     """Raise VerdictError if the values needed for aggregation are invalid."""
     numbers = [verdict.sampled_s, *(n for e in verdict.expectations for n in (e.recovery_s, e.within_s))]
     names = [verdict.scenario, *(e.name for e in verdict.expectations)]
@@ -215,14 +217,15 @@ def _check(verdict: Verdict) -> None:
 def _header(run: RunDirectory) -> dict[str, Any]:
     """Return the journal's ``run`` event, merged with the later ``programs`` event."""
     header: dict[str, Any] = {}
-    left = PROGRAMS_LOOKAHEAD
+    events_left = PROGRAMS_LOOKAHEAD
     for event in Reader(run.journal).events():
         if event["event"] == "run":  # repeated once more details are known
             header = {**event, "wall": header.get("wall", event.get("wall"))}
         elif event["event"] == "programs":
             return {**header, "programs": _programs(event.get("programs"))}
-        left -= event["event"] == "steady" or left < PROGRAMS_LOOKAHEAD
-        if not left:
+        # The countdown starts at the steady state.
+        events_left -= event["event"] == "steady" or events_left < PROGRAMS_LOOKAHEAD
+        if not events_left:
             break
     return header
 
@@ -233,7 +236,8 @@ def _programs(value: Any) -> list[dict[str, Any]]:
     return [p for p in entries if isinstance(p, dict) and isinstance(p.get("program"), str)]
 
 
-def _scenario(file: Path) -> dict[str, Any]:
+def _read_scenario(file: Path) -> dict[str, Any]:
+    """Parse a stored scenario without validating it. Raises ValueError."""
     problems: list[Problem] = []
     raw = read_file(file, file.name, problems)
     document = yaml_parser.read(raw, file.name) if raw is not None else None
@@ -243,17 +247,17 @@ def _scenario(file: Path) -> dict[str, Any]:
     return document.data
 
 
-def _leaves(value: Any, at: str = "") -> Iterator[tuple[str, str]]:
+def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
     """Yield leaf paths and values in the syntax of ``--set``."""
     if isinstance(value, dict) and value:
         for key, inner in value.items():
-            if key != "found":
-                yield from _leaves(inner, f"{at}.{key}" if at else str(key))
+            if key != "found":  # the discovered nodes are not a setting
+                yield from _leaves(inner, f"{path}.{key}" if path else str(key))
     elif isinstance(value, list) and value:
         for index, inner in enumerate(value):
-            yield from _leaves(inner, f"{at}.{index}")
+            yield from _leaves(inner, f"{path}.{index}")
     else:
-        yield at, format_scalar(value)
+        yield path, format_scalar(value)
 
 
 def fingerprint(conditions: Mapping[str, str]) -> str:

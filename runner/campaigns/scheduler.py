@@ -48,12 +48,15 @@ def result_of(
 
 
 def early_end(gate: Gate, series: Series, trial: GateTrial) -> EarlyEndMode:
-    """Return when a trial may end early: never if a rule needs the rest of the trial."""
-    watches = bool(set(gate.rules.never) - set(series.ignores))
-    if gate.brief and not watches:
+    """Return when a trial may end early: once ``decided``, once ``violated``, or never ("").
+
+    A trial runs to its end if the ``never`` or ``slower`` rule needs the rest of it.
+    """
+    checks_never_rule = bool(set(gate.rules.never) - set(series.ignores))
+    if gate.brief and not checks_never_rule:
         return "decided"
     may_fail = gate.rules.allowed_failures(series.times) and not trial.undisturbed
-    return "" if may_fail and (watches or gate.rules.slower is not None) else "violated"
+    return "" if may_fail and (checks_never_rule or gate.rules.slower is not None) else "violated"
 
 
 def early_end_options(gate: Gate, series: Series, trial: GateTrial) -> list[str]:
@@ -100,7 +103,7 @@ class CampaignScheduler:
             gate.folder,
             words=words,
             note=note,
-            on_result=self._take,
+            on_result=self._on_result,
         )
         self._decision = decision_of(gate, History(), baseline)
         self.ended_by = ""
@@ -121,7 +124,7 @@ class CampaignScheduler:
         with resume.locked(self._folder.path, pool.note) as lock:
             self._prepare()
             pool.recover(self._listed)
-            self._update()
+            self._update_decision()
             with self._trials() as pool.processes:
                 pool.processes.inherited = (lock,)
                 while self._step(pool.processes):
@@ -129,7 +132,8 @@ class CampaignScheduler:
                     self.ended_by = pool.failure or self.ended_by
         return self._decision
 
-    def _update(self) -> None:
+    def _update_decision(self) -> None:
+        """Recompute the decision, and write it to the campaign's folder."""
         self._decision = decision_of(self._gate, self._pool.history, self._baseline)
         self.ended_by = self.ended_by or self._decision.invalid
         self._folder.write(self._gate, self._decision, self.results, is_over=False)
@@ -138,7 +142,7 @@ class CampaignScheduler:
         """Start or stop trials as the decision requires. Return whether there is anything to wait for."""
         pool, is_settled, waiting = self._pool, self._decision.is_settled, self._pending_trials()
         if processes.stopped and processes.stopped != DECISION_FINAL:
-            # A cancelled trial waits again. If none does, the signal has cut nothing short.
+            # Cancelled trials become pending again. Without any, the signal interrupted nothing.
             if waiting and not pool.running:
                 self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
         elif not self.ended_by:
@@ -155,18 +159,20 @@ class CampaignScheduler:
         return True
 
     def _pending_trials(self) -> list[GateTrial]:
+        """Return the trials that have yet to start, and set ``ended_by`` if the time limit has passed."""
         if self.ended_by or (self._decision.is_settled and not self._run_all):
             return []
         running = self._pool.running
         waiting = remaining_trials(
             self._gate, self._decision.tallies, self.results, running, whole=self._run_all
         )
-        limit = self._gate.time_s
-        if limit is not None and self._clock.now() > limit and (waiting or running):
-            self.ended_by = f"{TIME_LIMIT_REACHED} ({limit:g} s)"
+        limit_s = self._gate.time_s
+        if limit_s is not None and self._clock.now() > limit_s and (waiting or running):
+            self.ended_by = f"{TIME_LIMIT_REACHED} ({limit_s:g} s)"
         return waiting
 
     def _request(self, trial: GateTrial) -> TrialRequest:
+        """Build a trial's request, with its folder name, seed and early-end mode."""
         series = self._series[trial.series]
         options = replace(
             self._options,
@@ -178,12 +184,12 @@ class CampaignScheduler:
         )
         return request_for(series, self._folder.trials, options)
 
-    def _take(self, entry: Entry) -> None:
-        """Take a result into the decision, and end the session if more trials cannot help."""
+    def _on_result(self, entry: Entry) -> None:
+        """Report a result and update the decision. End the session if more trials cannot help."""
         result = entry.result
         if not entry.is_interrupted:
             self._report(result)
-        self._update()
+        self._update_decision()
         if result.exit_code == BAD_INPUT and not result.counts:
             self.ended_by = f"{result.trial} cannot be run: {result.reasons[0]}"
         elif result.unhealthy:

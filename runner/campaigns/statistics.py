@@ -22,14 +22,18 @@ def wilson_interval(part: int, whole: int, *, confidence: float = 0.95) -> tuple
     if not whole:
         return 0.0, 1.0
     z = NormalDist().inv_cdf(0.5 + confidence / 2)
-    share, square = part / whole, z * z / whole
-    middle = (share + square / 2) / (1 + square)
-    reach = z * math.sqrt(share * (1 - share) / whole + square / (4 * whole)) / (1 + square)
-    return max(0.0, middle - reach) if part else 0.0, min(1.0, middle + reach) if part < whole else 1.0
+    proportion, z_squared_per_trial = part / whole, z * z / whole
+    centre = (proportion + z_squared_per_trial / 2) / (1 + z_squared_per_trial)
+    margin = (
+        z
+        * math.sqrt(proportion * (1 - proportion) / whole + z_squared_per_trial / (4 * whole))
+        / (1 + z_squared_per_trial)
+    )
+    return max(0.0, centre - margin) if part else 0.0, min(1.0, centre + margin) if part < whole else 1.0
 
 
 def quantile(values: Sequence[float], share: float) -> float:
-    """Return the nearest-rank quantile; infinity represents a missed deadline."""
+    """Return the nearest-rank quantile at the fraction ``share``; infinity represents a missed deadline."""
     ordered = sorted(values)
     return ordered[max(0, math.ceil(share * len(ordered)) - 1)]
 
@@ -91,10 +95,10 @@ def median_interval(values: Sequence[float], *, confidence: float = 0.95) -> tup
     ordered, n = sorted(values), len(values)
     if not n:
         return math.nan, math.nan, 0.0
-    # ``below / 2**n`` is the probability that the true median is less than ``ordered[place]``.
+    # ``below / 2**n`` is the probability that the true median is less than ``ordered[rank]``.
     rank, below = 0, 1
-    while 2 * (more := below + math.comb(n, rank + 1)) / 2**n <= 1 - confidence:
-        rank, below = rank + 1, more
+    while 2 * (next_below := below + math.comb(n, rank + 1)) / 2**n <= 1 - confidence:
+        rank, below = rank + 1, next_below
     return ordered[rank], ordered[n - 1 - rank], max(1 - 2 * below / 2**n, 0.0)
 
 

@@ -24,41 +24,44 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
     """Return the summary as plain data, with groups sorted by their parameter values."""
     groups: dict[Hashable, list[RunRecord]] = {}
     values: dict[Hashable, dict[str, str]] = {}
-    labelled = list(zip(found.records, _values(found.records), strict=True))
+    labelled = list(zip(found.records, _group_labels(found.records), strict=True))
     scenarios: dict[str, list[tuple[RunRecord, dict[str, str]]]] = {}
-    for record, own in labelled:
-        scenarios.setdefault(record.scenario, []).append((record, own))
+    for record, labels in labelled:
+        scenarios.setdefault(record.scenario, []).append((record, labels))
     warnings = [f"{name}: {text}" for name, runs in scenarios.items() for text in _label_inputs(runs)]
     for name, runs in scenarios.items():
         # Only trials that recover end early, so a group of their own would always show 100%.
-        if brief := sum(run.is_brief for run, _ in runs):
-            warnings.append(f"{name}: 'brief' ended {brief} of {len(runs)} trials early: {BRIEF}")
+        if brief_count := sum(run.is_brief for run, _ in runs):
+            warnings.append(f"{name}: 'brief' ended {brief_count} of {len(runs)} trials early: {BRIEF}")
         spreads = [run.verdict.propagation.values() for run, _ in runs if _has_figures(run)]
-        if partial := sum(any(one.get("incomplete_logs") for one in found) for found in spreads):
+        if partial := sum(any(stats.get("incomplete_logs") for stats in of_trial) for of_trial in spreads):
             warnings.append(
                 f"{name}: in {partial} of {len(spreads)} trials, delivery and propagation times leave out "
                 "nodes whose logs were incomplete"
             )
-    for record, own in labelled:
-        key = record.scenario, tuple(own.items()), record.undisturbed
+    for record, labels in labelled:
+        key = record.scenario, tuple(labels.items()), record.undisturbed
         groups.setdefault(key, []).append(record)
-        values[key] = own
+        values[key] = labels
     factors = varied_factors(values.values())
     order = sorted(
         groups,
         key=lambda key: (
             groups[key][0].scenario,
             groups[key][0].undisturbed,
-            [f.index_of(values[key].get(f.name, "")) for f in factors],
+            [factor.index_of(values[key].get(factor.name, "")) for factor in factors],
         ),
     )
     return {
         "schema": SCHEMA,
-        "groups": [_group(groups[key], values[key]) for key in order],
-        "trials": [_trial(record, values[key]) for key in order for record in groups[key]],
-        "unread": [{"path": path, "why": why} for path, why in found.unread.items()],
+        "groups": [_summarize_group(groups[key], values[key]) for key in order],
+        "trials": [_summarize_trial(record, values[key]) for key in order for record in groups[key]],
+        "unread": [{"path": path, "why": reason} for path, reason in found.unread.items()],
         "warnings": warnings,
-        "gates": [{"folder": f, "answer": d.answer, "reasons": [*d.reasons]} for f, d in found.gates.items()],
+        "gates": [
+            {"folder": path, "answer": decision.answer, "reasons": [*decision.reasons]}
+            for path, decision in found.gates.items()
+        ],
     }
 
 
@@ -68,39 +71,45 @@ def _label_inputs(runs: Sequence[tuple[RunRecord, dict[str, str]]]) -> list[str]
     indexes = [
         assign(variants, (tuple(values.items()), run.undisturbed), run.identity) for run, values in runs
     ]
-    name = "input hashes" if any("inputs" in values for _, values in runs) else "inputs"
+    label = "input hashes" if any("inputs" in values for _, values in runs) else "inputs"
     warnings = [
-        f"{name}=#{number} is counted apart from #1; changed: {', '.join(variant.changes)}"
+        f"{label}=#{number} is counted apart from #1; changed: {', '.join(variant.changes)}"
         for number, variant in enumerate(variants[1:], 2)
     ]
     if warnings:
         for (_, values), index in zip(runs, indexes, strict=True):
-            values[name] = f"#{index + 1}"
-    counted = [run for run, _ in runs if run.outcome != "inconclusive"]
-    if 0 < (unknown := sum(not run.identity.programs for run in counted)) < len(counted):
+            values[label] = f"#{index + 1}"
+    conclusive = [run for run, _ in runs if run.outcome != "inconclusive"]
+    if 0 < (unidentified := sum(not run.identity.programs for run in conclusive)) < len(conclusive):
         warnings.append(
-            f"{unknown} of {len(counted)} trials did not record their node programs, which may differ"
+            f"{unidentified} of {len(conclusive)} trials did not record their node programs, which may differ"
         )
-    files = {str(run.verdict.scenario.get("sha256")) for run in counted}
-    if len(files) > 1 and len({tuple(run.parameters.items()) for run in counted}) > 1:
-        warnings.append(f"parameter values were run with {len(files)} versions of the scenario file")
+    scenario_hashes = {str(run.verdict.scenario.get("sha256")) for run in conclusive}
+    if len(scenario_hashes) > 1 and len({tuple(run.parameters.items()) for run in conclusive}) > 1:
+        warnings.append(
+            f"parameter values were run with {len(scenario_hashes)} versions of the scenario file"
+        )
     return warnings
 
 
-def _values(records: Sequence[RunRecord]) -> list[dict[str, str]]:
+def _group_labels(records: Sequence[RunRecord]) -> list[dict[str, str]]:
     """Return each run's parameters, plus other settings that vary (``--set``, ``--network``)."""
-    same: dict[Hashable, list[RunRecord]] = {}
+    runs_by_scenario: dict[Hashable, list[RunRecord]] = {}
     for record in records:
-        same.setdefault((record.scenario, record.undisturbed), []).append(record)
-    further = {which: _varying_paths(runs) for which, runs in same.items()}
+        runs_by_scenario.setdefault((record.scenario, record.undisturbed), []).append(record)
+    varying_paths = {key: _varying_paths(runs) for key, runs in runs_by_scenario.items()}
     values = []
     for record in records:
-        paths = further[record.scenario, record.undisturbed]
-        more = {path: record.conditions.get(path, "") for path in paths}
+        paths = varying_paths[record.scenario, record.undisturbed]
+        settings = {path: record.conditions.get(path, "") for path in paths}
         values.append(
             {
                 **record.parameters,
-                **(more if len(more) <= MAX_LABEL_SETTINGS else {"conditions": f"#{fingerprint(more)}"}),
+                **(
+                    settings
+                    if len(settings) <= MAX_LABEL_SETTINGS
+                    else {"conditions": f"#{fingerprint(settings)}"}
+                ),
             }
         )
     return values
@@ -108,16 +117,17 @@ def _values(records: Sequence[RunRecord]) -> list[dict[str, str]]:
 
 def _varying_paths(runs: Sequence[RunRecord]) -> list[str]:
     """Return the scenario paths that differ between runs with equal parameters."""
-    known: dict[Hashable, Mapping[str, str]] = {}
+    first_conditions: dict[Hashable, Mapping[str, str]] = {}
     paths: set[str] = set()
     for run in runs:
-        first = known.setdefault(tuple(run.parameters.items()), run.conditions)
+        first = first_conditions.setdefault(tuple(run.parameters.items()), run.conditions)
         if run.conditions != first:
             paths |= {p for p in {*first, *run.conditions} if first.get(p) != run.conditions.get(p)}
     return sorted(paths)
 
 
-def _group(records: Sequence[RunRecord], values: Mapping[str, str]) -> dict[str, Any]:
+def _summarize_group(records: Sequence[RunRecord], values: Mapping[str, str]) -> dict[str, Any]:
+    """Return the outcome counts and the estimates for a group of trials with identical conditions."""
     outcomes = [r.outcome for r in records]
     held, violated = outcomes.count("held"), outcomes.count("violated")
     low, high = wilson_interval(held, held + violated)
@@ -132,7 +142,11 @@ def _group(records: Sequence[RunRecord], values: Mapping[str, str]) -> dict[str,
         "inconclusive": len(records) - held - violated,
         "holds": {"low": round(low, 4), "high": round(high, 4)},
         "sampled_s": max((r.verdict.sampled_s or 0.0 for r in records), default=0.0),
-        "recoveries": {one["of"]: _recovery(one) for one in quantities if one["quantity"] == "recovery"},
+        "recoveries": {
+            quantity["of"]: _recovery(quantity)
+            for quantity in quantities
+            if quantity["quantity"] == "recovery"
+        },
         "quantities": quantities,
     }
 
@@ -154,7 +168,8 @@ def _recovery(recovery: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def _trial(record: RunRecord, values: Mapping[str, str]) -> dict[str, Any]:
+def _summarize_trial(record: RunRecord, values: Mapping[str, str]) -> dict[str, Any]:
+    """Return a trial's entry in the summary; ``values`` are the labels of its group."""
     verdict, header = record.verdict, record.header
     machine = header.get("machine")
     measured = measure(verdict) if _has_figures(record) else {}
@@ -186,5 +201,5 @@ def _trial(record: RunRecord, values: Mapping[str, str]) -> dict[str, Any]:
             }
             for e in verdict.expectations
         ],
-        "measurements": [measurement_to_json(*one) for one in measured.items()],
+        "measurements": [measurement_to_json(*item) for item in measured.items()],
     }

@@ -70,13 +70,13 @@ class Sweep:
 
     def gate(self) -> Gate:
         """Express the sweep as a gate with one series per combination, which replaces inconclusive trials."""
-        one = Series(
+        template = Series(
             self.name, self.file, self.times, self.network, self.params, self.sets, shares=self.shares
         )
         series = [
-            s
-            for cell in self.selected_combinations()
-            for s in expand_sweep(one, {n: [v] for n, v in cell.items()})
+            expanded
+            for combination in self.selected_combinations()
+            for expanded in expand_sweep(template, {name: [value] for name, value in combination.items()})
         ]
         planned = len(series) * self.times
         replacements = min(math.ceil(planned / 2), (self.trials or MAX_TRIALS) - planned)
@@ -94,17 +94,17 @@ class Sweep:
 def _sample(values: Mapping[str, Sequence[str]], count: int, rng: random.Random) -> list[Mapping[str, str]]:
     """Choose ``count`` distinct combinations by Latin hypercube sampling (McKay et al. 1979)."""
     columns = []
-    for several in values.values():
+    for choices in values.values():
         column = [
-            v for _ in range(math.ceil(count / len(several))) for v in rng.sample(several, len(several))
+            v for _ in range(math.ceil(count / len(choices))) for v in rng.sample(choices, len(choices))
         ]
         column = column[:count]
         rng.shuffle(column)
         columns.append(column)
     sampled = dict.fromkeys(zip(*columns, strict=True))
     while len(sampled) < count:
-        sampled[tuple(rng.choice(several) for several in values.values())] = None
-    return [dict(zip(values, cell, strict=True)) for cell in sampled]
+        sampled[tuple(rng.choice(choices) for choices in values.values())] = None
+    return [dict(zip(values, combination, strict=True)) for combination in sampled]
 
 
 class SweepFolder(GateFolder):
@@ -134,8 +134,8 @@ def read(path: Path) -> tuple[Sweep, tuple[Result, ...]]:
         if data["schema"] != SCHEMA:
             raise GateFolderError(f"{file}: unsupported schema {data['schema']}; upgrade Seatrial")
         sweep = TypeAdapter(Sweep).validate_python(data["sweep"])
-        repeats = any(len(set(values)) < len(values) for values in sweep.values.values())
-        if repeats or not (1 <= sweep.times <= MAX_TRIALS and sweep.values and sweep.combinations):
+        has_duplicates = any(len(set(values)) < len(values) for values in sweep.values.values())
+        if has_duplicates or not (1 <= sweep.times <= MAX_TRIALS and sweep.values and sweep.combinations):
             raise ValueError("invalid 'times' or 'values'")
         return sweep, tuple(map(records.from_json, data["trials"]))
     except OSError as error:

@@ -23,10 +23,10 @@ def swept_values(
     file: Path, scenario: Scenario, given: Mapping[str, str | list[str]]
 ) -> Mapping[str, list[str]]:
     """Return each parameter's distinct values, from ``--sweep`` or else from the scenario."""
-    known = scenario.parameters
+    parameters = scenario.parameters
     for name in given:
-        if name not in known:
-            hint = nearest_or_all(name, known) if known else ": the scenario has none"
+        if name not in parameters:
+            hint = nearest_or_all(name, parameters) if parameters else ": the scenario has none"
             raise SetupError(f"--sweep {name}: there is no parameter '{name}'{hint}")
     values_by_name = {
         name: [v.strip() for v in values.split(",") if v.strip()] if isinstance(values, str) else values
@@ -37,7 +37,7 @@ def swept_values(
         raise SetupError(
             f"{file}: no values to sweep: pass --sweep NAME=VALUE,VALUE or add 'sweep' to the file"
         )
-    return {name: list(dict.fromkeys(several)) for name, several in values_by_name.items()}
+    return {name: list(dict.fromkeys(values)) for name, values in values_by_name.items()}
 
 
 def check_size(sweep: Sweep, *, has_budget: bool) -> None:
@@ -58,7 +58,7 @@ def load_resumed(folder: Path, times: int | None) -> tuple[Sweep, tuple[Result, 
     """Load a sweep and its results for resuming; ``times`` overrides the trials per combination."""
 
     try:
-        sweep, done = read(folder)
+        sweep, results = read(folder)
         if hashlib.sha256(input_files.read_bytes(Path(sweep.file))).hexdigest() != sweep.sha256:
             raise SetupError(f"{sweep.file} has changed since the sweep started; start a new sweep")
     except GateFolderError as error:
@@ -72,7 +72,7 @@ def load_resumed(folder: Path, times: int | None) -> tuple[Sweep, tuple[Result, 
         raise SetupError(
             f"--times {times}: the sweep's combinations would change at the limit of {MAX_TRIALS:,} trials"
         )
-    return resumed, done
+    return resumed, results
 
 
 def require_same_inputs(gate: Gate, folder: Path, listed: tuple[Result, ...]) -> None:

@@ -130,12 +130,21 @@ def with_outputs(identity: Identity, trials: Sequence[Identity]) -> Identity:
 def _with_outputs(
     files: Mapping[str, InputFile], others: Sequence[Mapping[str, InputFile]]
 ) -> dict[str, InputFile]:
-    outputs = [{name: file for name, file in side.items() if file.is_output} for side in (files, *others)]
+    """Return ``files``, with the files and folders that these or other trials wrote marked as outputs.
+
+    Files inside a folder that every trial changed are dropped.
+    """
+    outputs = [
+        {name: file for name, file in trial_files.items() if file.is_output}
+        for trial_files in (files, *others)
+    ]
     # Nodes keep state in a folder that every trial changes. Elsewhere, a changed file may be a user's edit.
-    state = tuple(f"{name}/" for name in outputs[0] if all(name in side for side in outputs))
+    state_folders = tuple(
+        f"{name}/" for name in outputs[0] if all(name in trial_files for trial_files in outputs)
+    )
     marked = dict(files)
-    for name, file in (pair for side in outputs for pair in side.items()):
-        if file.kind == "member" and name.startswith(state):
+    for name, file in (pair for trial_files in outputs for pair in trial_files.items()):
+        if file.kind == "member" and name.startswith(state_folders):
             marked.pop(name, None)
         elif file.kind == "folder" or (name in files and files[name].rewritten):
             marked[name] = replace(files.get(name, file), written=True, rewritten=False)
@@ -151,15 +160,19 @@ def differences(before: Identity, after: Identity, *, ignore_release: bool = Fal
     ]
     if before.files is not None and after.files is not None:
         # Files that both trials ran as node programs are compared above.
-        ran = [{(p.name, p.sha256) for p in one.programs} for one in (before, after)]
-        sides = before.files, after.files
+        programs_run = [{(p.name, p.sha256) for p in identity.programs} for identity in (before, after)]
+        file_sets = before.files, after.files
         compared = [
-            {n for n, f in s.items() if (f.path, f.digest) in r} for s, r in zip(sides, ran, strict=True)
+            {name for name, file in files.items() if (file.path, file.digest) in programs}
+            for files, programs in zip(file_sets, programs_run, strict=True)
         ]
         changes += _diff_files(
-            *({n: f for n, f in s.items() if n not in compared[0] & compared[1]} for s in sides)
+            *(
+                {name: file for name, file in files.items() if name not in compared[0] & compared[1]}
+                for files in file_sets
+            )
         )
-    return [text for text, release in changes if not (release and ignore_release)]
+    return [text for text, is_release in changes if not (is_release and ignore_release)]
 
 
 def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
@@ -179,7 +192,9 @@ def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
 
 def conflicts(one: Identity, other: Identity) -> list[str]:
     """Describe the shared inputs that differ between trials of two scenarios on the same kind of network."""
-    networks = [{k: v for k, v in i.settings.items() if k.startswith("network.")} for i in (one, other)]
+    networks = [
+        {k: v for k, v in identity.settings.items() if k.startswith("network.")} for identity in (one, other)
+    ]
     setups = [{k: v for k, v in side.items() if k.startswith("network.setup")} for side in networks]
     if all(setups) and setups[0] != setups[1]:
         return []  # different set-up steps may build different programs at one path
@@ -187,10 +202,15 @@ def conflicts(one: Identity, other: Identity) -> list[str]:
     if networks[0] != networks[1]:
         names = {p.name for p in one.programs} & {p.name for p in other.programs}
         programs = [tuple(replace(p, group="") for p in side if p.name in names) for side in programs]
-    first, second = ({file.path: file for file in (i.files or {}).values()} for i in (one, other))
+    first, second = (
+        {file.path: file for file in (identity.files or {}).values()} for identity in (one, other)
+    )
     files = [{path: side[path] for path in first.keys() & second.keys()} for side in (first, second)]
-    shells = [i.variables or {} for i in (one, other)]
-    variables = [{name: side[name] for name in shells[0].keys() & shells[1].keys()} for side in shells]
+    shell_variables = [identity.variables or {} for identity in (one, other)]
+    variables = [
+        {name: side[name] for name in shell_variables[0].keys() & shell_variables[1].keys()}
+        for side in shell_variables
+    ]
     changes = (*_diff_programs(*programs), *_diff_files(*files), *_diff_variables(*variables))
     return [text for text, _ in changes]
 
@@ -198,6 +218,7 @@ def conflicts(one: Identity, other: Identity) -> list[str]:
 def _diff_variables(
     before: Mapping[str, str] | None, after: Mapping[str, str] | None
 ) -> Iterator[tuple[str, bool]]:
+    """Yield a description of each changed shell variable, with True: it is part of the release."""
     if before is None or after is None:
         return
     for name in sorted({*before, *after}):
@@ -207,18 +228,20 @@ def _diff_variables(
 
 
 def _diff_settings(before: Mapping[str, str], after: Mapping[str, str]) -> Iterator[tuple[str, bool]]:
+    """Yield a description of each changed setting, and whether it is part of the release."""
     if not before or not after or before == after:
         return
     for path in {**before, **after}:
         old, new = before.get(path), after.get(path)
         if old != new and not (path.endswith(_OPTIONAL) and None in (old, new)):
-            shown = all(_QUANTITY.fullmatch(value or "") for value in (old, new))
-            yield f"{path} ({old} → {new})" if shown else path, bool(_RELEASE.match(path))
+            are_quantities = all(_QUANTITY.fullmatch(value or "") for value in (old, new))
+            yield f"{path} ({old} → {new})" if are_quantities else path, bool(_RELEASE.match(path))
 
 
 def _diff_files(
     before: Mapping[str, InputFile], after: Mapping[str, InputFile]
 ) -> Iterator[tuple[str, bool]]:
+    """Yield a description of each changed input file, and whether it is part of the release."""
     before = _with_outputs(before, [after])
     for name in sorted({*before, *after}):
         present = [files[name] for files in (before, after) if name in files]
@@ -237,22 +260,28 @@ def _is_input(versions: Sequence[InputFile]) -> bool:
 
 
 def _diff_programs(before: Sequence[Program], after: Sequence[Program]) -> Iterator[tuple[str, bool]]:
+    """Yield a description of the changed node programs, if any, with True: they are the release."""
     if not before or not after or before == after:
         return
-    removed, new = _only_in(before, after), _only_in(after, before)
-    shared = {p.name for p in before} & {p.name for p in after}
+    removed, added = _only_in(before, after), _only_in(after, before)
+    shared_names = {p.name for p in before} & {p.name for p in after}
     # A child that only one trial saw is a short-lived helper, such as a health check.
-    if (removed and new) or any(not p.child or p.name in shared for p in (*removed, *new)):
-        old, now = (", ".join(sorted(set(map(str, side)))) or "absent" for side in (removed, new))
-        yield f"node program ({old} → {now})", True
+    if (removed and added) or any(not p.child or p.name in shared_names for p in (*removed, *added)):
+        old_names, new_names = (
+            ", ".join(sorted(set(map(str, side)))) or "absent" for side in (removed, added)
+        )
+        yield f"node program ({old_names} → {new_names})", True
 
 
 def _only_in(programs: Sequence[Program], others: Sequence[Program]) -> list[Program]:
-    known = {(p.group, p.sha256 or p.name) for p in others}
-    return [p for p in programs if (p.group, p.sha256 or p.name) not in known]
+    """Return the programs that ``others`` lacks, compared by group and by hash, or else by name."""
+    other_keys = {(p.group, p.sha256 or p.name) for p in others}
+    return [p for p in programs if (p.group, p.sha256 or p.name) not in other_keys]
 
 
 def _relative(files: Sequence[InputFile], home: str) -> dict[str, InputFile]:
+    """Key the files by their path relative to ``home``, unless the two share only the root folder."""
+
     def name(path: str) -> str:
         return os.path.relpath(path, home) if home and os.path.commonpath([path, home]) != "/" else path
 
@@ -261,6 +290,7 @@ def _relative(files: Sequence[InputFile], home: str) -> dict[str, InputFile]:
 
 @lru_cache(maxsize=32)
 def _parsed(text: bytes) -> tuple[Mapping[str, str], str]:
+    """Parse a stored scenario, and return its settings and the folder of its original file."""
     data = yaml_parser.read(text, "scenario.yaml").data
     return _settings(data) if isinstance(data, dict) else ({}, "")
 
@@ -269,10 +299,10 @@ def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str]:
     """Return the paths and values of a resolved scenario, and the folder of its file."""
     origin = document[RESOLVED] if isinstance(document.get(RESOLVED), Mapping) else {}
     home = os.path.normpath(str(origin["home"])) if origin.get("home") else ""
-    kept = {k: v for k, v in document.items() if k not in _LABELS}
+    settings = {k: v for k, v in document.items() if k not in _LABELS}
     for plugin in PluginUsage(origin).stored_plugins():
-        kept[f"{plugin.kind} {plugin.name}"] = f"{plugin.source} {plugin.sha256}"
-    leaves = _leaves({**kept, "parameters": recorded_values(origin) or {}}, "")
+        settings[f"{plugin.kind} {plugin.name}"] = f"{plugin.source} {plugin.sha256}"
+    leaves = _leaves({**settings, "parameters": recorded_values(origin) or {}}, "")
     return {path: _masked(text.replace(f"{home}/", "./") if home else text) for path, text in leaves}, home
 
 
@@ -283,17 +313,19 @@ def _masked(value: str) -> str:
     return f"#{hashlib.sha256(value.encode(errors='replace')).hexdigest()[:12]}"
 
 
-def _leaves(value: Any, at: str) -> Iterator[tuple[str, str]]:
-    if isinstance(value, list | tuple) and at.endswith((".found", "network.inventory")):
-        yield at, str(len(value))  # a reset may give nodes and hosts new names and addresses
+def _leaves(value: Any, path: str) -> Iterator[tuple[str, str]]:
+    """Yield the dotted path and text of each scalar. Lists of nodes and hosts yield their length."""
+    if isinstance(value, list | tuple) and path.endswith((".found", "network.inventory")):
+        yield path, str(len(value))  # a reset may give nodes and hosts new names and addresses
     elif isinstance(value, Mapping | list | tuple) and value:
         for key, inner in value.items() if isinstance(value, Mapping) else enumerate(value):
-            yield from _leaves(inner, f"{at}.{key}" if at else str(key))
+            yield from _leaves(inner, f"{path}.{key}" if path else str(key))
     else:
-        yield at, "" if isinstance(value, Mapping | list | tuple) else format_scalar(value)
+        yield path, "" if isinstance(value, Mapping | list | tuple) else format_scalar(value)
 
 
 def _programs(run: RunDirectory) -> tuple[Program, ...]:
+    """Read the node programs from a run's journal; return none if it is unreadable or has none."""
     with (
         suppress(OSError, CorruptFileError, ValueError, KeyError, TypeError),
         open_content(run.journal) as journal,
@@ -302,8 +334,8 @@ def _programs(run: RunDirectory) -> tuple[Program, ...]:
             if b'"programs"' in line[:120] and (event := json.loads(line))["event"] == "programs":
                 programs = list(map(_program, event["programs"]))
                 # A process that has just exited, or a container that is restarting, has no hash.
-                hashed = {p.group for p in programs if p.sha256}
-                return tuple(p for p in programs if p.sha256 or p.group not in hashed)
+                hashed_groups = {p.group for p in programs if p.sha256}
+                return tuple(p for p in programs if p.sha256 or p.group not in hashed_groups)
     return ()
 
 

@@ -69,7 +69,10 @@ class TrialPool:
         return bool(self.running or self._resetting)
 
     def recover(self, listed: Sequence[Result] = ()) -> None:
-        """Read the trials of earlier sessions. ``listed`` stands in for the records that old folders lack."""
+        """Read the trials of earlier sessions, and wait for the lease of any that was killed.
+
+        ``listed`` replaces the trial records that folders of earlier versions lack.
+        """
         assert self.folder is not None
         self.history = read_history(self.folder, never=self.never, listed=listed)
         self._started = [entry.attempt for entry in self.history.entries.values()]
@@ -126,6 +129,7 @@ class TrialPool:
             self.wait()
 
     def _begin(self, trial: GateTrial, request: TrialRequest, network: str) -> None:
+        """Record a trial, then start its process. Raises DirectoryError."""
         attempt = self._record(trial, request.options.name, network)
         self.running[trial] = attempt, network
         try:
@@ -141,7 +145,7 @@ class TrialPool:
         if self.folder:
             taken = {earlier.run for earlier in self._started}
             names = (name if number == 1 else f"{name}-{number}" for number in itertools.count(1))
-            attempt = replace(attempt, run=next(one for one in names if one not in taken))
+            attempt = replace(attempt, run=next(candidate for candidate in names if candidate not in taken))
             attempt = replace(attempt, sources=self.sources.hashes() if self.sources else {})
             if self.blames:
                 attempt = replace(attempt, network=network, after_reset=network in self._fresh)
@@ -152,6 +156,7 @@ class TrialPool:
         return attempt
 
     def _end_reset(self, ended: ProcessExit[str], *, cancelled: bool) -> None:
+        """Mark a network as reset. If the reset failed, stop the pool and record an inconclusive trial."""
         trial, name = self._resetting.pop(ended.key)
         if not ended.code:
             self._fresh.add(ended.key)
@@ -164,6 +169,7 @@ class TrialPool:
             )
 
     def _end_trial(self, ended: ProcessExit[GateTrial], *, cancelled: bool) -> None:
+        """Record how a trial ended, and handle a lease or fault that it left behind."""
         attempt, network = self.running.pop(ended.key)
         code = ended.code
         if self.folder:
@@ -196,6 +202,7 @@ class TrialPool:
             self.on_result(entry)
 
     def _await_lease(self, trial: GateTrial, network: str) -> None:
+        """Start no trial on an existing network until the lease of its killed trial has expired."""
         if network:
             self._locked_until[network] = time.monotonic() + LOCK_EXPIRY_S
             self.note(f"{trial} was lost: its lease on the network expires within {LOCK_EXPIRY_S:g} s")

@@ -113,7 +113,7 @@ class Processes(Generic[Key]):
         self._running: dict[int, _Child] = {}
         self._spare: _Child | None = None
         """A trial process that has no request yet."""
-        self._before: dict[signal.Signals, object] = {}
+        self._previous_handlers: dict[signal.Signals, object] = {}
         self._deferred: list[int] | None = None
         """The signals that arrived while a child was starting, and so could not be forwarded to it."""
         self.stopped = ""
@@ -126,7 +126,7 @@ class Processes(Generic[Key]):
 
     def __enter__(self) -> Self:
         for number in STOP_SIGNALS if threading.current_thread() is threading.main_thread() else ():
-            self._before[number] = signal.signal(number, self._handle_signal) or signal.SIG_DFL
+            self._previous_handlers[number] = signal.signal(number, self._handle_signal) or signal.SIG_DFL
         self._check_cancel()
         return self
 
@@ -140,7 +140,7 @@ class Processes(Generic[Key]):
         if self._spare:
             _discard(self._spare)
             self._spare = None
-        for number, handler in self._before.items():
+        for number, handler in self._previous_handlers.items():
             signal.signal(number, handler)  # type: ignore[arg-type]
 
     def __len__(self) -> int:
@@ -180,6 +180,7 @@ class Processes(Generic[Key]):
 
     @property
     def _is_customised(self) -> bool:
+        """Whether a subclass overrides how trials are started."""
         return (type(self).begin, type(self).start_trial) != (Processes.begin, Processes.start_trial)
 
     def begin(
@@ -195,8 +196,10 @@ class Processes(Generic[Key]):
         argv = ["run", series.file, "--json", "--quiet", "--out", str(out), *words]
         argv += ["--run-name", run] if run else []
         argv += ["--network", series.network] if series.network else []
-        argv += [w for name, value in series.params.items() for w in ("--param", f"{name}={value}")]
-        argv += [w for path, value in series.sets.items() for w in ("--set", f"{path}={value}")]
+        argv += [
+            argument for name, value in series.params.items() for argument in ("--param", f"{name}={value}")
+        ]
+        argv += [argument for path, value in series.sets.items() for argument in ("--set", f"{path}={value}")]
         self.start_trial(trial, seatrial(*argv))
 
     def start_trial(self, key: Key, argv: Sequence[str]) -> None:
@@ -248,6 +251,7 @@ class Processes(Generic[Key]):
                 child.process.send_signal(signal.SIGTERM)
 
     def _check_cancel(self) -> None:
+        """Stop the trials if another thread has set the ``cancel`` event."""
         if self.cancel and self.cancel.is_set() and not self.stopped:
             self.stop("the stop event")
 
@@ -263,6 +267,7 @@ class Processes(Generic[Key]):
             self._on_event({**event, RUN_KEY: child.run} if self._parallel else event)
 
     def _ended(self, child: _Child) -> ProcessExit[Key]:
+        """Reap an exited child, and forward its remaining events followed by an ``exit`` event."""
         ended = _ended(child)
         self._read_events(child)
         if child.events:
@@ -284,6 +289,7 @@ class Processes(Generic[Key]):
                 self._handle_signal(number, None)
 
     def _handle_signal(self, number: int, frame: FrameType | None) -> None:
+        """Stop the trials, or defer the signal while a child is starting."""
         if self._deferred is not None:
             self._deferred.append(number)
         else:
@@ -292,8 +298,13 @@ class Processes(Generic[Key]):
 
 
 def _spawn(
-    argv: Sequence[str], stdin: int, folder: str | None, events: EventPipeReader | None, keep: Sequence[int]
+    argv: Sequence[str],
+    stdin: int,
+    folder: str | None,
+    events: EventPipeReader | None,
+    inherited_fds: Sequence[int],
 ) -> _Child:
+    """Start a child in a new session, capturing its output in temporary files."""
     stdout, err = tempfile.TemporaryFile(), tempfile.TemporaryFile()  # noqa: SIM115 - read when it is over
     process = subprocess.Popen(
         argv,
@@ -303,12 +314,13 @@ def _spawn(
         stderr=err,
         env={**os.environ, LEADER: str(os.getpid())},
         start_new_session=True,
-        pass_fds=(events.write_fd, *keep) if events else keep,
+        pass_fds=(events.write_fd, *inherited_fds) if events else inherited_fds,
     )
     return _Child(process, stdout, err, syscalls.pidfd_open(process.pid), events)
 
 
 def _discard(spare: _Child) -> None:
+    """Kill a prestarted process that got no request, and close its descriptors."""
     with spare.process:
         spare.process.kill()
     _ended(spare)
@@ -317,6 +329,10 @@ def _discard(spare: _Child) -> None:
 
 
 def _ended(child: _Child) -> ProcessExit[Any]:
+    """Reap a child and collect its output.
+
+    A child that got its request on stdin reports its outcome in a final ``{"over": …}`` line on stdout.
+    """
     code = child.process.wait()
     os.close(child.ended)
     with child.out, child.err:

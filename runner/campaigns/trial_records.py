@@ -74,7 +74,10 @@ def write(folder: Path, attempt: Attempt) -> None:
 
 
 def create(campaign: Path, earlier: Sequence[Attempt]) -> None:
-    """Make the records folder in one step, unless it exists. Raises DirectoryError."""
+    """Create the records folder atomically with the ``earlier`` records, unless it exists.
+
+    Raises DirectoryError.
+    """
     temporary = campaign / f".{FOLDER}"
     if (campaign / FOLDER).is_dir():
         return

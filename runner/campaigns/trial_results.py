@@ -33,29 +33,31 @@ _CONTAINER_OR_STEADY = re.compile(rb'"event": ?"(container|steady)')
 def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), message: str = "") -> Result:
     """Read the result in a run folder; ``message`` is the reason to give if it has no verdict."""
     directory = RunDirectory(folder)
-    began, ended, cause = _read_milestones(directory)
+    reached_steady_state, end_reason, cause = _read_milestones(directory)
     try:
         verdict = _verdict(directory)
     except (OSError, ValueError) as error:
         reasons = (message or f"the trial produced no verdict ({error})",)
-        lost = Result(trial, folder.name, "inconclusive", ABORTED, reasons, containers=_containers(directory))
+        without_verdict = Result(
+            trial, folder.name, "inconclusive", ABORTED, reasons, containers=_containers(directory)
+        )
         if not _has_events(directory):
-            return replace(lost, unchecked=tuple(never), began=began)
+            return replace(without_verdict, unchecked=tuple(never), began=reached_steady_state)
         inspection = _Inspection(directory)
         crashed = "no_crash" in never and (cause == "node_exited" or inspection.may_have_crashed)
         return replace(
-            lost,
+            without_verdict,
             unchecked=tuple(never),
-            began=began,
+            began=reached_steady_state,
             may_have_crashed=crashed,
             is_unreadable=inspection.is_damaged,
         )
-    broken, unchecked = examine(directory, verdict, never, complete=ended in ("plan", "end"))
-    if ended:
-        is_down = ended == "abort" or cause in ("node_exited", "node_not_ready")
+    violated, unchecked = examine(directory, verdict, never, complete=end_reason in ("plan", "end"))
+    if end_reason:
+        is_down = end_reason == "abort" or cause in ("node_exited", "node_not_ready")
     else:
         is_down = _is_unhealthy(verdict) and verdict.exit_code != ABORTED
-    is_truncated = not ended and verdict.exit_code != ABORTED  # a killed runner writes no end
+    is_truncated = not end_reason and verdict.exit_code != ABORTED  # a killed runner writes no end
     result = Result(
         trial,
         folder.name,
@@ -67,14 +69,14 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
             for e in verdict.expectations
             if e.phase == "after" and e.verdict != "unknown"
         },
-        broken,
+        violated,
         _is_unhealthy(verdict),
         seed=verdict.seed,
         sampled_s=verdict.sampled_s or 0.0,
         took_s=run_duration_s(directory),
         unchecked=unchecked,
-        ended=ended,
-        began=began,
+        ended=end_reason,
+        began=reached_steady_state,
         blind_spots=verdict.blind_spots if verdict.blind_spot_analysis == "complete" else None,
         covered=covered(verdict.would_have_caught),
         incidents=verdict.incidents,
@@ -87,16 +89,17 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         result,
         is_unreadable=is_truncated or inspection.is_damaged,
         crashed_at_start=exited or inspection.exited_in_deployment,
-        failed_start=is_down and not began,
+        failed_start=is_down and not reached_steady_state,
         may_have_crashed="no_crash" in unchecked and (is_truncated or exited or inspection.may_have_crashed),
     )
 
 
 class _Inspection(Reader):
-    """What one reading shows of the journal of an inconclusive trial.
+    """Reads the journal of an inconclusive trial once, and notes damage and unexpected node exits.
 
-    It ``is_damaged`` if the judge cannot read it; a last line that a killed runner left incomplete is no
-    damage. It ``may_have_crashed`` if it has an exit that no fault caused, or is too damaged to rule one out.
+    ``is_damaged``: the judge cannot read the journal. An incomplete last line from a killed runner is not
+    damage. ``may_have_crashed``: the journal has an exit that no fault caused, or is too damaged to rule one
+    out.
     """
 
     def __init__(self, directory: RunDirectory) -> None:
@@ -130,21 +133,21 @@ def _has_events(directory: RunDirectory) -> bool:
 
 def _containers(directory: RunDirectory) -> tuple[ContainerFailure, ...]:
     """Return the unexcused container failures in the journal of a run without a verdict."""
-    events, deploy, zero = [], None, None
+    events, deploy, timeline_start = [], None, None
     with suppress(OSError, ValueError):
         deploy = stored_scenario(read_bytes(directory.scenario)).network.deploy
     with suppress(OSError, ValueError, KeyError, TypeError), open_content(directory.journal) as journal:
         for line in journal:
             if _CONTAINER_OR_STEADY.search(line, 0, 120):
                 events.append(json.loads(line))
-                zero = events[-1].get("zero", zero)
-    return unexcused(container_failures(events, deploy, zero))
+                timeline_start = events[-1].get("zero", timeline_start)
+    return unexcused(container_failures(events, deploy, timeline_start))
 
 
 def _is_unhealthy(verdict: Verdict) -> bool:
     """Return whether the steady state was never reached, so that no fault was injected."""
-    before = [e for e in verdict.expectations if e.phase == "before"]
-    return verdict.verdict == "inconclusive" and any(e.verdict != "held" for e in before)
+    steady_state_checks = [e for e in verdict.expectations if e.phase == "before"]
+    return verdict.verdict == "inconclusive" and any(e.verdict != "held" for e in steady_state_checks)
 
 
 def _verdict(directory: RunDirectory) -> Verdict:

@@ -68,13 +68,13 @@ def doctor(
         if driver == LOCAL_DRIVER and network is None
         else list(_check_driver(driver, network, param))
     )
-    able = all(f.ok for f in findings if f.needed)
+    can_run = all(finding.ok for finding in findings if finding.needed)
     if json:
-        text = {driver: able, "findings": [_to_json(f) for f in findings]}
-        console.out(jsonlib.dumps(text, indent=2, ensure_ascii=False))
+        data = {driver: can_run, "findings": [_to_json(finding) for finding in findings]}
+        console.out(jsonlib.dumps(data, indent=2, ensure_ascii=False))
     else:
-        _print(findings, able, driver, color=not no_color)
-    raise typer.Exit(exit_codes.HELD if able else exit_codes.ABORTED)
+        _print(findings, can_run, driver, color=not no_color)
+    raise typer.Exit(exit_codes.HELD if can_run else exit_codes.ABORTED)
 
 
 def _to_json(finding: Capability) -> dict[str, object]:
@@ -94,34 +94,39 @@ def _check_driver(driver: str, file: Path | None, params: list[str]) -> Iterator
     network = None if file is None else inputs.load_network(file, params)
     if network is not None and network.driver != driver:
         console.fail(f"{file}: its driver is '{network.driver}': use --driver {network.driver}")
-    able = True
+    can_run = True
     for finding in drivers.examine(driver, settings_for_used_hosts(network) if network else {}):
-        able = able and (finding.ok or not finding.needed)
+        can_run = can_run and (finding.ok or not finding.needed)
         yield finding
-    if able and file is None:
+    if can_run and file is None:
         hint = "add --network FILE to discover a network's nodes and check their hosts"
         yield Capability(f"{node_term(driver)} and hosts", False, False, "not checked", hint)
-    elif able and file is not None and network is not None:
+    elif can_run and file is not None and network is not None:
         yield from check_hosts(
             network if network.surveyed else inputs.load_network(file, params, survey=drivers.survey)
         )
 
 
-def _print(findings: Iterable[Capability], able: bool, driver: str, *, color: bool) -> None:
+def _print(findings: Iterable[Capability], can_run: bool, driver: str, *, color: bool) -> None:
+    """Print the required capabilities, then the optional ones, then whether trials can run."""
     from runner.networks import drivers
 
     paint = console.paint(sys.stdout, wanted=color)
     all_findings = list(findings)
-    where = drivers.driver_keys(driver).where
-    for needed, title in ((True, f"Required for trials {where}:"), (False, "Optional:")):
-        if any(f.needed is needed for f in all_findings):
+    location = drivers.driver_keys(driver).where
+    for needed, title in ((True, f"Required for trials {location}:"), (False, "Optional:")):
+        if any(finding.needed is needed for finding in all_findings):
             console.out(title)
-        for f in (f for f in all_findings if f.needed is needed):
-            mark = paint("ok     ", "green") if f.ok else paint("missing", "red" if needed else "yellow")
-            console.out(f"  {mark}  {f.name}: {clean(f.detail)}")
-            if not f.ok and f.remedy:
-                console.out(f"           {f.remedy}")
+        for finding in (finding for finding in all_findings if finding.needed is needed):
+            mark = (
+                paint("ok     ", "green") if finding.ok else paint("missing", "red" if needed else "yellow")
+            )
+            console.out(f"  {mark}  {finding.name}: {clean(finding.detail)}")
+            if not finding.ok and finding.remedy:
+                console.out(f"           {finding.remedy}")
         console.out()
     console.out(
-        f"Trials can run {where}." if able else f"Trials cannot run {where}: see what is missing above."
+        f"Trials can run {location}."
+        if can_run
+        else f"Trials cannot run {location}: see what is missing above."
     )

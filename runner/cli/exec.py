@@ -40,14 +40,14 @@ def exec_(
     folder = control_client.live_run(run)
     with create_fifos(folder) as pipes:
         paths = {name: str(path) for name, path in pipes.items()}
-        ends = FifoRelay(pipes)
+        relay = FifoRelay(pipes)
         reply = control_client.send_request(
             folder,
             {"do": "exec", "node": node, "argv": command, "cwd": os.getcwd(), "env": {}, **paths},
         )
-        ends.relay()
+        relay.relay()
         code = int(
             control_client.send_request(folder, {"do": "wait", "pid": reply["pid"]}, within_s=None)["code"]
         )
-        ends.finish()
-    raise typer.Exit(128 - code if code < 0 else code)
+        relay.finish()
+    raise typer.Exit(128 - code if code < 0 else code)  # like a shell: 128 + the signal's number

@@ -85,15 +85,18 @@ def export(
 
 
 def _export_history(run: Path, output: Path | None, *, json: bool) -> None:
+    """Export the operations of a run's register workloads as a Jepsen history."""
     from runner.judge.judge import index_of
     from runner.records.journal import JournalError, Reader
     from runner.reports.jepsen_history import jepsen_history
 
     try:
-        loads = index_of(Reader(run / "journal.jsonl"))[0].loads.values()
+        workloads = index_of(Reader(run / "journal.jsonl"))[0].loads.values()
     except JournalError as error:
         console.fail(clean(str(error)))
-    operations = [one for load in loads if load.register for one in load.register.operations]
+    operations = [
+        operation for workload in workloads if workload.register for operation in workload.register.operations
+    ]
     if not operations:
         console.fail(f"{run} has no operations of a register workload: see 'seatrial explain register'")
     text = "".join(jepsen_history(operations))

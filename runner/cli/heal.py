@@ -72,16 +72,19 @@ def heal(
 
 
 def _describe(result: HealReport) -> list[str]:
-    lines = [f"stopped orphaned agent {a.pid} and its network" for a in result.ended]
-    lines += [f"orphaned agent {a.pid} could not be stopped" for a in result.left]
+    """Return one line for each leftover that was healed, remains, or belongs to a running trial."""
+    lines = [f"stopped orphaned agent {orphan.pid} and its network" for orphan in result.ended]
+    lines += [f"orphaned agent {orphan.pid} could not be stopped" for orphan in result.left]
     for agent in result.running:
         lines.append(f"agent {agent.pid} belongs to a running trial (runner {agent.runner}): left alone")
     for run in result.unfinished:
         lines.append(f"{run}: ended without a verdict ('seatrial judge {run}' judges what was recorded)")
-    for group, why in result.groups.items():
-        lines.append(why or f"removed cgroup {group}, left by an agent that has exited")
+    for group, error in result.groups.items():
+        lines.append(error or f"removed cgroup {group}, left by an agent that has exited")
     lines += [line for item in result.folders.items() for line in _describe_state_folder(*item)]
-    if result and not (result.ended or result.groups or any(h.undone for h in result.folders.values())):
+    if result and not (
+        result.ended or result.groups or any(healed.undone for healed in result.folders.values())
+    ):
         lines.append("nothing to heal: no orphaned agents or leftover faults found")
     return lines
 
@@ -93,7 +96,7 @@ def _describe_state_folder(folder: str, healed: state_directories.HealResult) ->
     if healed.holder is not None:
         agent = f" (agent {healed.holder['pid']})" if "pid" in healed.holder else ""
         return [f"{folder} is held by {state_directories.describe_owner(healed.holder)}{agent}: left alone"]
-    lines = [f"{who} is dead; its leftover changes:" for who in healed.former]
+    lines = [f"{owner} is dead; its leftover changes:" for owner in healed.former]
     return (
         lines
         + [f"undone: {text}" for text in healed.undone]

@@ -53,18 +53,18 @@ def import_(
     from runner.chaostoolkit.translation.importer import import_ as imported
 
     folder = output.parent if output is not None else Path()
-    name = os.path.relpath(network, folder) if network is not None else ""
+    network_path = os.path.relpath(network, folder) if network is not None else ""
     try:
-        translation = imported(read(experiment), network=name, file=str(output or "scenario.yaml"))
+        translation = imported(read(experiment), network=network_path, file=str(output or "scenario.yaml"))
     except ExperimentError as error:
         console.fail(str(error))
     if output is not None:
         write_output(output, translation.text, "x")
-    more = "" if translation.complete else " --network FILE"
-    hint = f"{output} written: 'seatrial plan {output}{more}' shows what it would do"
-    noted = {"notes": list(translation.notes)} if translation.notes else {}
+    network_option = "" if translation.complete else " --network FILE"
+    hint = f"{output} written: 'seatrial plan {output}{network_option}' shows what it would do"
+    notes_field = {"notes": list(translation.notes)} if translation.notes else {}
     print_conversion(
-        {"scenario": translation.text, **noted},
+        {"scenario": translation.text, **notes_field},
         translation.text,
         translation.left_out,
         output,

@@ -43,7 +43,7 @@ def init(
 ) -> None:
     """Write a first scenario, or copy an example. Existing files are never overwritten."""
     if example is None:
-        _write_first(file or Path("scenario.yaml"))
+        _write_starter_scenario(file or Path("scenario.yaml"))
     else:
         _copy_example(example, file)
 
@@ -68,7 +68,7 @@ def _copy_example(name: str, destination: Path | None) -> None:
     console.out(f"list the scenarios with: seatrial list {shlex.quote(str(destination))}")
 
 
-def _write_first(file: Path) -> None:
+def _write_starter_scenario(file: Path) -> None:
     from runner.scenario import starter_template
 
     text = starter_template.text()

@@ -52,11 +52,15 @@ def judge(
 
     folder = inputs.run_folder(run)
     journal = Reader(folder / "journal.jsonl")
-    chosen = inputs.stored_scenario(folder, allow_exec=(allow_exec and not scenario) or None)
+    loaded_scenario = inputs.stored_scenario(folder, allow_exec=(allow_exec and not scenario) or None)
     if scenario:
-        [chosen] = inputs.load([scenario], survey=recorded_discovery(chosen), allow_exec=allow_exec or None)
+        [loaded_scenario] = inputs.load(
+            [scenario], survey=recorded_discovery(loaded_scenario), allow_exec=allow_exec or None
+        )
     try:
-        verdict = with_blind_spots(judged(chosen, journal), chosen, journal, requested=blind_spots).to_json()
+        verdict = with_blind_spots(
+            judged(loaded_scenario, journal), loaded_scenario, journal, requested=blind_spots
+        ).to_json()
     except JournalError as error:
         text = str(error)
         console.fail(text if text.startswith(f"{journal.path}:") else f"{journal.path}: {text}")

@@ -40,13 +40,13 @@ def list_(
     from runner.scenario import bundled_examples
 
     try:
-        where = folder or bundled_examples.root()
+        root = folder or bundled_examples.root()
     except bundled_examples.ExampleError as error:
         console.fail(str(error))
-    if not where.is_dir():
+    if not root.is_dir():
         console.fail(f"{folder}: no such folder")
-    scenarios = scenario_rows(where)
-    runs = [run_row(run) for run in runs_in(where)]
+    scenarios = scenario_rows(root)
+    runs = [run_row(run) for run in runs_in(root)]
     regions = [] if folder else region_rows()
     if json:
         listed = {"scenarios": scenarios, "runs": runs, "regions": regions}
@@ -65,4 +65,4 @@ def list_(
             f"copy an example with 'seatrial init --from NAME': {', '.join(bundled_examples.names())}"
         )
     if not scenarios and not runs:
-        console.out(f"{where}: no scenarios or runs found")
+        console.out(f"{root}: no scenarios or runs found")

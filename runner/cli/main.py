@@ -44,36 +44,39 @@ def main(arguments: Sequence[str] | None = None) -> None:
     console.reopen_closed_streams()
     code = _run(_expand_home(sys.argv[1:] if arguments is None else arguments))
     console.flush(sys.stderr)
-    written = console.flush(sys.stdout)
-    sys.exit(exit_codes.ABORTED if code == exit_codes.HELD and not written else code)
+    is_output_complete = console.flush(sys.stdout)
+    sys.exit(exit_codes.ABORTED if code == exit_codes.HELD and not is_output_complete else code)
 
 
 def _expand_home(arguments: Sequence[str]) -> list[str]:
     """Expand the tilde in ``--out=~/runs``, as the shell does for ``--out ~/runs``."""
-    words = list(arguments)
-    for at, word in enumerate(words):
-        name, _, value = word.partition("=")
-        if word == "--":
+    expanded = list(arguments)
+    for index, argument in enumerate(expanded):
+        name, _, value = argument.partition("=")
+        if argument == "--":
             break
         # The other arguments of 'exec' belong to the command that runs in the node.
-        if name.startswith("--") and value.startswith("~") and (words[0] != "exec" or name == "--run"):
-            words[at] = f"{name}={os.path.expanduser(value)}"
-    return words
+        if name.startswith("--") and value.startswith("~") and (expanded[0] != "exec" or name == "--run"):
+            expanded[index] = f"{name}={os.path.expanduser(value)}"
+    return expanded
 
 
 def _run(arguments: list[str]) -> int:
-    live = arguments and arguments[0] in _NEED_LINUX and {"--help", "-h", "--dry-run"}.isdisjoint(arguments)
-    if live and not _on_linux():
-        return _unsupported_system()
+    """Run a command and return its exit code, turning exceptions into messages."""
+    needs_linux = (
+        arguments and arguments[0] in _NEED_LINUX and {"--help", "-h", "--dry-run"}.isdisjoint(arguments)
+    )
+    if needs_linux and not _on_linux():
+        return _report_unsupported_system()
     try:
         result: object = control_client.try_fast_inject(arguments)
         if result is None:
-            result = _command(arguments)
+            result = _dispatch(arguments)
     except KeyboardInterrupt:
-        result = 130
+        result = 130  # what typer returns for Ctrl-C
     except Exception as error:
         if not hasattr(error, "exit_code"):
-            return _unexpected(error)
+            return _report_internal_error(error)
         if hasattr(error, "show"):  # a usage error
             error.show()
             return exit_codes.BAD_INPUT
@@ -88,18 +91,23 @@ def _run(arguments: list[str]) -> int:
     return result if isinstance(result, int) else exit_codes.HELD
 
 
-def _command(arguments: list[str]) -> object:
+def _dispatch(arguments: list[str]) -> object:
+    """Parse and run a command. A ``check`` without options bypasses typer, which is slow to import."""
     if not arguments or arguments[0] in _SHORT_COMMANDS:
         gc.set_threshold(_GC_THRESHOLD)
         os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")  # skips a scan of all installed packages
-    if arguments[:1] == ["check"] and arguments[1:] and not any(word.startswith("-") for word in arguments):
+    if (
+        arguments[:1] == ["check"]
+        and arguments[1:]
+        and not any(argument.startswith("-") for argument in arguments)
+    ):
         from pathlib import Path
 
         from runner.cli.shared.fast_imports import lazy_dataclass_methods
         from runner.cli.shared.file_checks import check_files
 
         with lazy_dataclass_methods():
-            return check_files([Path(word) for word in arguments[1:]])
+            return check_files([Path(argument) for argument in arguments[1:]])
     import typer.main
 
     from runner.cli.app import app_with_commands
@@ -113,7 +121,7 @@ def _on_linux() -> bool:
     return sys.platform == "linux"
 
 
-def _unsupported_system() -> int:
+def _report_unsupported_system() -> int:
     system = {"darwin": "macOS", "win32": "Windows"}.get(sys.platform, sys.platform)
     console.note(
         f"seatrial: this command needs Linux, and this system is {system}; "
@@ -122,13 +130,14 @@ def _unsupported_system() -> int:
     return exit_codes.ABORTED
 
 
-def _unexpected(error: Exception) -> int:
+def _report_internal_error(error: Exception) -> int:
+    """Print an unexpected exception, and return the exit code."""
     if os.environ.get("SEATRIAL_DEBUG"):
         import traceback
 
         traceback.print_exception(error)
     elif not _on_linux() and isinstance(error, ImportError | AttributeError):
-        return _unsupported_system()  # a Linux-only part of the standard library
+        return _report_unsupported_system()  # a Linux-only part of the standard library
     else:
         from runner.reports.formatting import clean
 

@@ -190,35 +190,37 @@ def run(
                 "--in-cluster runs a single trial, and cannot be used with --keep, --keep-on-violation "
                 "or --keep-failed"
             )
-        words = flags_of(options.engine, verbose=verbose)
+        flags = flags_of(options.engine, verbose=verbose)
         pod = cluster_trial.pod_options(pod_template, pod_timeout)
         with open_exports(export) as exports:
-            cluster_trial.run(scenarios[0], replace(options, exports=exports), words, image=image, pod=pod)
+            cluster_trial.run(scenarios[0], replace(options, exports=exports), flags, image=image, pod=pod)
     if options.keep != "never" and len(files) * repeat > 1:
         console.fail("--keep and --keep-on-violation are for a single trial")
-    work = [(file, scenario) for file, scenario in zip(files, scenarios, strict=True) for _ in range(repeat)]
-    options = replace(options, several=len(work) > 1)
+    trials = [
+        (file, scenario) for file, scenario in zip(files, scenarios, strict=True) for _ in range(repeat)
+    ]
+    options = replace(options, several=len(trials) > 1)
     interrupted = False
-    if jobs > 1 and len(work) > 1:
+    if jobs > 1 and len(trials) > 1:
         from runner.campaigns.gate.gate_file import shared_network
         from runner.cli.shared import parallel_trials
         from runner.engine.trial_request import TrialRequest
 
         pairs = inputs.parse_pairs("--param", param), inputs.parse_pairs("--set", sets)
         template = TrialRequest("", str(out), options.engine, str(network or ""), *pairs, verbose=verbose)
-        shared = [shared_network(s.network) for _, s in work]
+        shared_networks = [shared_network(s.network) for _, s in trials]
         with open_exports(export) as exports:
-            done, interrupted = parallel_trials.run_all(
-                [f for f, _ in work], options, (), template=template,
-                jobs=jobs, fail_fast=fail_fast, shared=shared, heard=event_callback(exports),
+            results, interrupted = parallel_trials.run_all(
+                [f for f, _ in trials], options, (), template=template,
+                jobs=jobs, fail_fast=fail_fast, shared=shared_networks, heard=event_callback(exports),
             )  # fmt: skip
     else:
         with open_exports(export, events) as exports:
             options = replace(options, exports=exports)
-            done = _run_serially([(str(f), s) for f, s in work], options, fail_fast=fail_fast)
+            results = _run_serially([(str(f), s) for f, s in trials], options, fail_fast=fail_fast)
     if junit is not None:
-        _write_junit(junit, done, out)
-    finish(done, options, interrupted=interrupted)
+        _write_junit(junit, results, out)
+    finish(results, options, interrupted=interrupted)
 
 
 def _print_dry_run(scenarios: Iterable[tuple[Path, Scenario]], seed: int | None) -> None:
@@ -243,28 +245,33 @@ def _parse_lease(text: str) -> float:
 
 
 def _run_serially(
-    work: list[tuple[str, Scenario]], options: TrialOptions, *, fail_fast: bool
+    trials: list[tuple[str, Scenario]], options: TrialOptions, *, fail_fast: bool
 ) -> list[TrialResult]:
-    done: list[TrialResult] = []
-    for number, (label, scenario) in enumerate(work, 1):
-        if len(work) > 1 and not options.quiet:
-            console.note(f"--- {label} ({number} of {len(work)})")
-        done.append(run_trial(label, scenario, options))
-        if done[-1].exit_code and fail_fast and number < len(work):
-            console.note(f"seatrial: {len(work) - number} more not started (--fail-fast)")
+    """Run labelled scenarios in turn. Stop at an interrupt, or with ``fail_fast`` at a failure."""
+    results: list[TrialResult] = []
+    for number, (label, scenario) in enumerate(trials, 1):
+        if len(trials) > 1 and not options.quiet:
+            console.note(f"--- {label} ({number} of {len(trials)})")
+        results.append(run_trial(label, scenario, options))
+        if results[-1].exit_code and fail_fast and number < len(trials):
+            console.note(f"seatrial: {len(trials) - number} more not started (--fail-fast)")
             break
-        if done[-1].interrupted:
+        if results[-1].interrupted:
             break
-    return done
+    return results
 
 
-def _write_junit(file: Path, done: list[TrialResult], out: Path) -> None:
+def _write_junit(file: Path, results: list[TrialResult], out: Path) -> None:
     from runner.reports.junit import junit
 
-    verdicts = [d.verdict or placeholder_verdict(d) for d in done]
-    folders = [d.directory or out / str(v.get("run", "")) for d, v in zip(done, verdicts, strict=True)]
+    verdicts = [result.verdict or placeholder_verdict(result) for result in results]
+    folders = [
+        result.directory or out / str(verdict.get("run", ""))
+        for result, verdict in zip(results, verdicts, strict=True)
+    ]
     durations = [
-        duration_s(inputs.read_events(f)) if (f / "journal.jsonl").is_file() else 0.0 for f in folders
+        duration_s(inputs.read_events(folder)) if (folder / "journal.jsonl").is_file() else 0.0
+        for folder in folders
     ]
     try:
         file.parent.mkdir(parents=True, exist_ok=True)

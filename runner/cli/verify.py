@@ -63,40 +63,45 @@ def verify(
 
     folder = folder.parent if folder.name == manifest.FILE else folder
     try:
-        known, raw = manifest.read(folder)
-        found = manifest.scan_folder(folder, known)
+        stored_manifest, raw = manifest.read(folder)
+        content = manifest.scan_folder(folder, stored_manifest)
         signer, findings = _signer(folder, raw, signers)
     except (manifest.ManifestError, signatures.SignatureError) as error:
         console.fail(str(error))
-    findings += verification.compare_files(known, found)
-    omitted = sorted(verification.omitted_files(known, found))
+    findings += verification.compare_files(stored_manifest, content)
+    omitted = sorted(verification.omitted_files(stored_manifest, content))
     notes: list[str] = []
     if not no_judge:
         changed = {f.file for f in findings}
         # Code from a folder whose hashes or signature do not match is never executed.
-        findings += verification.verify_results(found, changed, notes, allow_exec=allow_exec and not findings)
+        findings += verification.verify_results(
+            content, changed, notes, allow_exec=allow_exec and not findings
+        )
     if json:
         data = {
             "verified": not findings,
             "findings": [asdict(f) for f in findings],
-            "uncovered": found.uncovered,
+            "uncovered": content.uncovered,
             "omitted": omitted,
             "notes": notes,
             "signed": signer and asdict(signer),
             "judged": not no_judge,
-            "evidence": known.model_dump(by_alias=True),
+            "evidence": stored_manifest.model_dump(by_alias=True),
         }
         console.out(jsonlib.dumps(data, indent=2, ensure_ascii=False))
     else:
-        how = (
+        verdict_status = (
             "verdicts not checked" if no_judge else "verdicts recomputed" if notes else "verdicts reproduced"
         )
         footnotes = [
             *(f"note: {note}" for note in notes),
-            *_listed("not covered by the manifest", found.uncovered),
+            *_listed("not covered by the manifest", content.uncovered),
         ]
         footnotes += _listed("omitted from this copy, and not verified", omitted)
-        for line in (*map(str, findings), *_format_result(known, signer, findings, how, footnotes)):
+        for line in (
+            *map(str, findings),
+            *_format_result(stored_manifest, signer, findings, verdict_status, footnotes),
+        ):
             console.out(clean(line))
     raise typer.Exit(exit_codes.VIOLATED if findings else exit_codes.HELD)
 
@@ -116,23 +121,30 @@ def _signer(folder: Path, raw: bytes, signers: Path | None) -> tuple[Signer | No
         return None, [Finding(SIGNATURE, "untrue", str(error))]
 
 
-def _listed(what: str, names: list[str]) -> list[str]:
+def _listed(label: str, names: list[str]) -> list[str]:
     """List files under a label, with one pattern for those in every trial."""
     patterns = (re.sub(r"logs/.+", "logs/", re.sub(r"^trials/[^/]+/", "trials/*/", name)) for name in names)
-    return [f"{what}: {', '.join(dict.fromkeys(patterns))}"] if names else []
+    return [f"{label}: {', '.join(dict.fromkeys(patterns))}"] if names else []
 
 
 def _format_result(
-    known: Manifest, signer: Signer | None, findings: list[Finding], how: str, footnotes: list[str]
+    stored_manifest: Manifest,
+    signer: Signer | None,
+    findings: list[Finding],
+    verdict_status: str,
+    footnotes: list[str],
 ) -> list[str]:
     """Format the verification result and the signer."""
     if findings:
         return [f"not verified: {count(len(findings), 'finding')}"]
-    runs = sum(name.endswith("journal.jsonl") for name in known.files)
-    lines = [f"verified: {known.answer or 'no decision'}; {count(runs, 'run')}, {how}; created {known.made}"]
-    for what, rows in (("scenario", known.scenarios), ("program", known.programs)):
+    runs = sum(name.endswith("journal.jsonl") for name in stored_manifest.files)
+    lines = [
+        f"verified: {stored_manifest.answer or 'no decision'}; {count(runs, 'run')}, {verdict_status}; "
+        f"created {stored_manifest.made}"
+    ]
+    for label, rows in (("scenario", stored_manifest.scenarios), ("program", stored_manifest.programs)):
         for row in rows:
-            lines.append(f"  {what} {row.name}  {row.sha256 or '(hash unknown)'}  {count(row.runs, 'run')}")
+            lines.append(f"  {label} {row.name}  {row.sha256 or '(hash unknown)'}  {count(row.runs, 'run')}")
     lines += footnotes
     if signer is None:
         return [*lines, "not signed: anyone who can modify the folder can also modify its manifest"]

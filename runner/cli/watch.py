@@ -118,19 +118,19 @@ def watch(
     every_s = _parse_option("--every", options.parse_seconds, every)
     hours, zone = _quiet_hours(quiet_hours, days, time_zone)
     budgets = [_parse_option("--error-budget", options.error_budget, text) for text in error_budget]
-    kept = _parse_option("--keep", options.retention, keep)
+    retention = _parse_option("--keep", options.retention, keep)
     series, scenarios, early = _load_series(files, network, allow_exec=allow_exec)
     with inputs.exit_on_setup_error():
-        shares = watched_network(series, scenarios)
+        shared_network = watched_network(series, scenarios)
     try:
-        history = History(out, shares)
+        history = History(out, shared_network)
         with open_exports(export) as exports:
             scheduler = WatchScheduler(
                 series,
                 history,
                 Pace(every_s, hours),
                 budgets=budgets,
-                kept=kept,
+                kept=retention,
                 limits={
                     name: s.limits.time.seconds(s.network.units)
                     for name, s in scenarios.items()
@@ -138,7 +138,7 @@ def watch(
                 },
                 options=RunOptions(early=early, allow_exec=allow_exec),
                 on_trial=_trial_reporter(
-                    len(history.past), shares, outage_reporter(exports), json=json, quiet=quiet
+                    len(history.past), shared_network, outage_reporter(exports), json=json, quiet=quiet
                 ),
                 note=(lambda text: None) if quiet else lambda text: console.note(clean(text)),
                 waits=_wait_exporter(exports),
@@ -165,12 +165,13 @@ def _parse_option(
 
 
 def _quiet_hours(hours: Sequence[str], days: str, zone: str) -> tuple[QuietHours, str]:
+    """Parse the schedule's options; return the schedule and the name of its time zone."""
     from runner.campaigns.watch import options
     from runner.campaigns.watch.quiet_hours import QuietHours
 
-    where, name = _parse_option("--time-zone", options.zone, zone)
+    time_zone, zone_name = _parse_option("--time-zone", options.zone, zone)
     spans = tuple(_parse_option("--quiet-hours", options.hours, text) for text in hours)
-    return QuietHours(where, spans, _parse_option("--days", options.days, days)), name
+    return QuietHours(time_zone, spans, _parse_option("--days", options.days, days)), zone_name
 
 
 def _load_series(
@@ -184,18 +185,22 @@ def _load_series(
     if gates and len(files) > 1:
         console.fail(f"{gates[0]} is a gate file, which has its own scenarios: pass no other files with it")
     if gates:
-        read = inputs.load_gate(gates[0], network, allow_exec=allow_exec)
-        assert read.gate is not None
-        return read.gate.series, dict(read.scenarios), "decided" if read.gate.brief else "violated"
-    found = inputs.load(files, network=network, allow_exec=allow_exec)
-    inputs.require_plannable(zip(files, found, strict=True), None)
+        loaded_gate = inputs.load_gate(gates[0], network, allow_exec=allow_exec)
+        assert loaded_gate.gate is not None
+        return (
+            loaded_gate.gate.series,
+            dict(loaded_gate.scenarios),
+            "decided" if loaded_gate.gate.brief else "violated",
+        )
+    loaded_scenarios = inputs.load(files, network=network, allow_exec=allow_exec)
+    inputs.require_plannable(zip(files, loaded_scenarios, strict=True), None)
     network_path = str(network.absolute()) if network else ""
     series = [
         Series(s.name, str(file.absolute()), network=network_path, shares=shared_network(s.network))
-        for file, s in zip(files, found, strict=True)
+        for file, s in zip(files, loaded_scenarios, strict=True)
     ]
-    scenarios = {s.name: s for s in found}
-    if len(scenarios) < len(found):
+    scenarios = {s.name: s for s in loaded_scenarios}
+    if len(scenarios) < len(loaded_scenarios):
         console.fail("two scenarios have the same name: give each a unique 'name'")
     return series, scenarios, "violated"
 
@@ -203,42 +208,42 @@ def _load_series(
 def _wait_exporter(exports: Exports | None) -> Callable[[datetime, str, str], None]:
     """Return a callback that exports the next trial's start time and the reason for waiting."""
 
-    def export_wait(until: datetime, why: str, detail: str) -> None:
+    def export_wait(until: datetime, reason: str, detail: str) -> None:
         if exports:
-            exports.emit("waiting", {"until": until.isoformat(), "why": why, "detail": detail})
+            exports.emit("waiting", {"until": until.isoformat(), "why": reason, "detail": detail})
 
     return export_wait
 
 
 def _trial_reporter(
-    count: int, network: str, away: Callable[[], None], *, json: bool, quiet: bool
+    earlier_trials: int, network: str, report_outages: Callable[[], None], *, json: bool, quiet: bool
 ) -> Callable[[HistoryEntry], None]:
-    """Return a callback that reports a finished trial; ``away`` reports export target outages."""
+    """Return a callback that reports a finished trial, changed inputs and outages of export targets."""
     from runner.campaigns.gate.tally import short_list
     from runner.campaigns.watch.history import to_json
 
-    people = output.trial_reporter(count, quiet=quiet)
+    print_result = output.trial_reporter(earlier_trials, quiet=quiet)
 
-    def report_trial(past: HistoryEntry) -> None:
-        people(past.result)
-        if past.changes:
+    def report_trial(entry: HistoryEntry) -> None:
+        print_result(entry.result)
+        if entry.changes:
             console.note(
-                clean(f"seatrial: inputs changed before {past.result.trial}: {short_list(past.changes)}")
+                clean(f"seatrial: inputs changed before {entry.result.trial}: {short_list(entry.changes)}")
             )
-        away()
+        report_outages()
         if json:
-            console.out(jsonlib.dumps(to_json(past, network), ensure_ascii=False))
+            console.out(jsonlib.dumps(to_json(entry, network), ensure_ascii=False))
 
     return report_trial
 
 
 def _print_header(
-    count: int, out: Path, hours: QuietHours, zone: str, quiet_hours: Sequence[str], days: str
+    earlier_trials: int, out: Path, hours: QuietHours, zone: str, quiet_hours: Sequence[str], days: str
 ) -> None:
     """Print the output directory, the schedule and its time zone."""
     from runner.campaigns.watch.scheduler import wall_clock
 
-    console.note(clean(f"{f'{count} trials so far; ' if count else ''}{out}"))
+    console.note(clean(f"{f'{earlier_trials} trials so far; ' if earlier_trials else ''}{out}"))
     local_time = f"{wall_clock().astimezone(hours.zone):%a %H:%M %Z}"
     quiet = f"quiet hours {', '.join(quiet_hours)}; " if quiet_hours else ""
     console.note(clean(f"{quiet}trials run {days}; time zone {zone} (now {local_time})"))

@@ -39,35 +39,36 @@ class ActiveFaults:
             case "model":
                 self._applied_until = max(self._applied_until, float(event.get("asked", event["t"])))
                 if not self._healing:
-                    self._set_active(self._at(self._applied_until + SLACK_S))
+                    self._set_active(self._active_at(self._applied_until + SLACK_S))
                 elif not event.get("problems"):
                     self._set_active({})
 
-    def _set_active(self, hit: dict[str, frozenset[str]]) -> None:
-        if hit != self.hit:
-            self.hit = hit
+    def _set_active(self, active: dict[str, frozenset[str]]) -> None:
+        if active != self.hit:
+            self.hit = active
 
-    def _at(self, t: float) -> dict[str, frozenset[str]]:
-        done = {
+    def _active_at(self, t: float) -> dict[str, frozenset[str]]:
+        """Return the affected nodes of each fault occurrence that is active at time ``t``."""
+        faults = {
             name: occurrence
             for name, occurrence in self.occurrences.items()
             if CLAIM not in occurrence.claims
         }
         return {
             name: nodes
-            for name, occurrence in done.items()
+            for name, occurrence in faults.items()
             if (nodes := _affected_nodes(occurrence, t)) is not None
         }
 
 
 def _affected_nodes(occurrence: Occurrence, t: float) -> frozenset[str] | None:
     """Return the nodes that a fault occurrence affects at time ``t``, or None if it is inactive."""
-    on = [i for i in occurrence.intervals if _covers(i, t)]
-    if not on:
+    active_intervals = [interval for interval in occurrence.intervals if _covers(interval, t)]
+    if not active_intervals:
         return None
-    if any(i.units is None for i in on):
+    if any(interval.units is None for interval in active_intervals):
         return occurrence.touched
-    return frozenset().union(*(i.units or () for i in on))
+    return frozenset().union(*(interval.units or () for interval in active_intervals))
 
 
 def _covers(interval: Interval, t: float) -> bool:

@@ -36,16 +36,16 @@ class Matcher:
 
 def matchers(text: str) -> tuple[Matcher, ...]:
     """Parse matchers separated by commas or spaces. Raises BadTarget."""
-    parsed, at = [], 0
-    while rest := text[at:].lstrip(" \t\n,"):
-        at = len(text) - len(rest)
-        match = MATCHER.match(text, at)
+    parsed, position = [], 0
+    while rest := text[position:].lstrip(" \t\n,"):
+        position = len(text) - len(rest)
+        match = MATCHER.match(text, position)
         if not match:
             raise BadTarget(
                 f"invalid label matcher '{rest}': expected LABEL=VALUE, or LABEL=~\"REGULAR EXPRESSION\""
             )
         parsed.append(_validate(Matcher(match["name"], match["how"], _value(match))))
-        at = match.end()
+        position = match.end()
     if not any(_requires_label(matcher) for matcher in parsed):
         raise BadTarget(
             "add a label matcher that selects the tested network's alerts, such as testnet=alpha: "
@@ -62,6 +62,7 @@ def _value(match: re.Match[str]) -> str:
 
 
 def _validate(matcher: Matcher) -> Matcher:
+    """Return the matcher. Raises BadTarget for a regular expression that RE2 would also reject."""
     if "~" in matcher.how:
         try:
             re.compile(matcher.value)

@@ -57,17 +57,17 @@ class Silences:
         self._headers = {"Content-Type": "application/json", **authorization(SECRETS)}
         self._notices = Notices()
         self._last_batch: Sequence[Event] = ()
-        self._on: dict[tuple[str, str], str] = {}
+        self._active_faults: dict[tuple[str, str], str] = {}
         """(run, occurrence) → a description of each active fault."""
         self._comment = ""
         self._recovered_at = 0.0
-        self._fits = True
+        self._is_in_sync = True
         """Whether the silence in Alertmanager is believed to match the desired state."""
         self._renewed_at = 0.0
-        self._unwanted = False
+        self._expired_by_operator = False
         """Whether an operator expired the silence; it is not recreated until the next run."""
         self._id, self._ends_at = "", 0.0
-        self._zero: datetime | None = None
+        self._server_epoch: datetime | None = None
         """Alertmanager's time at local clock zero. Its clock decides expiry, even if skewed."""
 
     def send(self, events: Sequence[Event]) -> float | None:
@@ -77,15 +77,15 @@ class Silences:
             for event in events:
                 for notice in self._notices.of(event):
                     self._handle_notice(notice)
-        if self._on and self._clock() >= self._renewed_at + RENEW_S:
-            self._fits = False
+        if self._active_faults and self._clock() >= self._renewed_at + RENEW_S:
+            self._is_in_sync = False
         self._reconcile()
-        return self._renewed_at + RENEW_S - self._clock() if self._on else None
+        return self._renewed_at + RENEW_S - self._clock() if self._active_faults else None
 
     def close(self) -> None:
         """Leave the silence active for the recovery period. Raises RetryableError, PermanentError."""
-        if self._on:
-            self._end(list(self._on))
+        if self._active_faults:
+            self._end(list(self._active_faults))
         self._reconcile()
 
     def _handle_notice(self, notice: Notice) -> None:
@@ -93,47 +93,48 @@ class Silences:
         key = (notice.run, str(notice.about.get("trial", "")))
         match notice.event:
             case "run-began":
-                self._unwanted = False
+                self._expired_by_operator = False
             case "fault-began" | "fault-done":
                 attributes = notice.about
-                self._on[key] = (
+                self._active_faults[key] = (
                     f"scenario {notice.scenario}, fault {attributes['trial']} ({attributes['kind']}) on "
                     f"{describe_targets(attributes)}, run {notice.run}"
                 )
-                self._comment, self._fits = _comment(self._on.values()), False
+                self._comment, self._is_in_sync = _comment(self._active_faults.values()), False
                 if notice.event == "fault-done":
                     self._end([key])
             case "fault-ended":
                 self._end([key])
             case "run-lost":
-                self._end([k for k in self._on if k[0] == notice.run])
+                self._end([k for k in self._active_faults if k[0] == notice.run])
                 self._recovered_at += SILENCE_TTL_S  # the faults last until the agents' leases expire
             case "left-behind":
-                self._end([k for k in self._on if k[0] == notice.run])
+                self._end([k for k in self._active_faults if k[0] == notice.run])
                 self._recovered_at = 0.0
 
     def _end(self, ended: Sequence[tuple[str, str]]) -> None:
         """Mark faults as ended and start the recovery period."""
         for key in ended:
-            self._on.pop(key, None)
-        self._recovered_at, self._fits = self._clock() + self._recover_s, False
+            self._active_faults.pop(key, None)
+        self._recovered_at, self._is_in_sync = self._clock() + self._recover_s, False
 
     def _reconcile(self) -> None:
         """Reconcile the silence with the desired state. Raises RetryableError, PermanentError."""
-        if self._fits:
+        if self._is_in_sync:
             return
         try:
             self._update_silence()
         except HttpStatusError as error:
-            why = reason(error.body)
-            raise PermanentError(f"{error}: {why}" if why else str(error)) from None
-        self._fits, self._renewed_at = True, self._clock()
+            detail = reason(error.body)
+            raise PermanentError(f"{error}: {detail}" if detail else str(error)) from None
+        self._is_in_sync, self._renewed_at = True, self._clock()
 
     def _update_silence(self) -> None:
+        """Create, extend or expire the silence, unless an operator has expired it."""
         existing = self._fetch_silence()
         now = self._clock()
-        ends_at = now + SILENCE_TTL_S if self._on else self._recovered_at
-        if self._unwanted:
+        ends_at = now + SILENCE_TTL_S if self._active_faults else self._recovered_at
+        if self._expired_by_operator:
             return
         if ends_at <= now:
             if existing:
@@ -154,7 +155,7 @@ class Silences:
     def _fetch_silence(self) -> Mapping[str, Any]:
         """Fetch the silence; return an empty mapping if it is absent or expired."""
         if not self._id:
-            if self._zero is None:
+            if self._server_epoch is None:
                 self._request("GET", "/status")
             return {}
         try:
@@ -166,31 +167,35 @@ class Silences:
         if silence["status"]["state"] != "expired":
             return silence
         self._id = ""
-        self._unwanted |= datetime.fromisoformat(silence["endsAt"]) < self._at(self._ends_at - EARLY_S)
+        self._expired_by_operator |= datetime.fromisoformat(silence["endsAt"]) < self._to_server_time(
+            self._ends_at - EARLY_S
+        )
         return {}
 
     def _request(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> Any:
-        text = None if body is None else json.dumps(body).encode()
-        answer, headers = request_with_headers(method, self._api + path, text, self._headers)
+        """Send an API request and return its JSON. The ``Date`` header updates the server's clock offset."""
+        encoded_body = None if body is None else json.dumps(body).encode()
+        response, headers = request_with_headers(method, self._api + path, encoded_body, self._headers)
         with suppress(TypeError, ValueError):
-            self._zero = parsedate_to_datetime(headers["Date"]) - timedelta(seconds=self._clock())
+            self._server_epoch = parsedate_to_datetime(headers["Date"]) - timedelta(seconds=self._clock())
         try:
-            return json.loads(answer or b"null")
+            return json.loads(response or b"null")
         except ValueError:
             raise RetryableError("the server's response is not a valid Alertmanager response") from None
 
-    def _at(self, monotonic_s: float) -> datetime:
+    def _to_server_time(self, monotonic_s: float) -> datetime:
         """Convert a local monotonic time to Alertmanager's wall clock."""
-        zero = self._zero or datetime.now(UTC) - timedelta(seconds=self._clock())
-        return zero + timedelta(seconds=monotonic_s)
+        epoch = self._server_epoch or datetime.now(UTC) - timedelta(seconds=self._clock())
+        return epoch + timedelta(seconds=monotonic_s)
 
     def _timestamp(self, monotonic_s: float) -> str:
-        return self._at(monotonic_s).isoformat()
+        return self._to_server_time(monotonic_s).isoformat()
 
 
 def _comment(faults: Collection[str]) -> str:
-    more = len(faults) - SHOWN_FAULTS
-    shown = [*list(faults)[:SHOWN_FAULTS], *([f"{more} more"] if more > 0 else [])]
+    """Return the silence's comment, which lists the first few active faults."""
+    omitted = len(faults) - SHOWN_FAULTS
+    shown = [*list(faults)[:SHOWN_FAULTS], *([f"{omitted} more"] if omitted > 0 else [])]
     return f"Planned fault injection by Seatrial: {'; '.join(shown)}"
 
 
@@ -210,9 +215,9 @@ def alertmanager(where: str) -> Callable[[], Exporter]:
     address = match[0] if match else ""
     expected = "expected a URL and label matchers, such as 'alertmanager:https://HOST:9093,testnet=alpha'"
     url = parse_server_url(address, expected, SECRETS, asks=True)
-    chosen = matchers(where[len(address) :])
+    label_matchers = matchers(where[len(address) :])
     recover_s = _recover_s(url.query)
-    return lambda: Silences(f"{url.scheme}://{url.netloc}{url.path}", chosen, recover_s)
+    return lambda: Silences(f"{url.scheme}://{url.netloc}{url.path}", label_matchers, recover_s)
 
 
 def _recover_s(query: str) -> float:

@@ -31,16 +31,16 @@ class RateLimiter:
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
-        self._credit, self._as_of = float(BURST_SIZE), clock()
+        self._tokens, self._refilled_at = float(BURST_SIZE), clock()
 
     def rest_s(self) -> float:
         """Consume a token and return 0, or return the seconds until a token is available."""
         now = self._clock()
-        self._credit = min(self._credit + (now - self._as_of) / EVERY_S, BURST_SIZE)
-        self._as_of = now
-        if self._credit < 1:
-            return (1 - self._credit) * EVERY_S
-        self._credit -= 1
+        self._tokens = min(self._tokens + (now - self._refilled_at) / EVERY_S, BURST_SIZE)
+        self._refilled_at = now
+        if self._tokens < 1:
+            return (1 - self._tokens) * EVERY_S
+        self._tokens -= 1
         return 0.0
 
 
@@ -49,8 +49,8 @@ def message(notices: Sequence[Notice]) -> str:
     ranked = sorted(range(len(notices)), key=lambda i: (_priority(notices[i]), i))
     shown = [notices[i] for i in sorted(ranked[-MAX_LINES:])]
     lines = [_truncate(n.text, MAX_CHARACTERS // len(shown)) for n in shown]
-    more = len(notices) - len(shown)
-    return "\n".join([f"({more} more)"] * bool(more) + lines)
+    omitted = len(notices) - len(shown)
+    return "\n".join([f"({omitted} more)"] * bool(omitted) + lines)
 
 
 def _priority(notice: Notice) -> int:
@@ -67,21 +67,22 @@ def slack(where: str) -> Callable[[], Exporter]:
     report the events of ``webhook``. After six messages, updates are batched into one per minute. Names and
     reasons are escaped, so they cannot produce mentions, links or markup. Tested with a mock server.
     """
-    return _target("slack", where, _for_slack)
+    return _target("slack", where, _slack_body)
 
 
 def mattermost(where: str) -> Callable[[], Exporter]:
     """Post like ``slack``, to the webhook in ``SEATRIAL_MATTERMOST_URL``: ``mattermost[:VARIABLE]``."""
-    return _target("mattermost", where, lambda text: {"text": _code(text)})
+    return _target("mattermost", where, lambda text: {"text": _as_code_block(text)})
 
 
 def rocketchat(where: str) -> Callable[[], Exporter]:
     """Post like ``slack``, to the webhook in ``SEATRIAL_ROCKETCHAT_URL``: ``rocketchat[:VARIABLE]``."""
-    return _target("rocketchat", where, lambda text: {"text": _code(text), "parseUrls": False})
+    return _target("rocketchat", where, lambda text: {"text": _as_code_block(text), "parseUrls": False})
 
 
-def _target(kind: str, where: str, body: Callable[[str], Body]) -> Callable[[], Exporter]:
-    url = address(kind, where, f"SEATRIAL_{kind.upper()}_URL")
+def _target(kind: str, url_variable: str, body: Callable[[str], Body]) -> Callable[[], Exporter]:
+    """Return the factory of a rate-limited chat webhook. ``body`` builds the payload from a message."""
+    url = address(kind, url_variable, f"SEATRIAL_{kind.upper()}_URL")
 
     def bodies(notices: Sequence[Notice]) -> Iterable[Body]:
         return [body(message(notices))] if notices else []
@@ -89,14 +90,16 @@ def _target(kind: str, where: str, body: Callable[[str], Body]) -> Callable[[], 
     return lambda: Webhook(url, bodies, rest_s=RateLimiter().rest_s)
 
 
-def _for_slack(text: str) -> Body:
-    plain = text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
-    return {"text": plain, "mrkdwn": False, "unfurl_links": False, "unfurl_media": False}
+def _slack_body(text: str) -> Body:
+    """Build a Slack payload with the text escaped, and without markup or link previews."""
+    escaped = text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
+    return {"text": escaped, "mrkdwn": False, "unfurl_links": False, "unfurl_media": False}
 
 
-def _code(text: str) -> str:
-    plain = re.sub(r"[@#<`](?=\S)", lambda mark: mark[0] + ZERO_WIDTH_SPACE, text)
-    return f"```text\n{plain}\n```"
+def _as_code_block(text: str) -> str:
+    """Wrap the text in a code block, with zero-width spaces that disable mentions and markup."""
+    escaped = re.sub(r"[@#<`](?=\S)", lambda mark: mark[0] + ZERO_WIDTH_SPACE, text)
+    return f"```text\n{escaped}\n```"
 
 
 def _truncate(line: str, limit: int) -> str:

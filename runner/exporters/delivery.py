@@ -23,13 +23,13 @@ class Delivery:
 
     def __init__(self, name: str, opened: Callable[[], Exporter], *, room: int = QUEUE_CAPACITY) -> None:
         self.name = name
-        self._opened = opened
+        self._open_exporter = opened
         self._capacity = room
-        self._waiting: deque[Event] = deque()
+        self._queue: deque[Event] = deque()
         self._changed = threading.Condition()
         self._closing = threading.Event()
         self._given_up = threading.Event()
-        self._offered = self._arrived = 0
+        self._offered = self._delivered = 0
         self._failure = ""
         self._closed = False
         self._backoff_s = FIRST_PAUSE_S
@@ -45,8 +45,8 @@ class Delivery:
         """Queue an event, or drop it if the queue is full."""
         with self._changed:
             self._offered += 1
-            if len(self._waiting) < self._capacity:
-                self._waiting.append(event)
+            if len(self._queue) < self._capacity:
+                self._queue.append(event)
                 self._changed.notify()
             else:
                 self._failure = self._failure or "the export queue was full"
@@ -64,33 +64,34 @@ class Delivery:
         self._thread.join(max(began + self.min_drain_s - time.monotonic(), 0.0))
         self._given_up.set()
         with self._changed:
-            lost = self._offered - self._arrived
-            why = self._failure or "delivery timed out"
+            lost = self._offered - self._delivered
+            reason = self._failure or "delivery timed out"
             if not lost:
-                return "" if self._closed else f"{self.name} did not receive the final update: {why}"
-            return f"{lost} of {self._offered} events did not reach {self.name}: {why}"
+                return "" if self._closed else f"{self.name} did not receive the final update: {reason}"
+            return f"{lost} of {self._offered} events did not reach {self.name}: {reason}"
 
     def _work(self) -> None:
+        """Send batches until the queue is drained, then close the exporter. Both steps are retried."""
         exporter: Exporter | None = None
-        again_s: float | None = None
+        wake_after_s: float | None = None
         batch: Sequence[Event] | None = None
-        while not self._given_up.is_set() and (batch := batch or self._next(again_s)) is not None:
+        while not self._given_up.is_set() and (batch := batch or self._next_batch(wake_after_s)) is not None:
             try:
-                exporter = exporter or self._opened()
+                exporter = exporter or self._open_exporter()
                 self.min_drain_s = getattr(exporter, "min_drain_s", 0.0)
-                again_s = exporter.send(batch)
+                wake_after_s = exporter.send(batch)
             except (RetryableError, OSError) as error:
-                self._count(0, _describe_error(error))
+                self._record_attempt(0, _describe_error(error))
                 self.away = _describe_error(error)
                 self._back_off(error.after_s if isinstance(error, RetryableError) else None)
-                again_s = 0.0
+                wake_after_s = 0.0
                 continue
             except PermanentError as error:
-                self._count(0 if error.count is None else len(batch) - error.count, str(error))
+                self._record_attempt(0 if error.count is None else len(batch) - error.count, str(error))
             except Exception as error:  # an exporter bug must not disturb the trial
-                self._count(0, f"{type(error).__name__}: {error}")
+                self._record_attempt(0, f"{type(error).__name__}: {error}")
             else:
-                self._count(len(batch))
+                self._record_attempt(len(batch))
             batch, self._backoff_s, self.away = None, FIRST_PAUSE_S, ""
         while exporter is not None:
             if self._given_up.is_set() and time.monotonic() < self._retry_at:
@@ -98,15 +99,15 @@ class Delivery:
             try:
                 exporter.close()
             except RetryableError as error:
-                self._count(0, str(error))
+                self._record_attempt(0, str(error))
                 self._back_off(error.after_s)
                 if not self._given_up.is_set():
                     continue
                 return
             except PermanentError as error:
-                self._count(-(error.count or 0), str(error))
+                self._record_attempt(-(error.count or 0), str(error))
             except Exception as error:
-                self._count(0, str(error))
+                self._record_attempt(0, str(error))
             break
         self._closed = True
 
@@ -121,18 +122,19 @@ class Delivery:
         elif self._closing.wait(delay_s):
             self._backoff_s = FIRST_PAUSE_S
 
-    def _next(self, within_s: float | None) -> Sequence[Event] | None:
+    def _next_batch(self, within_s: float | None) -> Sequence[Event] | None:
         """Return the next batch: empty on timeout, and None once finished and drained."""
         with self._changed:
-            self._changed.wait_for(lambda: self._waiting or self._closing.is_set(), within_s)
-            if not self._waiting and self._closing.is_set():
+            self._changed.wait_for(lambda: self._queue or self._closing.is_set(), within_s)
+            if not self._queue and self._closing.is_set():
                 return None
-            return [self._waiting.popleft() for _ in range(min(BATCH, len(self._waiting)))]
+            return [self._queue.popleft() for _ in range(min(BATCH, len(self._queue)))]
 
-    def _count(self, arrived: int, why: str = "") -> None:
+    def _record_attempt(self, delivered: int, failure: str = "") -> None:
+        """Add to the number of delivered events, and remember the latest failure."""
         with self._changed:
-            self._arrived += arrived
-            self._failure = why or self._failure
+            self._delivered += delivered
+            self._failure = failure or self._failure
 
 
 def _describe_error(error: Exception) -> str:
@@ -143,5 +145,5 @@ def finish_all(deliveries: Sequence[Delivery], within_s: float) -> list[str]:
     """Drain all deliveries concurrently within ``within_s``, and describe their losses."""
     for delivery in deliveries:
         delivery.finish()
-    until = time.monotonic() + within_s
-    return [lost for d in deliveries if (lost := d.wait(until - time.monotonic()))]
+    deadline = time.monotonic() + within_s
+    return [loss for delivery in deliveries if (loss := delivery.wait(deadline - time.monotonic()))]

@@ -65,7 +65,7 @@ class Exports:
 
     def unavailable_targets(self) -> dict[str, str]:
         """Map each currently unavailable target to the reason."""
-        return {d.name: why for d in self._deliveries if (why := d.away)}
+        return {delivery.name: reason for delivery in self._deliveries if (reason := delivery.away)}
 
     def finish(self) -> list[str]:
         """Drain the queues for up to ``DRAIN_TIMEOUT_S`` and describe any losses."""

@@ -63,20 +63,23 @@ class _Run:
         """Yield the event's document, then one for each fault that began or ended."""
         if event["event"] == "run":
             self._run = event
-        before, occurrences = self._faults.hit, self._faults.occurrences
+        active_before, occurrences = self._faults.hit, self._faults.occurrences
         self._faults.feed(event)
-        now = self._faults.hit
+        active_now = self._faults.hit
         yield self._document(event, str(event["event"]), _message(event), _searchable_fields(event))
-        for name in sorted(now.keys() ^ before.keys()):
-            word, hit = ("began", now[name]) if name in now else ("ended", before[name])
-            occurrence, nodes = occurrences[name], sorted(hit)
+        for name in sorted(active_now.keys() ^ active_before.keys()):
+            change, affected = (
+                ("began", active_now[name]) if name in active_now else ("ended", active_before[name])
+            )
+            occurrence, nodes = occurrences[name], sorted(affected)
             attributes = {"fault": occurrence.step, "trial": name, "kind": occurrence.kind, "nodes": nodes}
-            text = f"{name} ({occurrence.kind}) {word}: {names(nodes)}"
-            yield self._document(event, f"fault-{word}", text, attributes)
+            text = f"{name} ({occurrence.kind}) {change}: {names(nodes)}"
+            yield self._document(event, f"fault-{change}", text, attributes)
 
     def _document(
         self, event: Event, action: str, message: str, attributes: Mapping[str, Any]
     ) -> dict[str, Any]:
+        """Build the run's next ECS document. ``attributes`` are searchable fields under ``seatrial``."""
         self._number += 1
         ecs_event: dict[str, Any] = {
             "id": f"{self.name}-{self._id_prefix}-{self._number}",

@@ -53,10 +53,10 @@ class Elasticsearch:
         self._headers = authorization(SECRETS)
         self._documents = Documents()
         self._last_batch: Sequence[Event] = ()
-        self._left: list[tuple[str, bytes]] = []
+        self._unsent: list[tuple[str, bytes]] = []
         self._refused: list[str] = []
         self._has_template = False
-        self._no_template = ""
+        self._template_error = ""
         """The reason that the server rejected the index template."""
 
     def send(self, events: Sequence[Event]) -> None:
@@ -64,20 +64,20 @@ class Elasticsearch:
         OSError.
         """
         if events is not self._last_batch:
-            documents = (d for event in events for d in self._documents.of(event))
-            self._left = [(d["event"]["id"], line(d)) for d in documents]
+            documents = (document for event in events for document in self._documents.of(event))
+            self._unsent = [(document["event"]["id"], line(document)) for document in documents]
             self._last_batch, self._refused = events, []
         if not self._has_template:
             self._put_template()
-        while self._left:
-            part = list(_next_batch(self._left))
-            retries, why = self._bulk(part)
-            self._left = retries + self._left[len(part) :]
+        while self._unsent:
+            batch = list(_next_batch(self._unsent))
+            retries, reason = self._bulk(batch)
+            self._unsent = retries + self._unsent[len(batch) :]
             if retries:
-                raise RetryableError(why)
+                raise RetryableError(reason)
         if self._refused:
             raise PermanentError(
-                self._refused[0] + self._no_template, count=min(len(self._refused), len(events))
+                self._refused[0] + self._template_error, count=min(len(self._refused), len(events))
             )
 
     def close(self) -> None:
@@ -96,7 +96,7 @@ class Elasticsearch:
             self._request("PUT", f"/_index_template/{self._stream}?create=true", body, "application/json")
         except PermanentError as error:
             if "already exists" not in str(error):
-                self._no_template = f" (the server also rejected the index template: {error})"
+                self._template_error = f" (the server also rejected the index template: {error})"
         self._has_template = True
 
     def _bulk(self, batch: Sequence[tuple[str, bytes]]) -> tuple[list[tuple[str, bytes]], str]:
@@ -114,8 +114,9 @@ class Elasticsearch:
                 self._refused.append(_reason(result))
         return retries, reason
 
-    def _request(self, method: str, path: str, body: bytes, kind: str) -> Any:
-        headers = {"Content-Type": kind, "Accept": "application/json", **self._headers}
+    def _request(self, method: str, path: str, body: bytes, content_type: str) -> Any:
+        """Send a request and return its JSON response. Raises RetryableError, PermanentError."""
+        headers = {"Content-Type": content_type, "Accept": "application/json", **self._headers}
         try:
             return json.loads(send_request(method, self._url + path, body, headers))
         except HttpStatusError as error:

@@ -22,16 +22,16 @@ class EventPipeWriter:
         os.set_inheritable(descriptor, False)  # nodes must not inherit the pipe
         self._descriptor = descriptor
         self._last_batch: Sequence[Event] = ()
-        self._left = b""
+        self._unwritten = b""
 
     def send(self, events: Sequence[Event]) -> None:
         """Write events. Raises PermanentError if the parent has closed the pipe."""
         if events is not self._last_batch:
             self._last_batch = events
-            self._left = b"".join(json.dumps(e, default=str).encode() + b"\n" for e in events)
+            self._unwritten = b"".join(json.dumps(e, default=str).encode() + b"\n" for e in events)
         try:
-            while self._left:
-                self._left = self._left[os.write(self._descriptor, self._left) :]
+            while self._unwritten:
+                self._unwritten = self._unwritten[os.write(self._descriptor, self._unwritten) :]
         except BrokenPipeError:
             raise PermanentError("the trial's parent process has exited") from None
 

@@ -148,10 +148,10 @@ def authorization(schemes: Mapping[str, str]) -> dict[str, str]:
     """
     for name, scheme in schemes.items():
         if value := register(secret(name)):
-            coded = base64.b64encode(value.encode()).decode() if scheme == "Basic" else value
-            if not (coded.isascii() and coded.isprintable()):
+            credential = base64.b64encode(value.encode()).decode() if scheme == "Basic" else value
+            if not (credential.isascii() and credential.isprintable()):
                 raise OSError(errno.EINVAL, f"{name} must be one line of ASCII")
-            return {"Authorization": f"{scheme} {coded}"}
+            return {"Authorization": f"{scheme} {credential}"}
     return {}
 
 

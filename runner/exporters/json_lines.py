@@ -26,15 +26,15 @@ class JsonLines:
         self._file = os.dup(sys.stdout.fileno()) if path is None else os.open(path, flags, 0o644)
         self._documents = Documents()
         self._last_batch: Sequence[Event] = ()
-        self._left = b""
+        self._unwritten = b""
 
     def send(self, events: Sequence[Event]) -> None:
         """Write a batch of events. Raises OSError; a retry resumes after the bytes written."""
         if events is not self._last_batch:
-            self._left = b"".join(line(d) for event in events for d in self._documents.of(event))
+            self._unwritten = b"".join(line(d) for event in events for d in self._documents.of(event))
             self._last_batch = events
-        while self._left:
-            self._left = self._left[os.write(self._file, self._left) :]
+        while self._unwritten:
+            self._unwritten = self._unwritten[os.write(self._file, self._unwritten) :]
 
     def close(self) -> None:
         """Close the file."""

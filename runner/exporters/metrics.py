@@ -42,27 +42,29 @@ class Metrics:
 
     def __init__(self) -> None:
         self._runs: dict[str, RunMetrics] = {}
-        self._judged: dict[str, Counter[str]] = {}
-        self._waits: Event = {}
-        self._gate: Event = {}
+        self._verdict_counts: dict[str, Counter[str]] = {}
+        self._waiting_event: Event = {}
+        self._gate_event: Event = {}
 
     def feed(self, event: Event) -> None:
         """Update the metrics from one event."""
         match event["event"]:
             case "waiting":
-                self._waits = event
+                self._waiting_event = event
             case "gate":
-                self._gate = event
+                self._gate_event = event
             case "stopped":
-                self._waits = {}
+                self._waiting_event = {}
             case kind:
                 if kind == "run":
-                    self._waits = {}
+                    self._waiting_event = {}
                 elif kind == "verdict":
-                    self._judged.setdefault(str(event["scenario"]["name"]), Counter())[event["verdict"]] += 1
+                    self._verdict_counts.setdefault(str(event["scenario"]["name"]), Counter())[
+                        event["verdict"]
+                    ] += 1
                 self._runs.setdefault(str(event.get(RUN_KEY, "")), RunMetrics()).feed(event)
                 if kind in ("run", "exit"):
-                    self._forget(_seconds(event) - RETENTION_S)
+                    self._forget(_unix_time(event) - RETENTION_S)
 
     def families(self) -> list[Family]:
         """Return every metric that has a sample, in a fixed order."""
@@ -70,40 +72,48 @@ class Metrics:
         for run, metrics in self._runs.items():
             for family in metrics.families():
                 samples = tuple(
-                    ({"run": run, **labels} if run else labels, v) for labels, v in family.samples
+                    ({"run": run, **labels} if run else labels, value) for labels, value in family.samples
                 )
-                before = families.get(family.name)
+                existing = families.get(family.name)
                 families[family.name] = replace(
-                    family, samples=(*(before.samples if before else ()), *samples)
+                    family, samples=(*(existing.samples if existing else ()), *samples)
                 )
         return [*families.values(), *(f for f in self._campaign_metrics() if f.samples)]
 
-    def _forget(self, before: float) -> None:
+    def _forget(self, cutoff: float) -> None:
+        """Drop the metrics of concurrent runs whose process exited before a Unix time."""
         self._runs = {
-            of: m for of, m in self._runs.items() if not of or m.left_at is None or m.left_at > before
+            run_key: metrics
+            for run_key, metrics in self._runs.items()
+            if not run_key or metrics.left_at is None or metrics.left_at > cutoff
         }
 
     def _campaign_metrics(self) -> Iterable[Family]:
+        """Yield the metrics that span trials: verdict counts, the gate's decision and the current wait."""
         yield _family(
             "seatrial_verdicts_total",
             tuple(
-                ({"scenario": name, "verdict": word}, count[word])
-                for name, count in self._judged.items()
-                for word in VERDICTS
+                ({"scenario": name, "verdict": verdict}, counts[verdict])
+                for name, counts in self._verdict_counts.items()
+                for verdict in VERDICTS
             ),
         )
-        gate, waits = self._gate, self._waits
+        gate, waiting = self._gate_event, self._waiting_event
         yield _family(
             "seatrial_gate_answer",
-            tuple(({"gate": gate["gate"], "answer": a}, gate["answer"] == a) for a in GATE_DECISIONS if gate),
+            tuple(
+                ({"gate": gate["gate"], "answer": decision}, gate["answer"] == decision)
+                for decision in GATE_DECISIONS
+                if gate
+            ),
         )
         yield _family(
             "seatrial_waiting",
-            (({"why": waits["why"]}, 1),) if waits else (),
+            (({"why": waiting["why"]}, 1),) if waiting else (),
         )
         yield _gauge(
             "seatrial_next_trial_timestamp_seconds",
-            datetime.fromisoformat(waits["until"]).timestamp() if waits else None,
+            datetime.fromisoformat(waiting["until"]).timestamp() if waiting else None,
         )
 
 
@@ -128,27 +138,28 @@ class RunMetrics:
         kind = event["event"]
         if kind == "run" and event.get("run") != self.run.get("run"):
             self._reset(left=self.left)  # the next run may begin before the next scrape
-            self.began = _seconds(event)
-        before = self.faults.hit
+            self.began = _unix_time(event)
+        active_before = self.faults.hit
         self.faults.feed(event)
-        for occurrence in self.faults.hit.keys() - before.keys():
+        for occurrence in self.faults.hit.keys() - active_before.keys():
             self.begun[self.faults.occurrences[occurrence].step] += 1
         if kind == "run":
             self.run = event
         elif kind == "load":
-            self._load(event)
+            self._count_requests(event)
         elif kind == "healed":
             self.left = len(event.get("left") or ())
         elif kind == "end":
-            self.ended = _seconds(event)
+            self.ended = _unix_time(event)
         elif kind == "verdict":
             self.verdict = event
         elif kind == "exit":
             if self.ended is None:  # the runner died, so the active faults are unknown
                 self._reset()
-            self.left_at = _seconds(event)
+            self.left_at = _unix_time(event)
 
     def _reset(self, left: int | None = None) -> None:
+        """Clear all but the last verdict; ``left`` is the number of unhealed changes to keep reporting."""
         vars(self).update(vars(RunMetrics(left=left, verdict=self.verdict)))
 
     def families(self) -> list[Family]:
@@ -157,14 +168,16 @@ class RunMetrics:
             f for f in (*self._run_metrics(), *self._fault_metrics(), *self._verdict_metrics()) if f.samples
         ]
 
-    def _load(self, event: Event) -> None:
+    def _count_requests(self, event: Event) -> None:
+        """Count the sent requests and their outcomes from a workload's progress event."""
         for node, report in event["nodes"].items():
             self.sent[event["load"], node] = int(report["sent"])
-            self.answers[event["load"], "acknowledged"] += _count([report.get("acked") or ""])
+            self.answers[event["load"], "acknowledged"] += _count_in_ranges([report.get("acked") or ""])
             for outcome in ("refused", "unknown"):
-                self.answers[event["load"], outcome] += _count((report.get(outcome) or {}).values())
+                self.answers[event["load"], outcome] += _count_in_ranges((report.get(outcome) or {}).values())
 
     def _run_metrics(self) -> Iterable[Family]:
+        """Yield the current run's identity, times, unhealed changes and workload counters."""
         run = self.run
         if run:
             labels = {
@@ -177,36 +190,45 @@ class RunMetrics:
         yield _gauge("seatrial_run_start_timestamp_seconds", self.began)
         yield _gauge("seatrial_run_end_timestamp_seconds", self.ended)
         yield _gauge("seatrial_left_behind", self.left)
-        loads: Counter[str] = Counter()
+        sent_by_load: Counter[str] = Counter()
         for (load, _), sent in self.sent.items():
-            loads[load] += sent
+            sent_by_load[load] += sent
         yield _family(
             "seatrial_load_sent_total",
-            tuple(({"load": load}, n) for load, n in loads.items()),
+            tuple(({"load": load}, count) for load, count in sent_by_load.items()),
         )
         yield _family(
             "seatrial_load_answers_total",
-            tuple(({"load": load, "outcome": outcome}, n) for (load, outcome), n in self.answers.items()),
+            tuple(
+                ({"load": load, "outcome": outcome}, count) for (load, outcome), count in self.answers.items()
+            ),
         )
 
     def _fault_metrics(self) -> Iterable[Family]:
-        occurrences, hit = self.faults.occurrences, self.faults.hit
-        kinds = {t.step: t.kind for t in occurrences.values()}
-        now = {occurrences[name].step for name in hit}
-        group = {n["name"]: str(n["group"]) for n in self.run.get("nodes", ())}
-        where: dict[tuple[str, str], set[str]] = {
-            (t.step, group[n]): set() for t in occurrences.values() for n in t.touched if n in group
+        """Yield whether each fault is active, its affected nodes per group, and its number of activations."""
+        occurrences, active = self.faults.occurrences, self.faults.hit
+        kinds = {occurrence.step: occurrence.kind for occurrence in occurrences.values()}
+        active_steps = {occurrences[name].step for name in active}
+        group_of = {n["name"]: str(n["group"]) for n in self.run.get("nodes", ())}
+        affected: dict[tuple[str, str], set[str]] = {
+            (occurrence.step, group_of[n]): set()
+            for occurrence in occurrences.values()
+            for n in occurrence.touched
+            if n in group_of
         }
-        for name, nodes in hit.items():
-            for node in nodes & group.keys():
-                where.setdefault((occurrences[name].step, group[node]), set()).add(node)
+        for name, nodes in active.items():
+            for node in nodes & group_of.keys():
+                affected.setdefault((occurrences[name].step, group_of[node]), set()).add(node)
         yield _family(
             "seatrial_fault_in_force",
-            tuple(({"fault": step, "kind": kind}, step in now) for step, kind in kinds.items()),
+            tuple(({"fault": step, "kind": kind}, step in active_steps) for step, kind in kinds.items()),
         )
         yield _family(
             "seatrial_fault_nodes",
-            tuple(({"fault": step, "group": g}, len(nodes)) for (step, g), nodes in sorted(where.items())),
+            tuple(
+                ({"fault": step, "group": group}, len(nodes))
+                for (step, group), nodes in sorted(affected.items())
+            ),
         )
         yield _family(
             "seatrial_fault_begun_total",
@@ -214,13 +236,17 @@ class RunMetrics:
         )
 
     def _verdict_metrics(self) -> Iterable[Family]:
+        """Yield the metrics of the last verdict: outcome, expectations, fault evidence and workloads."""
         verdict = self.verdict
         if not verdict:
             return
         scenario = str(verdict["scenario"]["name"])
         yield _family(
             "seatrial_verdict",
-            tuple(({"scenario": scenario, "verdict": w}, verdict["verdict"] == w) for w in VERDICTS),
+            tuple(
+                ({"scenario": scenario, "verdict": outcome}, verdict["verdict"] == outcome)
+                for outcome in VERDICTS
+            ),
         )
         yield _gauge("seatrial_exit_code", verdict["exit_code"])
         yield from _expectation_metrics(verdict["expectations"])
@@ -228,20 +254,20 @@ class RunMetrics:
         for fault in verdict["faults"]:
             # occurrences such as 'split' and 'split.2' count as one fault
             step = str(fault["name"]).partition(".")[0]
-            for one in fault["evidence"]:
-                evidence[step, {True: "yes", False: "no", None: "unknown"}[one["agrees"]]] += 1
+            for measurement in fault["evidence"]:
+                evidence[step, {True: "yes", False: "no", None: "unknown"}[measurement["agrees"]]] += 1
         yield _family(
             "seatrial_fault_evidence",
-            tuple(({"fault": step, "agrees": word}, n) for (step, word), n in evidence.items()),
+            tuple(({"fault": step, "agrees": agrees}, count) for (step, agrees), count in evidence.items()),
         )
         loads = (verdict.get("workload") or {}).items()
         yield _family(
             "seatrial_load_latency_seconds",
             tuple(
-                ({"load": name, "phase": phase, "percentile": p}, latency[key] / 1000)
+                ({"load": name, "phase": phase, "percentile": percentile}, latency[key] / 1000)
                 for name, load in loads
                 for phase, latency in load["latency"].items()
-                for key, p in PERCENTILES.items()
+                for key, percentile in PERCENTILES.items()
             ),
         )
         yield _family(
@@ -252,21 +278,21 @@ class RunMetrics:
 
 def _expectation_metrics(expectations: Iterable[Mapping[str, Any]]) -> Iterable[Family]:
     """Yield the result counts and the slowest recovery of each expectation."""
-    answers: Counter[tuple[str, str]] = Counter()
+    counts: Counter[tuple[str, str]] = Counter()
     slowest: dict[str, float] = {}
-    for one in expectations:
-        name = str(one["name"])
-        for word in ("held", "violated", "unknown"):
-            answers[name, word] += one["verdict"] == word
-        if (recovery_s := one.get("recovery_s")) is not None:
+    for expectation in expectations:
+        name = str(expectation["name"])
+        for outcome in ("held", "violated", "unknown"):
+            counts[name, outcome] += expectation["verdict"] == outcome
+        if (recovery_s := expectation.get("recovery_s")) is not None:
             slowest[name] = max(slowest.get(name, 0.0), recovery_s)
     yield _family(
         "seatrial_expectation_answers",
-        tuple(({"expectation": name, "answer": word}, n) for (name, word), n in answers.items()),
+        tuple(({"expectation": name, "answer": outcome}, count) for (name, outcome), count in counts.items()),
     )
     yield _family(
         "seatrial_recovery_seconds",
-        tuple(({"expectation": name}, s) for name, s in slowest.items()),
+        tuple(({"expectation": name}, seconds) for name, seconds in slowest.items()),
     )
 
 
@@ -278,10 +304,11 @@ def _gauge(name: str, value: float | None) -> Family:
     return _family(name, () if value is None else (({}, value),))
 
 
-def _count(ranges: Iterable[str]) -> int:
+def _count_in_ranges(ranges: Iterable[str]) -> int:
+    """Return how many numbers the encoded ranges contain in total."""
     return sum(last - first + 1 for text in ranges for first, last in parse_ranges(text))
 
 
-def _seconds(event: Event) -> float:
+def _unix_time(event: Event) -> float:
     """Return an event's Unix timestamp in seconds."""
     return datetime.fromisoformat(event["wall"]).timestamp()

@@ -62,8 +62,8 @@ class Notices:
                 yield run.notice(event, "run-began", f"begins on {len(event.get('nodes') or ())} nodes")
         if run is not None:
             yield from run.of(event)
-        if kind == "exit" and (lost := self._runs.pop(run_key, None)) and not lost.ended:
-            yield lost.notice(
+        if kind == "exit" and (exited_run := self._runs.pop(run_key, None)) and not exited_run.ended:
+            yield exited_run.notice(
                 event,
                 "run-lost",
                 "the trial process exited unexpectedly; the agents remove its faults automatically",
@@ -77,22 +77,23 @@ class _Run:
         self.event = event
         self.ended = False
         self._faults = ActiveFaults()
-        self._on: dict[str, frozenset[str]] = {}
+        self._announced_nodes: dict[str, frozenset[str]] = {}
         self._reported: set[str] = set()
-        self._heals = False
-        self._left: list[str] = []
+        self._is_healing = False
+        self._unhealed: list[str] = []
 
     def of(self, event: Event) -> Iterator[Notice]:
+        """Update the run's state from an event, and yield the resulting notices."""
         self._faults.feed(event)
         kind = event["event"]
-        self._heals |= kind == "heal"
+        self._is_healing |= kind == "heal"
         self.ended |= kind in ("end", "verdict")
         if kind == "verdict":
-            yield self._judged(event)
+            yield self._verdict_notice(event)
         elif "t" in event:
-            yield from self._changed(event)
+            yield from self._fault_notices(event)
         if kind == "healed":
-            yield from self._healed(event)
+            yield from self._healing_notices(event)
 
     def notice(self, event: Event, what: str, text: str, **about: Any) -> Notice:
         """Build a notice about this run, with the event's timestamp."""
@@ -104,34 +105,41 @@ class _Run:
             name,
             str(run["scenario"]["name"]),
             run.get("seed"),
-            f"{name}: {_line(text)}",
+            f"{name}: {_single_line(text)}",
             about,
         )
 
-    def _changed(self, event: Event) -> Iterator[Notice]:
+    def _fault_notices(self, event: Event) -> Iterator[Notice]:
         """Yield notices for the faults that began or ended since the previous event."""
         now = float(event.get("asked", event["t"])) + SLACK_S
-        hit, occurrences = self._faults.hit, self._faults.occurrences
+        active, occurrences = self._faults.hit, self._faults.occurrences
         for name in [
-            n for n in self._on if n not in hit and (self._heals or not _will_recur(occurrences[n], now))
+            announced
+            for announced in self._announced_nodes
+            if announced not in active and (self._is_healing or not _will_recur(occurrences[announced], now))
         ]:
-            yield self._fault(event, "fault-ended", occurrences[name], self._on.pop(name))
-        for name, nodes in hit.items():
-            if name not in self._on:
+            yield self._fault_notice(event, "fault-ended", occurrences[name], self._announced_nodes.pop(name))
+        for name, nodes in active.items():
+            if name not in self._announced_nodes:
                 self._reported.add(name)
-                yield self._fault(event, "fault-began", occurrences[name], nodes)
-            self._on[name] = self._on.get(name, frozenset()) | nodes
-        if event["event"] != "model" or self._heals:
+                yield self._fault_notice(event, "fault-began", occurrences[name], nodes)
+            self._announced_nodes[name] = self._announced_nodes.get(name, frozenset()) | nodes
+        if event["event"] != "model" or self._is_healing:
             return
         for name, occurrence in occurrences.items():
             if name not in self._reported and any(
-                i.start == i.end and i.start <= now for i in occurrence.intervals
+                interval.start == interval.end and interval.start <= now for interval in occurrence.intervals
             ):
                 self._reported.add(name)
-                yield self._fault(event, "fault-done", occurrence, occurrence.touched)
+                yield self._fault_notice(event, "fault-done", occurrence, occurrence.touched)
 
-    def _fault(self, event: Event, kind: str, occurrence: Occurrence, hit: frozenset[str]) -> Notice:
-        nodes = sorted(hit & set(occurrence.targets) if occurrence.kind in ("isolate", "eclipse") else hit)
+    def _fault_notice(
+        self, event: Event, kind: str, occurrence: Occurrence, affected: frozenset[str]
+    ) -> Notice:
+        """Build the notice that a fault began, ended or was applied, with its nodes and their hosts."""
+        nodes = sorted(
+            affected & set(occurrence.targets) if occurrence.kind in ("isolate", "eclipse") else affected
+        )
         host_of = {node["name"]: node.get("host") for node in self.event.get("nodes") or ()}
         attributes: dict[str, Any] = {
             "fault": occurrence.step,
@@ -141,19 +149,22 @@ class _Run:
         }
         if len(set(host_of.values())) > 1:
             attributes["hosts"] = sorted({host for node in nodes if (host := host_of.get(node))})
-        words = {"fault-began": "is active on", "fault-ended": "ended on", "fault-done": "was applied to"}
-        text = f"{occurrence.name} ({occurrence.kind}) {words[kind]} {describe_targets(attributes)}"
+        verbs = {"fault-began": "is active on", "fault-ended": "ended on", "fault-done": "was applied to"}
+        text = f"{occurrence.name} ({occurrence.kind}) {verbs[kind]} {describe_targets(attributes)}"
         return self.notice(event, kind, text, **attributes)
 
-    def _healed(self, event: Event) -> Iterator[Notice]:
-        before, self._left = self._left, [str(text) for text in event.get("left") or ()]
-        if self._left and self._left != before:
-            text = f"some faults could not be undone (run 'seatrial heal' to retry): {'; '.join(self._left)}"
-            yield self.notice(event, "left-behind", text, left=self._left)
-        elif before and not self._left:
+    def _healing_notices(self, event: Event) -> Iterator[Notice]:
+        """Yield a notice if the changes that could not be undone differ from those last reported."""
+        previous, self._unhealed = self._unhealed, [str(text) for text in event.get("left") or ()]
+        if self._unhealed and self._unhealed != previous:
+            text = (
+                f"some faults could not be undone (run 'seatrial heal' to retry): {'; '.join(self._unhealed)}"
+            )
+            yield self.notice(event, "left-behind", text, left=self._unhealed)
+        elif previous and not self._unhealed:
             yield self.notice(event, "undone", "all remaining faults have been removed")
 
-    def _judged(self, event: Event) -> Notice:
+    def _verdict_notice(self, event: Event) -> Notice:
         verdict, reasons = str(event["verdict"]), [str(r) for r in event["reasons"]]
         text = f"{verdict}: {'; '.join(reasons)}"
         return self.notice(event, "verdict", text, verdict=verdict, reasons=reasons)
@@ -162,16 +173,22 @@ class _Run:
 def _campaign_notice(event: Event) -> Notice:
     """Build the notice for a gate's decision, or for ``watch`` stopping or pausing."""
     if event["event"] == "waiting":
-        why = str(event["detail"])
-        text = _line(f"trials are paused until the network is healthy: {why}")
-        return Notice("unwell", event["wall"], "", "", None, text, {"why": why})
+        reason = str(event["detail"])
+        text = _single_line(f"trials are paused until the network is healthy: {reason}")
+        return Notice("unwell", event["wall"], "", "", None, text, {"why": reason})
     if event["event"] == "stopped":
-        why = str(event["why"])
+        reason = str(event["why"])
         return Notice(
-            "stopped", event["wall"], "", "", None, _line(f"no further trials: {why}"), {"why": why}
+            "stopped",
+            event["wall"],
+            "",
+            "",
+            None,
+            _single_line(f"no further trials: {reason}"),
+            {"why": reason},
         )
     name, answer, reasons = str(event["gate"]), str(event["answer"]), [str(r) for r in event["reasons"]]
-    text = _line(f"{name}: {answer}: {'; '.join(reasons)}")
+    text = _single_line(f"{name}: {answer}: {'; '.join(reasons)}")
     return Notice(
         "gate", event["wall"], "", "", None, text, {"gate": name, "answer": answer, "reasons": reasons}
     )
@@ -192,5 +209,5 @@ def _will_recur(occurrence: Occurrence, now: float) -> bool:
     return any(i.start > now for i in occurrence.intervals)
 
 
-def _line(text: str) -> str:
+def _single_line(text: str) -> str:
     return " ".join(text.split())

@@ -37,22 +37,22 @@ class Otlp:
         self._url = url.rstrip("/")
         self._headers = {"Content-Type": "application/json", **headers}
         self._resource = resource()
-        self._unwanted = {s for s in ("metrics", "traces", "logs") if _is_disabled(s)}
+        self._disabled_signals = {s for s in ("metrics", "traces", "logs") if _is_disabled(s)}
         self._unsupported: set[str] = set()
-        self._takes = False
+        self._has_accepted_any = False
         self._metrics = Metrics()
         self._started = datetime.now(UTC)
         self._traces: dict[str, RunTrace] = {}
         """The traces, keyed by the events' ``of`` field, which distinguishes concurrent runs."""
-        self._fed: Sequence[Event] = ()
+        self._last_batch: Sequence[Event] = ()
         self._records: list[otlp_json.Message] = []
         self._spans: list[otlp_json.Message] = []
         self._refused: list[str] = []
 
     def send(self, events: Sequence[Event]) -> float | None:
         """Send the current metrics and the events' logs and spans. Raises RetryableError, PermanentError."""
-        if events is not self._fed:
-            self._fed = events
+        if events is not self._last_batch:
+            self._last_batch = events
             for event in events:
                 self._feed(event)
         if families := self._metrics.families():
@@ -70,28 +70,31 @@ class Otlp:
         self._send_trace()
 
     def _feed(self, event: Event) -> None:
+        """Update the metrics and the run's trace from one event."""
         self._metrics.feed(event)
-        of = str(event.get(RUN_KEY, ""))
-        trace = self._traces.setdefault(of, RunTrace())
+        run_key = str(event.get(RUN_KEY, ""))
+        trace = self._traces.setdefault(run_key, RunTrace())
         trace.feed(event)
         if event["event"] == "exit":  # the run's process exited, so no more events follow
             trace.finish()
-            del self._traces[of]
+            del self._traces[run_key]
         self._drain_trace(trace)
 
     def _drain_trace(self, trace: RunTrace) -> None:
+        """Move a trace's log records and finished spans to the lists that await sending."""
         self._records += trace.records
         self._spans += trace.spans
         trace.records, trace.spans = [], []
 
     def _send_trace(self) -> None:
+        """Post the pending logs and spans. Raises PermanentError if the server has rejected anything."""
         if self._records:
             self._post("logs", otlp_json.logs(self._resource, self._records))
             self._records = []
         if self._spans:
             self._post("traces", otlp_json.traces(self._resource, self._spans))
             self._spans = []
-        if self._unsupported and not self._takes:
+        if self._unsupported and not self._has_accepted_any:
             raise PermanentError(
                 f"{NOT_FOUND}: the server has no /v1/{' and no /v1/'.join(sorted(self._unsupported))}"
             )
@@ -101,10 +104,10 @@ class Otlp:
 
     def _post(self, signal: str, message: otlp_json.Message) -> None:
         """Post a message unless its signal is disabled or unsupported. Raises RetryableError."""
-        if signal in self._unwanted or (signal in self._unsupported and self._takes):
+        if signal in self._disabled_signals or (signal in self._unsupported and self._has_accepted_any):
             return
         try:
-            answer = send_request(
+            response = send_request(
                 "POST", f"{self._url}/v1/{signal}", line(message), self._headers, busy=RETRYABLE_STATUSES
             )
         except HttpStatusError as error:
@@ -113,9 +116,9 @@ class Otlp:
             else:
                 self._refused.append(f"{signal}: {error}")
             return
-        self._takes = True
-        if why := _rejected(answer):
-            self._refused.append(f"{signal}: {why}")
+        self._has_accepted_any = True
+        if rejection := _rejected(response):
+            self._refused.append(f"{signal}: {rejection}")
 
 
 def otlp(where: str) -> Callable[[], Exporter]:
@@ -173,10 +176,10 @@ def _is_disabled(signal: str) -> bool:
     return os.environ.get(f"OTEL_{signal.upper()}_EXPORTER", "").strip().lower() == "none"
 
 
-def _rejected(answer: bytes) -> str:
+def _rejected(response: bytes) -> str:
     """Describe the items rejected in a partial success, or return an empty string."""
     try:
-        partial_success = json.loads(answer or b"{}").get("partialSuccess") or {}
+        partial_success = json.loads(response or b"{}").get("partialSuccess") or {}
     except (ValueError, AttributeError):
         return "the server's response is not valid OTLP"
     count = next((int(n) for name, n in partial_success.items() if name.startswith("rejected")), 0)

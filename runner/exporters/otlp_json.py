@@ -22,6 +22,7 @@ def attributes(about: Mapping[str, Any]) -> list[Message]:
 
 
 def _value(value: Any) -> Message:
+    """Encode a value as an OTLP ``AnyValue``. Raises TypeError for other types."""
     match value:
         case bool():
             return {"boolValue": value}
@@ -34,7 +35,7 @@ def _value(value: Any) -> Message:
         case str():
             return {"stringValue": value}
         case list() | tuple():
-            return {"arrayValue": {"values": [_value(one) for one in value]}}
+            return {"arrayValue": {"values": [_value(item) for item in value]}}
     raise TypeError(f"an attribute cannot be {type(value).__name__}")
 
 
@@ -67,6 +68,7 @@ def _scope(name: str, content: Sequence[Message]) -> Message:
 
 
 def _metric(family: Family, now: str, start: str) -> Message:
+    """Encode a counter as a cumulative sum, and any other metric as a gauge."""
     points = [
         {"attributes": attributes(labels), "timeUnixNano": now, "asDouble": float(value)}
         for labels, value in family.samples

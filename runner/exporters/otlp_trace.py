@@ -28,70 +28,76 @@ class RunTrace:
         self.records: list[Message] = []
         self._documents = Documents()
         self._name = ""
-        self._run: Message | None = None
+        self._root_span: Message | None = None
         """The latest root span, retained so that events after the run's end still link to it."""
         self._ended = False
-        self._faults: dict[str, Message] = {}
-        self._last = ""
+        self._fault_spans: dict[str, Message] = {}
+        self._last_time_ns = ""
 
     def feed(self, event: Event) -> None:
         """Process one event. Spans are emitted when they end; the root span on the verdict."""
         for document in self._documents.of(event):
-            self._last = nanoseconds(document["@timestamp"])
+            self._last_time_ns = nanoseconds(document["@timestamp"])
             fields, action = document["seatrial"], document["event"]["action"]
             details = {
                 f"seatrial.{name}": value for name, value in fields.items() if name != "data" and value != ""
             }
             if action == "run" and fields["run"] != self._name:
                 self.finish()
-                self._name, self._run, self._ended = fields["run"], None, False
-                self._run = self._span(f"seatrial {fields['scenario']}", details)
+                self._name, self._root_span, self._ended = fields["run"], None, False
+                self._root_span = self._start_span(f"seatrial {fields['scenario']}", details)
             elif action == "fault-began":
-                self._faults[fields["trial"]] = self._span(f"fault {fields['trial']}", details)
-            span = self._faults.get(fields.get("trial", "")) or self._run
-            self._record(document, details, span if fields["run"] else None)
-            if action == "fault-ended" and fields["trial"] in self._faults:  # ``finish`` may have closed it
-                self._end(self._faults.pop(fields["trial"]))
-            elif action == "end" and self._run:
-                self._run["endTimeUnixNano"] = self._last
+                self._fault_spans[fields["trial"]] = self._start_span(f"fault {fields['trial']}", details)
+            span = self._fault_spans.get(fields.get("trial", "")) or self._root_span
+            self._add_log_record(document, details, span if fields["run"] else None)
+            if (
+                action == "fault-ended" and fields["trial"] in self._fault_spans
+            ):  # ``finish`` may have closed it
+                self._end_span(self._fault_spans.pop(fields["trial"]))
+            elif action == "end" and self._root_span:
+                self._root_span["endTimeUnixNano"] = self._last_time_ns
             elif action == "verdict":
                 self.finish(event)
 
     def finish(self, verdict: Mapping[str, Any] | None = None) -> None:
         """End all open spans. Without a verdict, the root span's status is unset."""
-        for span in self._faults.values():
-            self._end(span, {"code": ERROR, "message": "the fault was still active when the run ended"})
-        self._faults = {}
-        if self._run and not self._ended:
+        for span in self._fault_spans.values():
+            self._end_span(span, {"code": ERROR, "message": "the fault was still active when the run ended"})
+        self._fault_spans = {}
+        if self._root_span and not self._ended:
             status: Message = {}
             if verdict:
-                word = verdict["verdict"]
-                why = f"{word}: {'; '.join(verdict['reasons'])}"
-                status = {"code": OK} if word == "held" else {"code": ERROR, "message": why}
-                self._run["attributes"] += attributes({"seatrial.verdict": word})
-            self._end(self._run, status)
+                outcome = verdict["verdict"]
+                message = f"{outcome}: {'; '.join(verdict['reasons'])}"
+                status = {"code": OK} if outcome == "held" else {"code": ERROR, "message": message}
+                self._root_span["attributes"] += attributes({"seatrial.verdict": outcome})
+            self._end_span(self._root_span, status)
             self._ended = True
 
-    def _span(self, name: str, details: Mapping[str, Any]) -> Message:
+    def _start_span(self, name: str, details: Mapping[str, Any]) -> Message:
+        """Return a span that starts at the latest event, as a child of the root span if there is one."""
         ids: Message = {"traceId": uuid.uuid4().hex, "spanId": uuid.uuid4().hex[:16]}
-        if self._run:
-            ids |= {"traceId": self._run["traceId"], "parentSpanId": self._run["spanId"]}
+        if self._root_span:
+            ids |= {"traceId": self._root_span["traceId"], "parentSpanId": self._root_span["spanId"]}
         return {
             **ids,
             "name": name,
             "kind": INTERNAL,
-            "startTimeUnixNano": self._last,
+            "startTimeUnixNano": self._last_time_ns,
             "attributes": attributes(details),
         }
 
-    def _end(self, span: Message, status: Message | None = None) -> None:
-        self.spans.append({"endTimeUnixNano": self._last, **span, "status": status or {}})
+    def _end_span(self, span: Message, status: Message | None = None) -> None:
+        """Emit a span. It ends at the latest event, unless it already has an end time."""
+        self.spans.append({"endTimeUnixNano": self._last_time_ns, **span, "status": status or {}})
 
-    def _record(self, document: Mapping[str, Any], details: Mapping[str, Any], span: Message | None) -> None:
+    def _add_log_record(
+        self, document: Mapping[str, Any], details: Mapping[str, Any], span: Message | None
+    ) -> None:
         event = document["event"]
         self.records.append(
             {
-                "timeUnixNano": self._last,
+                "timeUnixNano": self._last_time_ns,
                 "severityNumber": SEVERITIES.get(event.get("outcome", ""), INFO),
                 "eventName": f"seatrial.{event['action']}",
                 "body": {"stringValue": document["message"]},

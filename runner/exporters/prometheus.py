@@ -34,8 +34,8 @@ def exposition(families: Iterable[Family]) -> str:
 
 
 def _labels(labels: Mapping[str, str]) -> str:
-    inside = ",".join(f'{name}="{_escaped(value)}"' for name, value in labels.items())
-    return f"{{{inside}}}" if inside else ""
+    pairs = ",".join(f'{name}="{_escaped(value)}"' for name, value in labels.items())
+    return f"{{{pairs}}}" if pairs else ""
 
 
 def _escaped(value: str) -> str:
@@ -49,14 +49,14 @@ class MetricsEndpoint:
     def __init__(self, host: str, port: int) -> None:
         self._metrics = Metrics()
         self._text = b""
-        page = self
+        endpoint = self
 
         class Handler(BaseHTTPRequestHandler):
             timeout = 10
 
             def do_GET(self) -> None:
                 is_metrics_path = self.path.partition("?")[0] == "/metrics"
-                body = page._text if is_metrics_path else b"The metrics are at /metrics.\n"
+                body = endpoint._text if is_metrics_path else b"The metrics are at /metrics.\n"
                 self.send_response(200 if is_metrics_path else 404)
                 self.send_header("Content-Type", CONTENT_TYPE if is_metrics_path else "text/plain")
                 self.send_header("Content-Length", str(len(body)))
@@ -95,13 +95,13 @@ class StoredMetrics(ABC):
 
     def __init__(self) -> None:
         self._metrics = Metrics()
-        self._fed: Sequence[Event] = ()
+        self._last_batch: Sequence[Event] = ()
 
     def send(self, events: Sequence[Event]) -> float:
         """Store the metrics, and return the seconds until they must be renewed."""
-        for event in events if events is not self._fed else ():  # a retried batch is already counted
+        for event in events if events is not self._last_batch else ():  # a retried batch is already counted
             self._metrics.feed(event)
-        self._fed = events
+        self._last_batch = events
         now = time.clock_gettime(time.CLOCK_REALTIME)
         updated = Family(UPDATED, "gauge", "Time at which Seatrial last wrote these metrics.", (({}, now),))
         self._store(exposition([*self._metrics.families(), updated]))

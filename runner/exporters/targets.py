@@ -105,15 +105,16 @@ def _elasticsearch(where: str) -> ExporterFactory:
     """
     expected = "expected a URL: elasticsearch:https://HOST:9200, optionally followed by /DATA-STREAM"
     url = parse_server_url(where, expected, SECRETS)
-    before, _, stream = url.path.rstrip("/").rpartition("/")
+    base_path, _, stream = url.path.rstrip("/").rpartition("/")
     if not re.fullmatch(r"[a-z0-9][a-z0-9._-]*|", stream):
         raise BadTarget(
             f"invalid data stream name '{stream}': use lowercase letters, digits, '.', '_' and '-'"
         )
-    return lambda: Elasticsearch(f"{url.scheme}://{url.netloc}{before}", stream or STREAM)
+    return lambda: Elasticsearch(f"{url.scheme}://{url.netloc}{base_path}", stream or STREAM)
 
 
 def _plugin_parser(name: str, parser: object) -> Callable[[str], ExporterFactory]:
+    """Return a plug-in's target parser. Raises PluginError if it is not callable."""
     if not callable(parser):
         raise PluginError("it must be a function that takes the destination and returns an exporter factory")
     return parser

@@ -71,6 +71,7 @@ class Webhook:
             raise PermanentError(refused[0], count=len(refused))
 
     def _post(self, body: Body) -> None:
+        """Post one payload. A rejection is stored, so that the remaining payloads are still sent."""
         text = json.dumps(body, ensure_ascii=False, default=str).encode("utf-8", "replace")
         try:
             send_request("POST", self._url, text, self._headers)

@@ -37,7 +37,7 @@ SCHEMA = 1
 MAX_BYTES = 64 << 20
 """Size limit for a manifest, a result file or one journal line."""
 _FOLDERS = re.compile(r"attempts|logs|trials(/[^/]+(/logs)?)?")
-_PACKED = "journal.jsonl.xz"
+_COMPRESSED_JOURNAL = "journal.jsonl.xz"
 
 REMEDY = "a gate writes one when it finishes; for a single run, pass --evidence"
 
@@ -121,32 +121,35 @@ class FolderContent:
 
 
 def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
-    """Hash the files that a manifest covers, by the schema of ``known`` if given. Raises ManifestError."""
+    """Hash the files that a manifest covers, and collect the runs' metadata. Raises ManifestError.
+
+    ``known`` is an existing manifest, whose schema and file list then determine which files are covered.
+    """
     content = FolderContent(path)
     if not path.is_dir():
         raise ManifestError(f"{path}: there is no such folder")
     is_gate = any(os.path.lexists(path / name) for name in (gates.FILE, gates.TRIALS))
     content.runs = tuple(_runs(path)) if is_gate else (".",)
-    metadata: list[dict[str, Any]] = []
+    run_metadata: list[dict[str, Any]] = []
     for name, is_file in _entries(path, ""):
-        if name.endswith(_PACKED) and not os.path.lexists(path / name.removesuffix(".xz")):
+        if name.endswith(_COMPRESSED_JOURNAL) and not os.path.lexists(path / name.removesuffix(".xz")):
             name = name.removesuffix(".xz")
         is_covered = is_file and (known is None or known.schema_ > 0) and "/." not in f"/{name}"
         if is_covered or _is_core(name) or (known is not None and name in known.files):
-            _add(content, name, metadata)
+            _hash_file(content, name, run_metadata)
         else:
             content.uncovered.append(name if is_file or not (path / name).is_dir() else f"{name}/")
     if not any(map(_is_core, content.files)):
         raise ManifestError(f"{path}: not a gate folder or run folder")
-    result = _content(path / (gates.FILE if is_gate else "verdict.json"))
+    result = _read_json_object(path / (gates.FILE if is_gate else "verdict.json"))
     content.metadata = {
-        "answer": _text(result.get("answer" if is_gate else "verdict")),
-        "gate": {"file": _text(result.get("file")), "sha256": _text(result.get("sha256"))}
+        "answer": _optional_str(result.get("answer" if is_gate else "verdict")),
+        "gate": {"file": _optional_str(result.get("file")), "sha256": _optional_str(result.get("sha256"))}
         if is_gate
         else None,
-        "scenarios": _count_runs(metadata, "scenarios"),
-        "programs": _count_runs(metadata, "programs"),
-        "machines": _count_runs(metadata, "machines"),
+        "scenarios": _count_runs(run_metadata, "scenarios"),
+        "programs": _count_runs(run_metadata, "programs"),
+        "machines": _count_runs(run_metadata, "machines"),
     }
     return content
 
@@ -156,22 +159,22 @@ def write_manifest(path: Path, key: Path | None = None) -> None:
 
     A manifest that is still accurate is kept, with its signature. Raises ManifestError, SignatureError.
     """
-    found = scan_folder(path)
-    if odd := [name for name, sha256 in found.files.items() if not sha256]:
+    content = scan_folder(path)
+    if unhashable := [name for name, sha256 in content.files.items() if not sha256]:
         raise ManifestError(
-            f"{path / odd[0]}: not a regular file; remove it so that the manifest can be written"
+            f"{path / unhashable[0]}: not a regular file; remove it so that the manifest can be written"
         )
     text = ""
     with suppress(ManifestError):
-        evidence, raw = read(path)
-        if (evidence.files, evidence.model_dump(include=set(found.metadata))) == (
-            found.files,
-            found.metadata,
+        existing, raw = read(path)
+        if (existing.files, existing.model_dump(include=set(content.metadata))) == (
+            content.files,
+            content.metadata,
         ):
             text = raw.decode()
     if not text:
-        made = {"seatrial": runner.__version__, "made": datetime.now(UTC).isoformat(timespec="seconds")}
-        data = {"schema": SCHEMA, **made, **found.metadata, "files": found.files}
+        origin = {"seatrial": runner.__version__, "made": datetime.now(UTC).isoformat(timespec="seconds")}
+        data = {"schema": SCHEMA, **origin, **content.metadata, "files": content.files}
         text = json.dumps(data, indent=2, ensure_ascii=False) + "\n"
         (path / SIGNATURE).unlink(missing_ok=True)
     try:
@@ -190,24 +193,24 @@ def read(path: Path) -> tuple[Manifest, bytes]:
     if raw is None:
         raise ManifestError(f"{file}: the manifest is missing: {REMEDY}")
     try:
-        evidence = Manifest.model_validate_json(raw)
+        manifest = Manifest.model_validate_json(raw)
     except ValidationError as error:
-        first = error.errors()[0]
-        where = ".".join(map(str, first["loc"]))
+        first_error = error.errors()[0]
+        location = ".".join(map(str, first_error["loc"]))
         raise ManifestError(
-            f"{file}: invalid manifest: {where[:80] or 'top level'}: {first['msg']}"
+            f"{file}: invalid manifest: {location[:80] or 'top level'}: {first_error['msg']}"
         ) from None
-    for name in evidence.files:
-        if not (_is_inside(name) if evidence.schema_ else _is_core(name)):
+    for name in manifest.files:
+        if not (_is_inside(name) if manifest.schema_ else _is_core(name)):
             raise ManifestError(
                 f"{file}: invalid manifest entry '{name[:200]}': expected a gate or run file in this folder"
             )
-    return evidence, raw
+    return manifest, raw
 
 
 def read_bounded(file: Path) -> bytes | None:
     """Read a regular file, or return None. Raises ManifestError if it exceeds ``MAX_BYTES``."""
-    stream = _open(file)
+    stream = _open_regular_file(file)
     if stream is None:
         return None
     with stream:
@@ -220,7 +223,7 @@ def read_bounded(file: Path) -> bytes | None:
 def is_intact(file: Path) -> bool:
     """Return whether the file's current content matches the manifest of its run or gate."""
     file = file.absolute()
-    for folder in file.parents[:3:2]:
+    for folder in file.parents[:3:2]:  # its own folder, then the gate's if the file is in trials/RUN/
         with suppress(ManifestError, KeyError):
             recorded = read(folder)[0].files[file.relative_to(folder).as_posix()]
             if recorded == hashlib.sha256(read_bounded(file) or b"").hexdigest():
@@ -244,6 +247,7 @@ def _entries(path: Path, prefix: str) -> Iterator[tuple[str, bool]]:
 
 
 def _is_inside(name: str) -> bool:
+    """Return whether a path is printable, relative and cannot lead out of its folder."""
     return name.isprintable() and not {"", ".", ".."} & set(name.split("/"))
 
 
@@ -264,7 +268,7 @@ def _runs(path: Path) -> Iterator[str]:
         yield from sorted(f"{gates.TRIALS}/{e.name}" for e in entries if e.is_dir(follow_symlinks=False))
 
 
-def _open(file: Path) -> BufferedReader | None:
+def _open_regular_file(file: Path) -> BufferedReader | None:
     """Open a regular file without following a symlink; return None for anything else."""
     try:
         descriptor = os.open(file, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
@@ -276,32 +280,34 @@ def _open(file: Path) -> BufferedReader | None:
     return open(descriptor, "rb")
 
 
-def _add(found: FolderContent, name: str, heads: list[dict[str, Any]] | None = None) -> None:
-    """Hash a file if it exists. For a journal, compressed or not, also add metadata to ``heads``."""
-    file = found.path / name
-    is_journal = heads is not None and file.name == "journal.jsonl"
-    is_packed = is_journal and not os.path.lexists(file)
-    if not os.path.lexists(compression.compressed_path(file) if is_packed else file):
+def _hash_file(
+    folder_content: FolderContent, name: str, run_metadata: list[dict[str, Any]] | None = None
+) -> None:
+    """Hash a file if it exists. For a journal, compressed or not, also append to ``run_metadata``."""
+    file = folder_content.path / name
+    is_journal = run_metadata is not None and file.name == "journal.jsonl"
+    is_compressed = is_journal and not os.path.lexists(file)
+    if not os.path.lexists(compression.compressed_path(file) if is_compressed else file):
         return
-    stream = _open(compression.compressed_path(file) if is_packed else file)
+    stream = _open_regular_file(compression.compressed_path(file) if is_compressed else file)
     if stream is None:
-        found.files[name] = ""
+        folder_content.files[name] = ""
         return
     try:
-        with stream, compression.decompressed(stream) if is_packed else nullcontext(stream) as content:
-            if is_journal and heads is not None:
-                heads.append(_journal_metadata(content))
+        with stream, compression.decompressed(stream) if is_compressed else nullcontext(stream) as content:
+            if is_journal and run_metadata is not None:
+                run_metadata.append(_journal_metadata(content))
                 content.seek(0)
-            found.files[name] = _sha256(content)
+            folder_content.files[name] = _sha256(content)
     except compression.CorruptFileError:
-        found.files[name] = ""
+        folder_content.files[name] = ""
 
 
 def _sha256(content: IO[bytes]) -> str:
-    found = hashlib.sha256()
-    while part := content.read(1 << 20):
-        found.update(part)
-    return found.hexdigest()
+    digest = hashlib.sha256()
+    while chunk := content.read(1 << 20):
+        digest.update(chunk)
+    return digest.hexdigest()
 
 
 def _journal_metadata(journal: IO[bytes]) -> dict[str, Any]:
@@ -328,13 +334,18 @@ def _input_entry(name: Any, sha256: Any) -> dict[str, Any]:
     return {"name": str(name), "sha256": None if sha256 is None else str(sha256)}
 
 
-def _count_runs(heads: list[dict[str, Any]], what: str) -> list[dict[str, Any]]:
-    """Return each distinct entry with the number of runs that contain it."""
-    count = Counter(one for head in heads for one in {tuple(row.items()) for row in head[what]})
-    return [{**dict(row), "runs": runs} for row, runs in sorted(count.items(), key=lambda c: str(c[0]))]
+def _count_runs(run_metadata: list[dict[str, Any]], key: str) -> list[dict[str, Any]]:
+    """Return each distinct entry under ``key`` with the number of runs that contain it."""
+    runs_by_entry = Counter(
+        entry for metadata in run_metadata for entry in {tuple(row.items()) for row in metadata[key]}
+    )
+    return [
+        {**dict(row), "runs": runs}
+        for row, runs in sorted(runs_by_entry.items(), key=lambda item: str(item[0]))
+    ]
 
 
-def _content(file: Path) -> Mapping[str, Any]:
+def _read_json_object(file: Path) -> Mapping[str, Any]:
     """Read a JSON object; return an empty mapping if the file is missing or invalid."""
     with suppress(ValueError, RecursionError):
         data = json.loads(read_bounded(file) or b"{}")
@@ -342,5 +353,5 @@ def _content(file: Path) -> Mapping[str, Any]:
     return {}
 
 
-def _text(value: Any) -> str | None:
+def _optional_str(value: Any) -> str | None:
     return None if value is None else str(value)

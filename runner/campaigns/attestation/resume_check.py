@@ -21,13 +21,13 @@ def alterations(path: Path) -> list[str]:
     if not any(os.path.lexists(path / name) for name in (manifest.FILE, manifest.SIGNATURE)):
         return []
     try:
-        sealed, text = manifest.read(path)
+        stored_manifest, manifest_bytes = manifest.read(path)
         if (signature := manifest.read_bounded(path / manifest.SIGNATURE)) is not None:
-            signatures.check(text, signature)
+            signatures.check(manifest_bytes, signature)
         return [
-            str(f)
-            for f in compare_files(sealed, manifest.scan_folder(path, sealed))
-            if _matters(f, sealed, path)
+            str(finding)
+            for finding in compare_files(stored_manifest, manifest.scan_folder(path, stored_manifest))
+            if _blocks_resume(finding, stored_manifest, path)
         ]
     except signatures.SignatureError as error:
         return [f"{manifest.FILE}: {error}"]
@@ -35,15 +35,21 @@ def alterations(path: Path) -> list[str]:
         return [str(error)]
 
 
-def _matters(finding: Finding, sealed: manifest.Manifest, path: Path) -> bool:
-    top, *rest = finding.file.split("/")
+def _blocks_resume(finding: Finding, stored_manifest: manifest.Manifest, path: Path) -> bool:
+    """Return whether a difference from the manifest is one that an earlier resume cannot have caused."""
+    top_name, *rest = finding.file.split("/")
     if finding.what == "added":
         return len(rest) > 1 and rest[1] in (*manifest.RUN_FILES, "logs")  # within a trial that had ended
-    if top == state.DEFINITION:
-        earlier = (manifest.read_bounded(file) or b"" for file in path.glob(state.REPLACED.format("*")))
-        return all(hashlib.sha256(text).hexdigest() != sealed.files[top] for text in earlier)
-    if top == folder.FILE:
+    if top_name == state.DEFINITION:
+        replaced_definitions = (
+            manifest.read_bounded(file) or b"" for file in path.glob(state.REPLACED.format("*"))
+        )
+        return all(
+            hashlib.sha256(text).hexdigest() != stored_manifest.files[top_name]
+            for text in replaced_definitions
+        )
+    if top_name == folder.FILE:
         return not (path / trial_records.FOLDER).is_dir()  # earlier versions kept their records in it
     if finding.what == "missing" and rest[1:] == ["report.html"]:
         return False  # it is generated again
-    return top in (trial_records.FOLDER, trial_records.TRIALS)
+    return top_name in (trial_records.FOLDER, trial_records.TRIALS)

@@ -55,28 +55,30 @@ def check(data: bytes, signature: bytes, signers: Path | None = None) -> Signer:
     with tempfile.NamedTemporaryFile() as file:
         file.write(signature)
         file.flush()
-        by = ["-s", file.name]
-        valid = _run_ssh_keygen("check-novalidate", *by, data=data)
-        match = re.search(rb"with (\S+ key \S+)", valid.stdout)
-        if valid.returncode or match is None:
+        signature_args = ["-s", file.name]
+        check_result = _run_ssh_keygen("check-novalidate", *signature_args, data=data)
+        match = re.search(rb"with (\S+ key \S+)", check_result.stdout)
+        if check_result.returncode or match is None:
             raise InvalidSignature(
-                f"the signature does not match: {_last_line(valid.stderr or valid.stdout)}"
+                f"the signature does not match: {_last_line(check_result.stderr or check_result.stdout)}"
             )
         signer = Signer(match[1].decode())
         if signers is None:
             return signer
-        names = (
-            _run_ssh_keygen("find-principals", *by, "-f", str(signers))
+        principals = (
+            _run_ssh_keygen("find-principals", *signature_args, "-f", str(signers))
             .stdout.decode(errors="replace")
             .splitlines()
         )
-        for name in names:
-            if not _run_ssh_keygen("verify", *by, "-f", str(signers), "-I", name, data=data).returncode:
-                return Signer(signer.key, name)
+        for principal in principals:
+            if not _run_ssh_keygen(
+                "verify", *signature_args, "-f", str(signers), "-I", principal, data=data
+            ).returncode:
+                return Signer(signer.key, principal)
     raise InvalidSignature(f"it was signed with {signer.key}, which {signers} does not allow")
 
 
-def _run_ssh_keygen(action: str, *words: str, data: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+def _run_ssh_keygen(action: str, *arguments: str, data: bytes = b"") -> subprocess.CompletedProcess[bytes]:
     """Run ``ssh-keygen -Y`` without passphrase prompts, because gates run unattended."""
     program = shutil.which("ssh-keygen")
     if program is None:
@@ -85,7 +87,7 @@ def _run_ssh_keygen(action: str, *words: str, data: bytes = b"") -> subprocess.C
         )
     try:
         return subprocess.run(
-            [program, "-Y", action, *([] if action == "find-principals" else ["-n", NAMESPACE]), *words],
+            [program, "-Y", action, *([] if action == "find-principals" else ["-n", NAMESPACE]), *arguments],
             input=data,
             capture_output=True,
             timeout=TIMEOUT_S,

@@ -56,16 +56,19 @@ def omitted_files(evidence: Manifest, content: FolderContent) -> set[str]:
 
     def is_optional(name: str) -> bool:
         run = _run_of(name) or "."
-        first, _, rest = name.removeprefix(f"{run}/").partition("/")
-        if first == "logs":
-            return run in runs and not os.path.lexists(content.path / run / first)
-        return run in runs and not rest and first not in _RESULTS
+        top_name, _, rest = name.removeprefix(f"{run}/").partition("/")
+        if top_name == "logs":
+            return run in runs and not os.path.lexists(content.path / run / top_name)
+        return run in runs and not rest and top_name not in _RESULTS
 
     return set(filter(is_optional, evidence.files.keys() - content.files.keys()))
 
 
 def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]:
-    """Yield changed, missing and added files; a whole missing or added run is one finding."""
+    """Yield the files in ``found`` that are changed, missing or added, compared with the manifest.
+
+    A whole missing or added run is one finding. If all files match, the metadata is compared too.
+    """
     omitted = omitted_files(evidence, found)
     listed, actual = (
         {name: digest for name, digest in evidence.files.items() if name not in omitted},
@@ -98,14 +101,16 @@ def verify_results(
     """
     for run in found.runs:
         prefix = "" if run == "." else f"{run}/"
-        journal, scenario, verdict = (prefix + n for n in ("journal.jsonl", "scenario.yaml", "verdict.json"))
+        journal, scenario, verdict = (
+            prefix + name for name in ("journal.jsonl", "scenario.yaml", "verdict.json")
+        )
         if not all(map(found.files.get, (journal, scenario, verdict))) or {journal, scenario} & set(changed):
             continue
-        why, is_serious = _verdict_difference(found.path / run, allow_exec=allow_exec)
-        if why and (is_serious or f"{prefix}inputs.json" in found.files):
-            yield Finding(verdict, "untrue", why)
-        elif why:
-            notes.append(f"{verdict} is from an earlier version of Seatrial; {why}")
+        difference, is_serious = _verdict_difference(found.path / run, allow_exec=allow_exec)
+        if difference and (is_serious or f"{prefix}inputs.json" in found.files):
+            yield Finding(verdict, "untrue", difference)
+        elif difference:
+            notes.append(f"{verdict} is from an earlier version of Seatrial; {difference}")
     if found.files.get(gates.FILE) and all(found.files.values()):
         yield from _verify_gate(found, allow_exec=allow_exec)
 
@@ -123,18 +128,18 @@ def _run_of(name: str) -> str:
 def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
     """Return how a verdict differs from its journal's, and whether it hides a violation or is unreadable."""
     try:
-        before = Verdict.from_json(json.loads(read_bounded(run / "verdict.json") or b""))
+        original = Verdict.from_json(json.loads(read_bounded(run / "verdict.json") or b""))
         scenario = stored_scenario(read_bounded(run / "scenario.yaml") or b"", allow_exec=allow_exec)
         if scenario.unavailable:
             raise ValueError(scenario.unavailable[0])
-        now = judge(scenario, Reader(run / "journal.jsonl"))
-        stored, derived = _comparable_results(before), _comparable_results(now)
+        recomputed = judge(scenario, Reader(run / "journal.jsonl"))
+        stored, derived = _comparable_results(original), _comparable_results(recomputed)
     except (ManifestError, VerdictError, JournalError, ValueError, TypeError, RecursionError) as error:
         return f"the run cannot be judged again: {error}", True
-    if before.verdict != now.verdict:
+    if original.verdict != recomputed.verdict:
         return (
-            f"the verdict recomputed from the journal is {now.verdict}, not {before.verdict}",
-            now.verdict == "violated",
+            f"the verdict recomputed from the journal is {recomputed.verdict}, not {original.verdict}",
+            recomputed.verdict == "violated",
         )
     for name in {**derived, **stored}:
         old, new = stored.get(name), derived.get(name)
@@ -156,14 +161,15 @@ def _rounded(seconds: float | None) -> float | None:
     return None if seconds is None else round(seconds, 3)
 
 
-def _format_result(answer: Any) -> str:
-    if answer is None:
+def _format_result(result: Any) -> str:
+    """Format an expectation's (verdict, recovery time) or a fault's (effective, healed) for a message."""
+    if result is None:
         return "absent"
-    first, second = answer
+    first, second = result
     if isinstance(first, str):
         return first if second is None else f"{first} after {second:g} s"
-    words = {True: "proved", False: "disproved", None: "unknown"}
-    return f"(injection {words[first]}, healing {words[second]})"
+    labels = {True: "proved", False: "disproved", None: "unknown"}
+    return f"(injection {labels[first]}, healing {labels[second]})"
 
 
 def _verify_gate(content: FolderContent, *, allow_exec: bool) -> Iterator[Finding]:
@@ -209,14 +215,15 @@ def _verify_coverage(
     try:
         scenario = stored_scenario(read_bounded(gate / run / "scenario.yaml") or b"", allow_exec=allow_exec)
         journal = Reader(gate / run / "journal.jsonl")
-        now = with_blind_spots(judge(scenario, journal), scenario, journal, requested=True)
+        recomputed = with_blind_spots(judge(scenario, journal), scenario, journal, requested=True)
     except (ManifestError, JournalError, ValueError, TypeError, RecursionError):
         return  # The comparison of the trial's verdict has reported this.
-    if missed := [defect for defect in claimed if defect not in covered(now.would_have_caught)]:
+    if missed := [defect for defect in claimed if defect not in covered(recomputed.would_have_caught)]:
         text = f"recomputed from the journal, the trial does not cover: {', '.join(missed)}"
         yield Finding(f"{run}/verdict.json", "untrue", text)
 
 
 def _comparable_fields(result: Result) -> tuple[Any, ...]:
+    """Return the fields of a result that must be equal in ``gate.json`` and in the trial's folder."""
     recovered = {n: (_rounded(r.seconds), r.within_s) for n, r in result.recoveries.items()}
     return result.outcome, recovered, result.broken

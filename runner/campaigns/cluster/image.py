@@ -28,38 +28,44 @@ EXCLUDED = {"numpy"}
 def distributions() -> dict[str, metadata.Distribution]:
     """Return the installed transitive dependencies of ``seatrial[kubernetes]``."""
     distributions: dict[str, metadata.Distribution] = {}
-    waiting = [r for r in metadata.requires("seatrial") or () if "extra ==" not in r or f"'{EXTRA}'" in r]
-    while waiting:
-        name = re.split(r"[^\w.-]", waiting.pop())[0]
+    pending = [
+        requirement
+        for requirement in metadata.requires("seatrial") or ()
+        if "extra ==" not in requirement or f"'{EXTRA}'" in requirement
+    ]
+    while pending:
+        name = re.split(r"[^\w.-]", pending.pop())[0]
         try:
-            one = metadata.distribution(name)
+            distribution = metadata.distribution(name)
         except metadata.PackageNotFoundError:
             continue  # required only on another platform or Python version
-        if one.name not in distributions and one.name not in EXCLUDED:
-            distributions[one.name] = one
-            waiting += [r for r in one.requires or () if "extra ==" not in r]
+        if distribution.name not in distributions and distribution.name not in EXCLUDED:
+            distributions[distribution.name] = distribution
+            pending += [
+                requirement for requirement in distribution.requires or () if "extra ==" not in requirement
+            ]
     return distributions
 
 
 def contents(programs: Sequence[str] = ()) -> dict[str, Path]:
     """Map each path in the container image to the local file that provides it."""
-    code = Path(runner.__file__).resolve().parents[1]
+    source_root = Path(runner.__file__).resolve().parents[1]
     source_files = [
         p
         for part in ("runner", "faults", "seatrial")
-        for p in sorted((code / part).rglob("*"))
+        for p in sorted((source_root / part).rglob("*"))
         if p.is_file()
     ]
-    files = {str(p.relative_to(code)): p for p in source_files if p.suffix != ".pyc"}
-    for one in distributions().values():
-        for file in one.files or ():
+    files = {str(p.relative_to(source_root)): p for p in source_files if p.suffix != ".pyc"}
+    for distribution in distributions().values():
+        for file in distribution.files or ():
             if ".." not in file.parts and file.suffix != ".pyc":
                 files[str(file)] = Path(str(file.locate()))
     entries = {f"{image.CODE}/{archive_path}": path for archive_path, path in files.items() if path.is_file()}
     tools = {f"/usr/local/bin/{Path(name).name}": Path(shutil.which(name) or name) for name in programs}
     tools["/bin/sh"] = Path("/bin/sh")
-    shared = image.linked([*tools.values(), *(p for p in entries.values() if ".so" in p.suffixes)])
-    return entries | tools | {str(p): p for p in shared}
+    libraries = image.linked([*tools.values(), *(p for p in entries.values() if ".so" in p.suffixes)])
+    return entries | tools | {str(p): p for p in libraries}
 
 
 def write_layer(file: IO[bytes], programs: Sequence[str] = ()) -> None:

@@ -51,9 +51,10 @@ def encode_trial(scenario: str, options: Sequence[str], files: bytes = b"") -> s
     return base64.b64encode(gzip.compress(json.dumps(trial).encode(), 1 if files else 9)).decode()
 
 
-def _trial() -> Mapping[str, object]:
-    until = time.monotonic() + KEPT_S
-    while TRIAL not in os.environ and not RECEIVED.exists() and time.monotonic() < until:
+def _await_trial() -> Mapping[str, object]:
+    """Return the trial from the environment, or wait up to ``KEPT_S`` for a client to upload it."""
+    deadline = time.monotonic() + KEPT_S
+    while TRIAL not in os.environ and not RECEIVED.exists() and time.monotonic() < deadline:
         time.sleep(POLL_S)
     return _decode_trial(os.environ.get(TRIAL) or RECEIVED.read_bytes())
 
@@ -102,7 +103,7 @@ def _command(trial: Mapping[str, object]) -> list[str]:
 
 def _run() -> int:
     """Run the trial, copying its output to the container log."""
-    argv = _command(_trial())
+    argv = _command(_await_trial())
     child = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     PID.write_text(str(child.pid))
     for signum in (signal.SIGINT, signal.SIGTERM):  # the Job is deleted: heal first
@@ -137,20 +138,23 @@ def _serve() -> None:
     """Keep the pod alive for a gate's trials. On SIGTERM, wait for a running trial to heal."""
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
     KEEP_ALIVE.touch()
-    seen, until = 0, 0.0
+    last_keep_alive_ns, deadline = 0, 0.0
     try:
-        while _is_busy() or KEEP_ALIVE.stat().st_mtime_ns != seen or time.monotonic() < until:
-            if _is_busy() or KEEP_ALIVE.stat().st_mtime_ns != seen:
-                seen, until = KEEP_ALIVE.stat().st_mtime_ns, time.monotonic() + KEPT_S
+        while (
+            _is_busy() or KEEP_ALIVE.stat().st_mtime_ns != last_keep_alive_ns or time.monotonic() < deadline
+        ):
+            if _is_busy() or KEEP_ALIVE.stat().st_mtime_ns != last_keep_alive_ns:
+                last_keep_alive_ns, deadline = KEEP_ALIVE.stat().st_mtime_ns, time.monotonic() + KEPT_S
             time.sleep(POLL_S)
     finally:
         if _is_busy():
-            _end()
+            _interrupt_trial()
         while _is_busy():
             time.sleep(POLL_S)
 
 
 def _is_busy() -> bool:
+    """Return whether a trial has started and not yet ended."""
     return PID.exists() and not CODE.exists()
 
 
@@ -198,25 +202,25 @@ def _read_line() -> tuple[bytes, bool]:
     return line, bool(rest)
 
 
-def _scenario() -> None:
-    sys.stdout.write(str(_trial()["scenario"]))
+def _print_scenario() -> None:
+    sys.stdout.write(str(_await_trial()["scenario"]))
 
 
-def _follow(seen: str = "0") -> None:
-    """Stream the journal after line ``seen`` until the trial ends."""
+def _follow(skip_lines: str = "0") -> None:
+    """Stream the journal to stdout until the trial ends, omitting the first ``skip_lines`` lines."""
     while not (journals := list(RUNS.glob("*/journal.jsonl"))) and not CODE.exists():
         time.sleep(POLL_S)
     for path in journals:
         with open(path, "rb") as journal:
-            number, rest, has_ended = 0, b"", False
+            line_number, buffered, has_ended = 0, b"", False
             while True:
                 line = journal.readline()
-                rest += line
-                if rest.endswith(b"\n"):
-                    number += 1
-                    if number > int(seen):
-                        sys.stdout.buffer.write(rest)
-                    rest = b""
+                buffered += line
+                if buffered.endswith(b"\n"):
+                    line_number += 1
+                    if line_number > int(skip_lines):
+                        sys.stdout.buffer.write(buffered)
+                    buffered = b""
                 elif has_ended:
                     break
                 else:
@@ -226,24 +230,25 @@ def _follow(seen: str = "0") -> None:
 
 
 def _write_archive() -> None:
+    """Write the exit code, the output and the run folder to stdout as a gzipped tar archive."""
     with tarfile.open(fileobj=sys.stdout.buffer, mode="w|gz") as tar:
         for path in (CODE, OUTPUT, RUNS):
             if path.exists():
                 tar.add(path, path.name)
 
 
-def _end() -> None:
+def _interrupt_trial() -> None:
     if not CODE.exists():
         os.kill(int(PID.read_text()), signal.SIGINT)
 
 
 SUBCOMMANDS: Mapping[str, Callable[..., None]] = {
     "receive": _receive,
-    "scenario": _scenario,
+    "scenario": _print_scenario,
     "follow": _follow,
     "take": _write_archive,
     "leave": DOWNLOADED.touch,
-    "end": _end,
+    "end": _interrupt_trial,
     "serve": _serve,
     "stay": KEEP_ALIVE.touch,
     "trial": _run_from_stdin,

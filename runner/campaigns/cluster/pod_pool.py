@@ -95,18 +95,18 @@ def pod_settings(
     options: PodOptions = DEFAULT_OPTIONS,
 ) -> PodSettings:
     """Derive the pod settings. Raises SetupError if the gate cannot run in a cluster, or NetworkError."""
-    settings = []
+    driver_settings = []
     for scenario in scenarios.values():
         network = scenario.network
         if network.driver == "kubernetes":
-            settings.append(network.place)
+            driver_settings.append(network.place)
         elif not drivers.driver_keys(network.driver).starts_nodes:
             raise SetupError(
                 f"--in-cluster: pods cannot reach the network of '{scenario.name}' ({network.driver})"
             )
         uploads.select(scenario)
-    clusters = {(str(p.get("context", "")), agent_namespace(p)) for p in settings}
-    if len(clusters) > 1 or (context and any(c != context for c, _ in clusters)):
+    clusters = {(str(config.get("context", "")), agent_namespace(config)) for config in driver_settings}
+    if len(clusters) > 1 or (context and any(name != context for name, _ in clusters)):
         raise SetupError(
             "--in-cluster: all networks must be in one cluster, with their agents in one namespace"
         )
@@ -121,11 +121,11 @@ def pod_settings(
     )
     if deploy:
         require_for_deployment(cluster, namespace)
-    privileged = len(settings) < len(scenarios)  # the other networks run inside the pod
+    privileged = len(driver_settings) < len(scenarios)  # the other networks run inside the pod
     return PodSettings(
         cluster,
         namespace,
-        image or image_of(settings[0]),
+        image or image_of(driver_settings[0]),
         min(parallel, max_parallel),
         privileged,
         options,
@@ -146,26 +146,26 @@ class PodPool(TrialProcesses):
     ) -> None:
         """Create the pool. ``heard`` receives each trial's verdict and exit, but no live events."""
         super().__init__(heard, side_by_side=True)
-        self._place = place
+        self._settings = place
         self._warn = warn
         self._folder = folder
-        self._job = ""
+        self._job_name = ""
         self._record: DeploymentRecord | None = None
         """The undo record of a Job that creates namespaces; a pod's own records are lost with the pod."""
-        self._busy = 0
+        self._unfinished_trials = 0
         self._stop_requests = 0
         """The number of stop requests so far."""
         self._tasks: queue.SimpleQueue[_Task | None] = queue.SimpleQueue()
         """Trials that wait for a pod; None wakes a thread to check for shutdown."""
         self._threads: list[threading.Thread] = []
         self._exits: queue.SimpleQueue[ProcessExit[Key]] = queue.SimpleQueue()
-        self._lost: dict[int, str] = {}
+        self._lost_pods: dict[int, str] = {}
         """Index of an unavailable pod → the reason."""
-        self._left = threading.Event()
+        self._shutting_down = threading.Event()
 
     def __enter__(self) -> Self:
         """Create the Job and wait for its first pod. Raises NetworkError."""
-        settings = self._place
+        settings = self._settings
         job = RunnerJob.send(
             settings.cluster,
             settings.namespace,
@@ -177,7 +177,7 @@ class PodPool(TrialProcesses):
             privileged=settings.privileged,
             options=settings.options,
         )
-        self._job = job.name
+        self._job_name = job.name
         try:
             job.wait()
             if deploy := settings.deploy:
@@ -202,40 +202,40 @@ class PodPool(TrialProcesses):
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         super().__exit__(kind, error, trace)
-        self._left.set()
+        self._shutting_down.set()
         for _ in self._threads:
             self._tasks.put(None)
-        until = time.monotonic() + SHUTDOWN_WITHIN_S
+        deadline = time.monotonic() + SHUTDOWN_WITHIN_S
         for thread in self._threads:  # Python crashes if a thread is in a TLS call at exit
-            thread.join(max(until - time.monotonic(), 0))
+            thread.join(max(deadline - time.monotonic(), 0))
         try:
             self._pod().delete()
         except NetworkError as problem:
-            self._warn(f"{problem}; Job {self._place.namespace}/{self._job} ends within an hour")
+            self._warn(f"{problem}; Job {self._settings.namespace}/{self._job_name} ends within an hour")
         for leftover in self._record.remove_deployment() if self._record else ():
             self._warn(leftover)
 
     def __len__(self) -> int:
-        return super().__len__() + self._busy
+        return super().__len__() + self._unfinished_trials
 
     def begin(
         self, trial: GateTrial, series: Series, *, out: Path, words: Sequence[str], run: str = ""
     ) -> None:
         """Queue a trial for the next free pod."""
-        self._busy += 1
+        self._unfinished_trials += 1
         self._tasks.put(_Task(trial, series, out, words, run))
 
     def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:
         """Return finished trials, waiting up to ``within_s`` for the first."""
         ended = super().wait(0)
-        if self.stopped or len(self._lost) == self._place.count:
-            why = NOT_STARTED if self.stopped else next(iter(self._lost.values()))
+        if self.stopped or len(self._lost_pods) == self._settings.count:
+            reason = NOT_STARTED if self.stopped else next(iter(self._lost_pods.values()))
             while not self._tasks.empty():
                 if task := self._tasks.get():
-                    self._exits.put(_not_started(task, why))
+                    self._exits.put(_not_started(task, reason))
         try:
             ended.append(self._exits.get(timeout=0 if ended else within_s))
-            self._busy -= 1
+            self._unfinished_trials -= 1
         except queue.Empty:
             pass
         return ended
@@ -248,28 +248,33 @@ class PodPool(TrialProcesses):
     # -- a thread for each pod
 
     def _pod(self, index: int | None = None) -> RunnerJob:
+        """Return a handle to the Job's pod with this index, or without an index to the whole Job."""
         return RunnerJob(
-            self._place.cluster, self._place.namespace, self._job, index, options=self._place.options
+            self._settings.cluster,
+            self._settings.namespace,
+            self._job_name,
+            index,
+            options=self._settings.options,
         )
 
     def _serve(self, index: int) -> None:
         """Feed trials to the pod with this index, or to its replacement if it is lost."""
-        since = 0.0
-        while not self._left.is_set():
+        failing_since = 0.0
+        while not self._shutting_down.is_set():
             pod = self._pod(index)
             try:
-                pod.wait(self._left)
+                pod.wait(self._shutting_down)
                 pod.ask([*ENTRYPOINT, "stay"])
-                since = 0.0
-                self._lost.pop(index, None)
+                failing_since = 0.0
+                self._lost_pods.pop(index, None)
                 with contextlib.suppress(queue.Empty):
                     if task := self._tasks.get(timeout=KEEP_ALIVE_S):
                         self._run_task(pod, task)
             except NetworkError as error:
-                since = since or time.monotonic()
-                if time.monotonic() > since + RETRY_WITHIN_S:
-                    self._lost[index] = str(error)
-                self._left.wait(PAUSE_S)
+                failing_since = failing_since or time.monotonic()
+                if time.monotonic() > failing_since + RETRY_WITHIN_S:
+                    self._lost_pods[index] = str(error)
+                self._shutting_down.wait(PAUSE_S)
 
     def _run_task(self, pod: RunnerJob, task: _Task) -> None:
         """Run a trial in a pod. If it cannot start there, requeue it and raise NetworkError."""
@@ -348,5 +353,5 @@ def _serialize_task(task: _Task) -> str:
     return serialize_trial(loaded.scenario, ["--quiet", *task.words], uploads.pack(loaded.scenario))
 
 
-def _not_started(task: _Task, why: str) -> ProcessExit[Key]:
-    return ProcessExit(task.trial, ABORTED, "", why)
+def _not_started(task: _Task, reason: str) -> ProcessExit[Key]:
+    return ProcessExit(task.trial, ABORTED, "", reason)

@@ -32,7 +32,10 @@ PAUSE_S = 1.0
 def submit(
     scenario: Scenario, words: Sequence[str], *, image: str, options: PodOptions
 ) -> tuple[RunnerJob, str]:
-    """Create the trial's Job; return it and its kubeconfig context. Raises SetupError or NetworkError."""
+    """Create the trial's Job; return it and its kubeconfig context. Raises SetupError or NetworkError.
+
+    ``words`` are further flags for ``seatrial run``.
+    """
     from runner.networks.kubernetes.agent_pods import agent_namespace, image_of
     from runner.networks.kubernetes.api_client import Cluster
     from runner.networks.kubernetes.job import RunnerJob
@@ -81,7 +84,10 @@ def discard(job: RunnerJob, scenario: Scenario | None) -> None:
 
 
 def serialize_trial(scenario: Scenario, words: Sequence[str], files: bytes = b"") -> str:
-    """Serialize a trial without its kubeconfig context, which is not needed inside the cluster."""
+    """Serialize a scenario with its flags (``words``) and its file archive for a pod.
+
+    The kubeconfig context is omitted, because it is not needed inside the cluster.
+    """
     import yaml
 
     resolved = copy.deepcopy(dict(scenario.resolved))
@@ -92,7 +98,7 @@ def serialize_trial(scenario: Scenario, words: Sequence[str], files: bytes = b""
 
 
 def stream_events(errand: RunnerJob) -> Iterator[dict[str, Any]]:
-    """Stream the journal to its end, reconnecting as needed. Raises NetworkError."""
+    """Stream the journal of a Job (``errand``) to its end, reconnecting as needed. Raises NetworkError."""
     from runner.networks.base import NetworkError
     from runner.networks.kubernetes.job import JobEnded
 
@@ -115,6 +121,7 @@ def unpack(result: bytes, out: Path, run: str = "") -> tuple[int, str, Path | No
     ``run`` overrides the directory's name. A name in use gets a numeric suffix. Raises OSError.
     """
     with tarfile.open(fileobj=io.BytesIO(result)) as tar:
+        # The archive's file "code" has the exit code, and "said" the trial's output.
         texts = {name: tar.extractfile(name).read().decode(errors="replace") for name in ("code", "said")}  # type: ignore[union-attr]
         runs = [m for m in tar.getmembers() if m.name.startswith("runs/")]
         directory = None

@@ -26,8 +26,8 @@ def select(scenario: Scenario) -> list[str]:
     Anything else, such as an installed program, must be in the image.
     """
     roots = {_project_of(Path(os.path.abspath(folder))) for folder in (scenario.folder, scenario.home)}
-    named = [*(reference.path for reference in references(scenario)), *_credential_files(scenario)]
-    project_files = [path for path in named if any(_belongs_to(root, Path(path)) for root in roots)]
+    referenced = [*(reference.path for reference in references(scenario)), *_credential_files(scenario)]
+    project_files = [path for path in referenced if any(_belongs_to(root, Path(path)) for root in roots)]
     sizes = {file: os.path.getsize(file) for path in project_files for file in members(path)}
     if sum(sizes.values()) > MAX_DATA_BYTES:
         raise SetupError(
@@ -55,14 +55,15 @@ def pack(scenario: Scenario) -> bytes:
 
 def _credential_files(scenario: Scenario) -> Iterator[str]:
     """Yield existing certificates and tokens. They are not inputs, so ``references`` omits them."""
-    for written in _credential_paths(scenario.resolved):
-        pattern = re.sub(r"\$(name|index|offset)\b", "*", glob.escape(written))
-        for found in glob.glob(pattern, root_dir=scenario.folder):
-            if os.path.isfile(path := os.path.abspath(os.path.join(scenario.folder, found))):
+    for path_template in _credential_paths(scenario.resolved):
+        pattern = re.sub(r"\$(name|index|offset)\b", "*", glob.escape(path_template))
+        for match in glob.glob(pattern, root_dir=scenario.folder):
+            if os.path.isfile(path := os.path.abspath(os.path.join(scenario.folder, match))):
                 yield path
 
 
 def _credential_paths(value: Any, key: str = "") -> Iterator[str]:
+    """Yield the paths in ``{file: PATH}`` and ``tls`` mappings at any depth; ``key`` is the parent key."""
     if isinstance(value, Mapping):
         for name, inner in value.items():
             if not isinstance(inner, str):
@@ -76,9 +77,9 @@ def _credential_paths(value: Any, key: str = "") -> Iterator[str]:
 
 def _project_of(folder: Path) -> Path:
     """Return the Git work tree that contains the folder, else the working directory if it does."""
-    above = [path for path in (folder, *folder.parents) if path not in (Path("/"), Path.home())]
-    fallback = Path.cwd() if Path.cwd() in above else folder
-    return next((path for path in above if (path / ".git").exists()), fallback)
+    ancestors = [path for path in (folder, *folder.parents) if path not in (Path("/"), Path.home())]
+    fallback = Path.cwd() if Path.cwd() in ancestors else folder
+    return next((path for path in ancestors if (path / ".git").exists()), fallback)
 
 
 def _belongs_to(project: Path, path: Path) -> bool:

@@ -19,7 +19,10 @@ NONE = "none"
 
 
 def locate(named: str, gate: Gate, out: Path, own: Path | None = None) -> Path | None:
-    """Return the baseline that a path, ``last`` or ``none`` means. Raises GateFolderError."""
+    """Return the baseline that ``named`` (a path, ``last`` or ``none``) selects. Raises GateFolderError.
+
+    ``last`` is looked up in ``out``. ``own`` is this gate's folder, which cannot be its own baseline.
+    """
     path = Path(named)
     if not named or (named.lower() in (LAST, NONE) and not path.exists()):
         return last_launched(out, gate.name, own) if named.lower() == LAST else None
@@ -33,21 +36,21 @@ def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
 
     Raises GateFolderError if a later one is unreadable: skipping it could leave ``slower`` unapplied.
     """
-    own_name = re.compile(rf"\d+-\d+-{re.escape(folder_name(name).split('-', 2)[2])}(-\d+)?")
+    folder_pattern = re.compile(rf"\d+-\d+-{re.escape(folder_name(name).split('-', 2)[2])}(-\d+)?")
     for path in sorted(filter(state.is_gate, out.glob("*/")), key=_natural_sort_key, reverse=True):
         if but is not None and path.samefile(but):
             continue
         try:
             stored = state.load(path)
         except GateFolderError as error:
-            if own_name.fullmatch(path.name):
+            if folder_pattern.fullmatch(path.name):
                 raise GateFolderError(f"{error}; remove that gate, or name the baseline") from None
             continue
-        answer, cache = stored.decision.answer, stored.cache
+        decision, cache = stored.decision.answer, stored.cache
         # A launch whose trials have been deleted is still the last launch; ``read`` decides if it is usable.
         if cache and cache.answer == "launch" and cache.is_over and stored.history.problems:
-            answer = "launch"
-        if stored.gate.name == name and answer == "launch" and (cache is None or cache.is_over):
+            decision = "launch"
+        if stored.gate.name == name and decision == "launch" and (cache is None or cache.is_over):
             return path
     return None
 
@@ -60,13 +63,13 @@ def read(path: Path) -> Baseline:
     """Read a gate's folder, or a ``gate.json`` kept without its trials. Raises GateFolderError."""
     path = path.parent if path.name == folder.FILE and path.exists() else path
     if any((path / folder.TRIALS).glob("*/")):
-        found = state.load(path)
-        tallies = {t.series.name: t for t in found.decision.tallies}
+        gate_state = state.load(path)
+        tallies = {t.series.name: t for t in gate_state.decision.tallies}
         return Baseline(
-            _name(path, found.decision.answer),
+            _name(path, gate_state.decision.answer),
             {name: t.recoveries for name, t in tallies.items()},
             {name: t.identity for name, t in tallies.items()},
-            found.decision.invalid and f"the baseline is unusable: {found.decision.invalid}",
+            gate_state.decision.invalid and f"the baseline is unusable: {gate_state.decision.invalid}",
         )
     stored = folder.read(path)
     names = [series.name for series in stored.gate.series]
@@ -77,8 +80,9 @@ def read(path: Path) -> Baseline:
     return Baseline(_name(path, stored.answer), recoveries, stored.identities, problem)
 
 
-def _name(path: Path, answer: str) -> str:
-    return path.resolve().name + ("" if answer == "launch" else f" (its own decision: {answer})")
+def _name(path: Path, decision: str) -> str:
+    """Return a baseline's display name, with its decision if that was not a launch."""
+    return path.resolve().name + ("" if decision == "launch" else f" (its own decision: {decision})")
 
 
 def check_configured_baseline(gate: Gate) -> list[str]:
@@ -99,14 +103,14 @@ def warnings(gate: Gate, baseline: Baseline | None) -> list[str]:
     warnings = []
     for series in gate.series:
         scenario = scenario_of(series)
-        now = trial_identity.of_scenario(scenario) if scenario else trial_identity.Identity()
-        sizes = [len(times) for times in baseline.recoveries.get(series.name, {}).values()]
-        why = incomparable(baseline, series.name, now)
-        if not why and min(sizes, default=MIN_TRIALS) < MIN_TRIALS:
-            why = f"the baseline has {min(sizes)} trials, and a comparison needs {MIN_TRIALS}"
-        if why:
+        identity = trial_identity.of_scenario(scenario) if scenario else trial_identity.Identity()
+        trial_counts = [len(times) for times in baseline.recoveries.get(series.name, {}).values()]
+        problem = incomparable(baseline, series.name, identity)
+        if not problem and min(trial_counts, default=MIN_TRIALS) < MIN_TRIALS:
+            problem = f"the baseline has {min(trial_counts)} trials, and a comparison needs {MIN_TRIALS}"
+        if problem:
             warnings.append(
-                f"'slower' cannot be evaluated for {series.name}: {why}; the gate cannot launch. "
+                f"'slower' cannot be evaluated for {series.name}: {problem}; the gate cannot launch. "
                 f"Run the previous release with --baseline {NONE} to make a new baseline"
             )
     return warnings

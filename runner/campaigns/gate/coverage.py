@@ -24,12 +24,14 @@ def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> 
     rule, held_results = Rule(f"covers {defect}"), _held(results)
     spots = [spot for spot in blind_spots(held_results) if spot["defect"] == defect]
     for name in dict.fromkeys(spot["scenario"] for spot in spots):
-        own_spots = [spot for spot in spots if spot["scenario"] == name]
-        rule.failures += [f"{name} would miss {text}" for text in not_checked(own_spots)]
-    if unknown := [str(r.trial) for r in held_results if defect not in r.covered]:
-        rule.gaps.append(f"the blind spots of {short_list(unknown)} were not analysed")
-    with_held = {r.trial.series for r in held_results}
-    rule.gaps += [f"{t.series.name}: no trial held" for t in tallies if t.series.name not in with_held]
+        series_spots = [spot for spot in spots if spot["scenario"] == name]
+        rule.failures += [f"{name} would miss {text}" for text in not_checked(series_spots)]
+    if unanalysed := [str(r.trial) for r in held_results if defect not in r.covered]:
+        rule.gaps.append(f"the blind spots of {short_list(unanalysed)} were not analysed")
+    series_with_held_trial = {r.trial.series for r in held_results}
+    rule.gaps += [
+        f"{t.series.name}: no trial held" for t in tallies if t.series.name not in series_with_held_trial
+    ]
     if held_results:
         rule.support.append(f"would have been caught in {count(len(held_results), 'held trial')}")
     return rule
@@ -40,9 +42,12 @@ def blind_spots(results: Iterable[Result]) -> list[dict[str, Any]]:
     merged: dict[tuple[str, str, str], dict[str, Any]] = {}
     for result in _held(results):
         for spot in result.blind_spots or ():
-            new = {"scenario": result.trial.series, **asdict(spot), "nodes": list(spot.nodes)}
-            old = merged.setdefault((result.trial.series, spot.defect, spot.period), new)
-            old["nodes"] = sorted({*old["nodes"], *spot.nodes}) if old["nodes"] and spot.nodes else []
+            entry = {"scenario": result.trial.series, **asdict(spot), "nodes": list(spot.nodes)}
+            merged_entry = merged.setdefault((result.trial.series, spot.defect, spot.period), entry)
+            # An empty list of nodes means all nodes.
+            merged_entry["nodes"] = (
+                sorted({*merged_entry["nodes"], *spot.nodes}) if merged_entry["nodes"] and spot.nodes else []
+            )
     always_blind = {key[:2] for key, spot in merged.items() if spot["period"] == ALWAYS and not spot["nodes"]}
     return [spot for key, spot in merged.items() if spot["period"] == ALWAYS or key[:2] not in always_blind]
 

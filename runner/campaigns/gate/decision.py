@@ -62,13 +62,16 @@ def decide(
         rules.records(gate, results, problems),
     )
     answer, reasons = _conclude(gate, tallies, checked_rules)
-    unique = tuple(dict.fromkeys(reasons))
-    return Decision(answer, unique, tallies, answer != "cannot tell", checked_rules, tuple(interrupted))
+    unique_reasons = tuple(dict.fromkeys(reasons))
+    return Decision(
+        answer, unique_reasons, tallies, answer != "cannot tell", checked_rules, tuple(interrupted)
+    )
 
 
 def _conclude(
     gate: Gate, tallies: Sequence[Tally], checked_rules: Sequence[Rule]
 ) -> tuple[GateOutcome, list[str]]:
+    """Return the decision and its reasons. A failed rule outranks one that was not evaluated."""
     statuses = {rule.status for rule in checked_rules}
     if "failed" in statuses:
         return "do not launch", [text for rule in checked_rules for text in rule.failures]
@@ -77,6 +80,6 @@ def _conclude(
             "no conclusive trial"
         ]
     held, conclusive = sum(t.held for t in tallies), sum(t.held + t.violated for t in tallies)
-    never = f"; never violated: {', '.join(gate.rules.never)}" if gate.rules.never else ""
+    never_clause = f"; never violated: {', '.join(gate.rules.never)}" if gate.rules.never else ""
     caveats = [text for rule in checked_rules for text in rule.caveats]
-    return "launch", [f"{held} of {conclusive} trials held{never}", *caveats]
+    return "launch", [f"{held} of {conclusive} trials held{never_clause}", *caveats]

@@ -94,9 +94,9 @@ def definition(gate: Gate) -> dict[str, Any]:
         "network": gate.network,
         "baseline": gate.baseline,
         "sha256": gate.sha256,
-        "pass": _rules(gate.rules),
+        "pass": _rules_to_json(gate.rules),
         "undisturbed": gate.undisturbed,
-        "series": [{**_series(s), "shares": s.network_key} for s in gate.series],
+        "series": [{**_series_to_json(s), "shares": s.network_key} for s in gate.series],
     }
 
 
@@ -118,7 +118,7 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
     return Gate(
         str(data["gate"]),
         series,
-        _rules_of(data["pass"]),
+        _rules_from_json(data["pass"]),
         undisturbed=int(data["undisturbed"]),
         baseline=str(data["baseline"]),
         network=str(data["network"]),
@@ -140,7 +140,7 @@ def to_json(
         "invalid": decision.invalid,
         "rules": [{"rule": r.name, "status": r.status, "evidence": r.evidence} for r in decision.rules],
         **coverage.to_json(results),
-        "series": [_tally(t) for t in decision.tallies],
+        "series": [_tally_to_json(t) for t in decision.tallies],
         "trials": [records.to_json(r) for r in results],
         "interrupted": [records.to_json(r) for r in decision.interrupted],
     }
@@ -148,34 +148,36 @@ def to_json(
 
 def undecided_json(file: str, reasons: Sequence[str]) -> dict[str, Any]:
     """Return a *cannot tell* document for a gate that is invalid or could not start."""
-    nothing = Decision("cannot tell", tuple(reasons), (), False)
-    return to_json(Gate("", (), file=file), nothing, (), is_over=False)
+    undecided = Decision("cannot tell", tuple(reasons), (), False)
+    return to_json(Gate("", (), file=file), undecided, (), is_over=False)
 
 
-def _rules(rules: Rules) -> dict[str, Any]:
+def _rules_to_json(rules: Rules) -> dict[str, Any]:
     """Serialize the rules with the keys of a gate file's ``pass``; percentages become fractions."""
-    few = rules.inconclusive
+    inconclusive_limit = rules.inconclusive
     return {
         "held": str(rules.held),
         "never": list(rules.never),
-        "inconclusive": few if isinstance(few, int) else str(few),
+        "inconclusive": inconclusive_limit
+        if isinstance(inconclusive_limit, int)
+        else str(inconclusive_limit),
         "slower": rules.slower,
         **({"covers": list(rules.covers)} if rules.covers else {}),
     }
 
 
-def _rules_of(data: Mapping[str, Any]) -> Rules:
-    few = data["inconclusive"]
+def _rules_from_json(data: Mapping[str, Any]) -> Rules:
+    inconclusive_limit = data["inconclusive"]
     return Rules(
         Fraction(data["held"]),
         tuple(map(str, data["never"])),
-        few if isinstance(few, int) else Fraction(few),
+        inconclusive_limit if isinstance(inconclusive_limit, int) else Fraction(inconclusive_limit),
         None if data["slower"] is None else float(data["slower"]),
         tuple(map(str, data.get("covers", ()))),
     )
 
 
-def _series(series: Series) -> dict[str, Any]:
+def _series_to_json(series: Series) -> dict[str, Any]:
     return {
         "name": series.name,
         "scenario": series.file,
@@ -187,9 +189,9 @@ def _series(series: Series) -> dict[str, Any]:
     }
 
 
-def _tally(tally: Tally) -> dict[str, Any]:
+def _tally_to_json(tally: Tally) -> dict[str, Any]:
     return {
-        **_series(tally.series),
+        **_series_to_json(tally.series),
         "held": tally.held,
         "violated": tally.violated,
         "inconclusive": tally.inconclusive,
@@ -198,28 +200,31 @@ def _tally(tally: Tally) -> dict[str, Any]:
         "flaky": tally.is_flaky,
         "holds": {"low": round(tally.share[0], 4), "high": round(tally.share[1], 4)},
         "sampled_s": tally.exact_s,
-        "recoveries": {name: _recovery(name, tally) for name in tally.recoveries},
+        "recoveries": {name: _recovery_to_json(name, tally) for name in tally.recoveries},
         "inputs": tally.identity.to_json(),
     }
 
 
-def _recovery(name: str, tally: Tally) -> dict[str, Any]:
+def _recovery_to_json(name: str, tally: Tally) -> dict[str, Any]:
     """Return an expectation's recovery statistics; None means a missed deadline."""
     times, comparison = tally.recoveries[name], tally.comparisons.get(name)
     entry = {
         "trials": len(times),
-        "median_s": _finite(median_of(times)),
-        "most_s": _finite(quantile(times, 0.9)),
-        "slowest_s": _finite(max(times)),
+        "median_s": _rounded_or_none(median_of(times)),
+        "most_s": _rounded_or_none(quantile(times, 0.9)),
+        "slowest_s": _rounded_or_none(max(times)),
         "never": sum(map(math.isinf, times)),
     }
     if comparison is None:
         return entry
-    before = {"before_s": _finite(comparison.before_s), "before_trials": comparison.trials[1]}
-    return {**entry, **before, "chance": round(comparison.chance, 4), "slower": comparison.is_slower}
+    baseline_fields = {
+        "before_s": _rounded_or_none(comparison.before_s),
+        "before_trials": comparison.trials[1],
+    }
+    return {**entry, **baseline_fields, "chance": round(comparison.chance, 4), "slower": comparison.is_slower}
 
 
-def _finite(seconds: float) -> float | None:
+def _rounded_or_none(seconds: float) -> float | None:
     return round(seconds, 3) if math.isfinite(seconds) else None
 
 

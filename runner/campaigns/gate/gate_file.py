@@ -45,13 +45,14 @@ MAX_GATE_TRIALS = MAX_TRIALS
 
 
 def _parse_held(value: Any) -> Fraction:
+    """Parse a ratio (``19 of 20``) or a percentage (``95%``) as the fraction of trials that must hold."""
     text = str(value)
-    if m := re.fullmatch(r"(\d+) of (\d+)", text):
-        part, total = int(m[1]), int(m[2])
-        if 0 < part <= total:
-            return Fraction(part, total)
-    if (m := re.fullmatch(rf"({NUMBER})%", text)) and 0 < float(m[1]) <= 100:
-        return Fraction(m[1]) / 100
+    if match := re.fullmatch(r"(\d+) of (\d+)", text):
+        required, total = int(match[1]), int(match[2])
+        if 0 < required <= total:
+            return Fraction(required, total)
+    if (match := re.fullmatch(rf"({NUMBER})%", text)) and 0 < float(match[1]) <= 100:
+        return Fraction(match[1]) / 100
     raise problem(
         "held",
         "invalid 'held' threshold {v}: expected a ratio (19 of 20) or a percentage (95%)",
@@ -60,10 +61,11 @@ def _parse_held(value: Any) -> Fraction:
 
 
 def _parse_inconclusive(value: Any) -> Fraction | int:
+    """Parse a limit on inconclusive trials: a count, or a percentage that becomes a fraction."""
     if isinstance(value, int) and not isinstance(value, bool) and value >= 0:
         return value
-    if (m := re.fullmatch(rf"({NUMBER})%", str(value))) and float(m[1]) < 100:
-        return Fraction(m[1]) / 100
+    if (match := re.fullmatch(rf"({NUMBER})%", str(value))) and float(match[1]) < 100:
+        return Fraction(match[1]) / 100
     raise problem(
         "few",
         "invalid 'inconclusive' limit {v}: expected a percentage (5%) or a count (2)",
@@ -72,8 +74,9 @@ def _parse_inconclusive(value: Any) -> Fraction | int:
 
 
 def _parse_slower(value: Any) -> float:
-    if (m := re.fullmatch(rf"({NUMBER})%", str(value))) and float(m[1]) > 0:
-        return float(m[1]) / 100
+    """Parse a positive percentage (``50%``) as a fraction."""
+    if (match := re.fullmatch(rf"({NUMBER})%", str(value))) and float(match[1]) > 0:
+        return float(match[1]) / 100
     raise problem(
         "slower", "invalid 'slower' limit {v}: expected a positive percentage (50%)", v=format_value(value)
     )
@@ -149,7 +152,7 @@ class SeriesFields(Values):
     """Name in reports, which must be unique in the gate. Default: the scenario's name."""
 
 
-def _command(value: Any) -> Any:
+def _parse_command(value: Any) -> Any:
     """Convert a command to an argument list; a plain string must be a single word."""
     if isinstance(value, str) and (words := value.split())[1:]:
         suggestion = f"sh, -c, '{value}'" if re.search(r"[&|;<>$`*]", value) else ", ".join(words)
@@ -170,7 +173,7 @@ class ResetFields(Values):
     """
 
     run: Annotated[
-        tuple[Annotated[str, Field(min_length=1)], ...], BeforeValidator(_command), Field(min_length=1)
+        tuple[Annotated[str, Field(min_length=1)], ...], BeforeValidator(_parse_command), Field(min_length=1)
     ]
     """Command, as a list of arguments. It runs in the gate file's folder."""
     within: ClockField = Duration(10, "m")
@@ -284,16 +287,16 @@ def read_gate(
         folder=str(path.parent.absolute()),
     )
     gate_warnings = list(warnings(gate, reader.scenarios, has_network=bool(fields.network)))
-    return LoadedGate(gate, (), gate_warnings, reader.scenarios, _missing(gate, report), notes)
+    return LoadedGate(gate, (), gate_warnings, reader.scenarios, _reset_problems(gate, report), notes)
 
 
-def _path(folder: Path, name: str) -> str:
+def _absolute_path(folder: Path, name: str) -> str:
     return str((folder / os.path.expanduser(name)).absolute())
 
 
 def _baseline(folder: Path, name: str) -> str:
     """Resolve a baseline's path. ``last`` is a keyword unless such a path exists."""
-    path = _path(folder, name)
+    path = _absolute_path(folder, name)
     return LAST if name.lower() == LAST and not os.path.exists(path) else path
 
 
@@ -336,45 +339,53 @@ class _Reader:
                     (*loc, "sweep"),
                     f"{item.file} has no 'sweep' section; add one, such as sweep: {{lasting: [10s, 30s]}}",
                 )
-            size = math.prod(map(len, scenario.sweep.values())) if item.sweep else 1
-            total += size * (item.times + self._fields.undisturbed)
+            combinations = math.prod(map(len, scenario.sweep.values())) if item.sweep else 1
+            total += combinations * (item.times + self._fields.undisturbed)
             if total > MAX_GATE_TRIALS:
                 self._report.add(
                     ("scenarios",),
                     f"the gate has more than {MAX_GATE_TRIALS} trials: lower 'times' or the sweep",
                 )
                 break
-            cells = expand_sweep(plain_series, scenario.sweep) if item.sweep else [plain_series]
-            for cell in cells:
-                if cell.name in self.scenarios:
-                    text = f"duplicate scenario name '{cell.name}': give this entry a unique 'name'"
+            entry_series = expand_sweep(plain_series, scenario.sweep) if item.sweep else [plain_series]
+            for series in entry_series:
+                if series.name in self.scenarios:
+                    text = f"duplicate scenario name '{series.name}': give this entry a unique 'name'"
                     self._report.add(loc, text)
                     break
-                self.scenarios[cell.name] = scenario
-                expanded.append(cell)
+                self.scenarios[series.name] = scenario
+                expanded.append(series)
         return expanded
 
     def _load_series(self, item: SeriesFields, loc: Loc) -> tuple[Scenario, Series] | None:
-        file = _path(self._folder, item.file)
-        written = _raw_scenario(file)
-        network = item.network or ("" if "network" in written else self._fields.network)
-        network_path = self._network or (_path(self._folder, network) if network else "")
-        words = {name: self._format_argument(value, (*loc, "set", name)) for name, value in item.set.items()}
-        known = written.get("parameters")
-        known = known if isinstance(known, dict) else {}
-        params = {n: v for n, v in words.items() if n in known}
-        sets = {n: v for n, v in words.items() if n not in known}
+        """Load the scenario of a ``scenarios`` entry and build its series. On errors, report them."""
+        file = _absolute_path(self._folder, item.file)
+        raw_scenario = _raw_scenario(file)
+        network = item.network or ("" if "network" in raw_scenario else self._fields.network)
+        network_path = self._network or (_absolute_path(self._folder, network) if network else "")
+        overrides = {
+            name: self._format_argument(value, (*loc, "set", name)) for name, value in item.set.items()
+        }
+        declared_parameters = raw_scenario.get("parameters")
+        declared_parameters = declared_parameters if isinstance(declared_parameters, dict) else {}
+        params = {name: value for name, value in overrides.items() if name in declared_parameters}
+        sets = {name: value for name, value in overrides.items() if name not in declared_parameters}
         loaded = load(
             Path(file),
             params=params,
-            sets=[f"{n}={v}" for n, v in sets.items()],
+            sets=[f"{name}={value}" for name, value in sets.items()],
             network=network_path or None,
             file=file,
             survey=self._survey,
             allow_exec=self._allow_exec,
         )
         self._report.notes += loaded.notes
-        if loaded.problems and words and load(Path(file), network=network_path or None, file=file).scenario:
+        # If the scenario loads without the entry's overrides, then they are the cause.
+        if (
+            loaded.problems
+            and overrides
+            and load(Path(file), network=network_path or None, file=file).scenario
+        ):
             self._report.add((*loc, "set"), f"{item.file}: {loaded.problems[0].message}")
             return None
         for load_problem in loaded.problems:
@@ -411,8 +422,8 @@ class _Reader:
 def expand_sweep(series: Series, sweep: Mapping[str, Sequence[str]]) -> list[Series]:
     """Return one series per combination of sweep values."""
     expanded = []
-    for chosen in itertools.product(*sweep.values()):
-        values = dict(zip(sweep, chosen, strict=True))
+    for combination in itertools.product(*sweep.values()):
+        values = dict(zip(sweep, combination, strict=True))
         name = " ".join([series.name, *(f"{n}={v}" for n, v in values.items())])
         expanded.append(replace(series, name=name, params={**series.params, **values}, values=values))
     return expanded
@@ -427,7 +438,7 @@ def scenario_of(series: Series) -> Scenario | None:
 def network_file_of(file: str) -> str:
     """Return the network file that a scenario file names, or an empty string."""
     name = _raw_scenario(file).get("network")
-    return _path(Path(file).parent, name) if isinstance(name, str) else ""
+    return _absolute_path(Path(file).parent, name) if isinstance(name, str) else ""
 
 
 def shared_network(network: Network) -> str:
@@ -439,13 +450,14 @@ def shared_network(network: Network) -> str:
 
 def _raw_scenario(file: str) -> Mapping[str, Any]:
     """Parse a scenario without validation; empty if unreadable, which loading reports later."""
-    unread: list[Problem] = []
-    raw = read_file(Path(file), file, unread)
+    ignored_problems: list[Problem] = []
+    raw = read_file(Path(file), file, ignored_problems)
     data = yaml_parser.read(raw, file).data if raw is not None else None
     return data if isinstance(data, dict) else {}
 
 
 def _check_never(names: Sequence[str], scenarios: Mapping[str, Scenario], report: Report) -> None:
+    """Report each ``never`` predicate that is unknown, or that no scenario checks."""
     catalogue = runner.predicates.predicate.catalogue()
     for index, name in enumerate(names):
         loc: Loc = ("pass", "never", index)
@@ -460,10 +472,10 @@ def _check_never(names: Sequence[str], scenarios: Mapping[str, Scenario], report
             report.add(loc, text)
 
 
-def _missing(gate: Gate, report: Report) -> list[Problem]:
+def _reset_problems(gate: Gate, report: Report) -> list[Problem]:
     """Return a problem if the reset command is needed but cannot run on this machine."""
     if gate.reset is None or not any(s.shares for s in gate.series):
         return []
-    if why := network_reset.missing(gate.reset, gate.folder):
-        report.add(("reset", "run"), why)
+    if reason := network_reset.missing(gate.reset, gate.folder):
+        report.add(("reset", "run"), reason)
     return report.found

@@ -36,20 +36,25 @@ def parts_of(that: That) -> list[Named]:
 
 def windowed_predicates(scenario: Scenario) -> set[str]:
     """Return the predicates of a gate's ``never`` rule that are checked for only part of a trial."""
-    return checked_predicates(scenario) - _always(scenario) - {name for name, _ in _as_invariants(scenario)}
+    return (
+        checked_predicates(scenario)
+        - _always_checked(scenario)
+        - {name for name, _ in _as_invariants(scenario)}
+    )
 
 
-def _always(scenario: Scenario) -> set[str]:
+def _always_checked(scenario: Scenario) -> set[str]:
+    """Return the names of the predicates in ``always`` expectations."""
     return {p.predicate.name for e in scenario.expect if e.phase == "always" for p in parts_of(e.that)}
 
 
 def _as_invariants(scenario: Scenario) -> Iterator[tuple[str, Expectation]]:
     """Yield an ``always`` expectation for each invariant that the scenario checks only in a window."""
-    missing = _INVARIANTS - _always(scenario)
-    for e in scenario.expect:
-        for member in filter(is_irreversible, _members(e.that)):
-            for name in {part.predicate.name for part in parts_of(member)} & missing:
-                yield name, Expectation(name, "always", member, missing=e.missing)
+    not_always_checked = _INVARIANTS - _always_checked(scenario)
+    for expectation in scenario.expect:
+        for member in filter(is_irreversible, _members(expectation.that)):
+            for name in {part.predicate.name for part in parts_of(member)} & not_always_checked:
+                yield name, Expectation(name, "always", member, missing=expectation.missing)
 
 
 def examine(
@@ -61,16 +66,16 @@ def examine(
     """
     if not never:
         return (), ()
-    # Earlier versions let any held trial vouch; only a violation overturns their result.
-    vouches = verdict.verdict == "held" and not run.inputs.exists()
+    # Earlier versions accepted any held trial as confirmation; only a violation overturns that.
+    is_trusted_legacy_pass = verdict.verdict == "held" and not run.inputs.exists()
     complete = complete or verdict.verdict == "held"
     try:
         results = set(_results(stored_scenario(read_bytes(run.scenario)), run, verdict, never))
     except (OSError, ValueError, JournalError):
-        return (), () if vouches else tuple(never)
-    broken = {name for name, result in results if result == "violated"}
-    unchecked = {name for name, result in results if result != "held" or not complete} - broken
-    return tuple(sorted(broken)), () if vouches else tuple(sorted(unchecked))
+        return (), () if is_trusted_legacy_pass else tuple(never)
+    violated = {name for name, result in results if result == "violated"}
+    unchecked = {name for name, result in results if result != "held" or not complete} - violated
+    return tuple(sorted(violated)), () if is_trusted_legacy_pass else tuple(sorted(unchecked))
 
 
 @lru_cache(maxsize=8)
@@ -91,23 +96,24 @@ def _results(
     """Yield each predicate with its results. Members of a list that did not hold are judged separately."""
     widened = [expectation for name, expectation in _as_invariants(scenario) if name in never]
     separate = [replace(e, name=f"{e.name} {number}") for number, e in enumerate(widened)]
-    names = {e.name for e in scenario.expect}
+    expectation_names = {e.name for e in scenario.expect}
     for expectation in () if verdict.verdict == "held" else scenario.expect:
         if verdict.undisturbed and expectation.phase == "during":
             continue
-        stored = _expectation_results(verdict, expectation.name, names)
+        stored_results = _expectation_results(verdict, expectation.name, expectation_names)
         members = _members(expectation.that)
         for member in members:
             for name in {part.predicate.name for part in parts_of(member)} & set(never):
-                if len(members) == 1 or stored == {"held"}:
-                    yield from ((name, result) for result in stored)
+                if len(members) == 1 or stored_results == {"held"}:
+                    yield from ((name, result) for result in stored_results)
                 else:
                     separate.append(replace(expectation, name=f"{name} {len(separate)}", that=member))
     if separate:
-        judged = judge(replace(scenario, expect=(*scenario.expect, *separate)), Reader(run.journal))
-        for one in separate:
+        new_verdict = judge(replace(scenario, expect=(*scenario.expect, *separate)), Reader(run.journal))
+        for extra in separate:
             yield from (
-                (one.name.split()[0], result) for result in _expectation_results(judged, one.name, names)
+                (extra.name.split()[0], result)
+                for result in _expectation_results(new_verdict, extra.name, expectation_names)
             )
 
 

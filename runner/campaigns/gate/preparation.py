@@ -41,7 +41,10 @@ def choose_baseline(
     *,
     note: Callable[[str], None],
 ) -> tuple[Gate, Baseline | None]:
-    """Resolve the baseline. A resumed gate keeps the one it began with, so a retry cannot drop it."""
+    """Resolve the baseline. A resumed gate keeps the one it began with, so a retry cannot drop it.
+
+    ``named`` is the value of ``--baseline``. ``own`` and ``stored`` are a resumed gate's folder and state.
+    """
     if stored and stored.baseline:
         if named.lower() == baselines.NONE:
             raise SetupError(f"--baseline {named}: this gate began with a baseline; start a new gate")

@@ -54,43 +54,55 @@ class Rule:
 def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     """Check that enough trials of each series held."""
     rule = Rule("held", caveats=without_faults(gate.series))
-    if brief := sum(r.held and r.ended == "decided" for r in results):
-        rule.caveats.append(f"'brief' ended {count(brief, 'trial')} early: {BRIEF}")
-    for t in tallies:
-        name, conclusive, may = t.series.name, t.held + t.violated, gate.rules.allowed_failures(t.wanted)
+    if brief_count := sum(r.held and r.ended == "decided" for r in results):
+        rule.caveats.append(f"'brief' ended {count(brief_count, 'trial')} early: {BRIEF}")
+    for tally in tallies:
+        name, conclusive, allowed = (
+            tally.series.name,
+            tally.held + tally.violated,
+            gate.rules.allowed_failures(tally.wanted),
+        )
         crashed = [r for r in results if r.trial.series == name and r.crashed_at_start and not r.counts]
-        if crashed and t.passes is not False and t.violated + len(crashed) > may:
+        if crashed and tally.passes is not False and tally.violated + len(crashed) > allowed:
             # Replacing such trials would hide a release that starts only most of the time.
-            first = f"{crashed[0].trial}: {'; '.join(crashed[0].reasons[:1])}"
-            rule.gaps.append(f"{name}: a node crashed at start-up in {count(len(crashed), 'trial')}; {first}")
-        elif t.passes is None:
-            rule.gaps.append(_incomplete(t))
-        elif t.passes:
-            rule.support.append(f"{name}: {t.held} of {conclusive} trials held, {t.wanted - may} required")
+            first_crash = f"{crashed[0].trial}: {'; '.join(crashed[0].reasons[:1])}"
+            rule.gaps.append(
+                f"{name}: a node crashed at start-up in {count(len(crashed), 'trial')}; {first_crash}"
+            )
+        elif tally.passes is None:
+            rule.gaps.append(_describe_incomplete(tally))
+        elif tally.passes:
+            rule.support.append(
+                f"{name}: {tally.held} of {conclusive} trials held, {tally.wanted - allowed} required"
+            )
         else:
-            rule.failures.append(f"{name}: {t.violated} of {conclusive} trials violated, {may} allowed")
+            rule.failures.append(
+                f"{name}: {tally.violated} of {conclusive} trials violated, {allowed} allowed"
+            )
     return rule
 
 
 def undisturbed(gate: Gate, tallies: Sequence[Tally]) -> Rule:
     """Check that every control trial, which has no faults, held."""
     rule = Rule("undisturbed")
-    for t in tallies:
-        name, (good, bad) = t.series.name, t.undisturbed
-        if bad:
-            rule.failures.append(f"{name}: {bad} of {good + bad} trials without any fault violated")
-        text = f"{name}: {good} of {gate.undisturbed} trials without faults held"
-        (rule.gaps if good < gate.undisturbed else rule.support).append(text)
+    for tally in tallies:
+        name, (held_count, violated_count) = tally.series.name, tally.undisturbed
+        if violated_count:
+            rule.failures.append(
+                f"{name}: {violated_count} of {held_count + violated_count} trials without any fault violated"
+            )
+        text = f"{name}: {held_count} of {gate.undisturbed} trials without faults held"
+        (rule.gaps if held_count < gate.undisturbed else rule.support).append(text)
     return rule
 
 
 def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     """Check that no trial violated a predicate, and that every conclusive trial checked it to its end."""
     rule = Rule(f"never {name}", caveats=partly_checked(name, (t.series for t in tallies)))
-    if broken := [str(r.trial) for r in results if name in r.broken]:
-        rule.failures.append(f"'{name}' must never be violated, and was in {short_list(broken)}")
-    blind = [t.series.name for t in tallies if name in t.series.ignores]
-    counted = [r for r in results if r.counts and r.trial.series not in blind]
+    if violating_trials := [str(r.trial) for r in results if name in r.broken]:
+        rule.failures.append(f"'{name}' must never be violated, and was in {short_list(violating_trials)}")
+    unchecked_series = [t.series.name for t in tallies if name in t.series.ignores]
+    counted = [r for r in results if r.counts and r.trial.series not in unchecked_series]
     if unchecked := [str(r.trial) for r in counted if name in r.unchecked]:
         rule.gaps.append(
             f"{short_list(unchecked)} did not fully check '{name}': ended early or had observation gaps"
@@ -100,24 +112,26 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
             f"a node exited unexpectedly in {r.trial}, or its journal is incomplete: "
             f"{'; '.join(r.reasons[:1])}"
             for r in results
-            if r.may_have_crashed and not r.counts and r.trial.series not in blind
+            if r.may_have_crashed and not r.counts and r.trial.series not in unchecked_series
         ]
-    rule.gaps += [_incomplete(t) for t in tallies if not t.is_complete]
+    rule.gaps += [_describe_incomplete(t) for t in tallies if not t.is_complete]
     if counted:
         rule.support.append(f"no violation in {count(len(counted), 'trial')}")
-    if brief := sum(r.ended == "decided" for r in counted):
-        rule.notes.append(f"an earlier version of Seatrial ended {count(brief, 'trial')} early ('brief')")
-    if blind:
-        rule.caveats.append(f"'{name}' is not checked by {short_list(blind)}")
+    if brief_count := sum(r.ended == "decided" for r in counted):
+        rule.notes.append(
+            f"an earlier version of Seatrial ended {count(brief_count, 'trial')} early ('brief')"
+        )
+    if unchecked_series:
+        rule.caveats.append(f"'{name}' is not checked by {short_list(unchecked_series)}")
     return rule
 
 
 def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
     """Check that few trials were inconclusive. More are a lack of evidence, not a defect of the release."""
     inconclusive_results = [r for r in results if not r.counts and not r.unhealthy]
-    may = gate.rules.allowed_inconclusive(gate.trials())
-    text = f"{count(len(inconclusive_results), 'trial was', 'trials were')} inconclusive, {may} allowed"
-    if len(inconclusive_results) <= may:
+    allowed = gate.rules.allowed_inconclusive(gate.trials())
+    text = f"{count(len(inconclusive_results), 'trial was', 'trials were')} inconclusive, {allowed} allowed"
+    if len(inconclusive_results) <= allowed:
         return Rule("inconclusive", support=[text])
     return Rule(
         "inconclusive",
@@ -132,10 +146,15 @@ def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule
     trial could not wait for its result.
     """
     failures = [
-        (r, one) for r in results for one in r.containers if not (one.may_retry and one.cause == "unfinished")
+        (result, failure)
+        for result in results
+        for failure in result.containers
+        if not (failure.may_retry and failure.cause == "unfinished")
     ]
-    failures += [(r, one) for r in interrupted for one in r.containers if not one.may_retry]
-    return Rule("containers", gaps=[f"{r.trial}: {one.text}" for r, one in failures])
+    failures += [
+        (result, failure) for result in interrupted for failure in result.containers if not failure.may_retry
+    ]
+    return Rule("containers", gaps=[f"{result.trial}: {failure.text}" for result, failure in failures])
 
 
 def journals(results: Sequence[Result]) -> Rule:
@@ -155,48 +174,52 @@ def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) ->
         text = "as recorded by an earlier version of Seatrial, which kept no copy of the baseline"
         (rule.failures if baseline.regressed else rule.support).append(text)
         return rule
-    for t in tallies:
-        if why := incomparable(baseline, t.series.name, t.identity):
-            rule.gaps.append(f"{t.series.name}: {why}")
-        elif not t.is_complete:
-            rule.gaps.append(_incomplete(t))
+    for tally in tallies:
+        if reason := incomparable(baseline, tally.series.name, tally.identity):
+            rule.gaps.append(f"{tally.series.name}: {reason}")
+        elif not tally.is_complete:
+            rule.gaps.append(_describe_incomplete(tally))
         else:
-            _compare(t, baseline, rule)
+            _compare(tally, baseline, rule)
     if not (rule.failures or rule.gaps or rule.support):
         rule.gaps.append("no recovery time to compare with the baseline: add an 'after' expectation")
-    before = baseline.identities
+    baseline_inputs = baseline.identities
     changes = [
         text
-        for t in tallies
-        if t.comparisons
-        for text in differences(before.get(t.series.name, Identity()), t.identity)
+        for tally in tallies
+        if tally.comparisons
+        for text in differences(baseline_inputs.get(tally.series.name, Identity()), tally.identity)
     ]
-    if any(t.comparisons for t in tallies):
+    if any(tally.comparisons for tally in tallies):
         rule.notes.append(f"changed since the baseline: {short_list([*dict.fromkeys(changes)]) or 'nothing'}")
     return rule
 
 
-def _compare(t: Tally, baseline: Baseline, rule: Rule) -> None:
-    before = baseline.recoveries[t.series.name]
-    for name in {**t.recoveries, **before}:
-        comparison, label = t.comparisons.get(name), f"{t.series.name}: {name}"
+def _compare(tally: Tally, baseline: Baseline, rule: Rule) -> None:
+    """Compare each expectation's recovery times with the baseline's, and add the outcome to ``rule``."""
+    earlier = baseline.recoveries[tally.series.name]
+    for name in {**tally.recoveries, **earlier}:
+        comparison, label = tally.comparisons.get(name), f"{tally.series.name}: {name}"
         if comparison is None or not comparison.has_enough_trials:
-            sizes = f"{len(t.recoveries.get(name, ()))} now, {len(before.get(name, ()))} in the baseline"
+            sizes = f"{len(tally.recoveries.get(name, ()))} now, {len(earlier.get(name, ()))} in the baseline"
             rule.gaps.append(f"{label}: too few trials to compare ({sizes}; each side needs {MIN_TRIALS})")
         elif math.isinf(comparison.before_s):
             rule.gaps.append(f"{label}: the baseline has no median, because it usually missed the deadline")
         else:
             (rule.failures if comparison.is_slower else rule.support).append(
-                f"{label}: {_effect(comparison)}"
+                f"{label}: {_describe_change(comparison)}"
             )
 
 
-def _effect(comparison: Comparison) -> str:
-    now = "misses the deadline" if math.isinf(comparison.now_s) else f"recovers in {comparison.now_s:.1f} s"
-    size = f"{comparison.now_s - comparison.before_s:+.1f} s, " if math.isfinite(comparison.now_s) else ""
-    size += f"{comparison.ratio - 1:+.0%}, " if math.isfinite(comparison.ratio) else ""
+def _describe_change(comparison: Comparison) -> str:
+    """Describe the median recovery time, its change from the baseline and the p-value."""
+    current = (
+        "misses the deadline" if math.isinf(comparison.now_s) else f"recovers in {comparison.now_s:.1f} s"
+    )
+    change = f"{comparison.now_s - comparison.before_s:+.1f} s, " if math.isfinite(comparison.now_s) else ""
+    change += f"{comparison.ratio - 1:+.0%}, " if math.isfinite(comparison.ratio) else ""
     return (
-        f"{now}, baseline {comparison.before_s:.1f} s ({size}p = {comparison.chance:.2g}, "
+        f"{current}, baseline {comparison.before_s:.1f} s ({change}p = {comparison.chance:.2g}, "
         f"medians of {comparison.trials[0]} and {comparison.trials[1]} trials)"
     )
 
@@ -216,19 +239,21 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
             )
         if changes := [name for name, file in (r.identity.files or {}).items() if file.replaced]:
             rule.gaps.append(f"{short_list(changes)} changed while {r.trial} ran")
-    # The cells of a sweep mostly have equal files and programs; one of each kind is enough.
-    kinds = {(t.series.shares, t.identity.contents()): t for t in tallies}
-    for one, other in combinations(kinds.values(), 2):
-        if one.series.shares == other.series.shares and (changes := conflicts(one.identity, other.identity)):
-            names = f"{one.series.name} and {other.series.name}"
+    # The series of a sweep mostly have equal files and programs, so compare only distinct ones.
+    distinct_tallies = {(t.series.shares, t.identity.contents()): t for t in tallies}
+    for first, second in combinations(distinct_tallies.values(), 2):
+        if first.series.shares == second.series.shares and (
+            changes := conflicts(first.identity, second.identity)
+        ):
+            names = f"{first.series.name} and {second.series.name}"
             rule.gaps.append(f"{names} ran with different inputs: {short_list(changes)}")
-    unknown = [r for r in counted if r.held and not r.identity.programs]
-    if missing := [str(r.trial) for r in unknown if r.identity.files is not None]:
+    unidentified = [r for r in counted if r.held and not r.identity.programs]
+    if missing := [str(r.trial) for r in unidentified if r.identity.files is not None]:
         rule.gaps.append(f"the node programs of {short_list(missing)} could not be identified")
-    if blind := [name for name, identity in reference.items() if identity.is_interpreter_only()]:
+    if interpreter_only := [name for name, identity in reference.items() if identity.is_interpreter_only()]:
         rule.applies = bool(rule.gaps)
         rule.caveats.append(
-            f"only an interpreter was identified in {short_list(blind)}: "
+            f"only an interpreter was identified in {short_list(interpreter_only)}: "
             f"changes to installed node code are NOT "
             "detected; name its script or folder in the node command"
         )
@@ -247,5 +272,5 @@ def records(gate: Gate, results: Sequence[Result], problems: Sequence[str]) -> R
     return Rule(RECORDS, gaps=gaps, support=["every started trial is accounted for"])
 
 
-def _incomplete(t: Tally) -> str:
-    return f"{t.series.name}: only {t.held + t.violated} of {t.wanted} trials are conclusive"
+def _describe_incomplete(tally: Tally) -> str:
+    return f"{tally.series.name}: only {tally.held + tally.violated} of {tally.wanted} trials are conclusive"

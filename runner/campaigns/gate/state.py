@@ -72,7 +72,10 @@ def load(path: Path) -> GateState:
 
 
 def define(path: Path, gate: Gate, baseline: Baseline | None) -> None:
-    """Write ``definition.json``. Raises DirectoryError."""
+    """Write ``definition.json``, and keep a numbered copy of a different earlier one.
+
+    Raises DirectoryError.
+    """
     data = {**folder.definition(gate), "compared_with": baseline and _baseline_json(baseline)}
     text = previous = json.dumps(data, indent=2, allow_nan=False) + "\n"
     with suppress(OSError, ValueError):
@@ -84,6 +87,7 @@ def define(path: Path, gate: Gate, baseline: Baseline | None) -> None:
 
 
 def _baseline_json(baseline: Baseline) -> dict[str, Any]:
+    """Serialize a baseline. An infinite recovery time (a missed deadline) becomes None."""
     return {
         "name": baseline.name,
         "problem": baseline.problem,
@@ -98,11 +102,15 @@ def _baseline_json(baseline: Baseline) -> dict[str, Any]:
 
 
 def _baseline_of(data: Mapping[str, Any] | None) -> Baseline | None:
+    """Deserialize a baseline. A recovery time of None (a missed deadline) becomes infinity."""
     if data is None:
         return None
     recoveries = {
-        series: {name: [math.inf if t is None else float(t) for t in times] for name, times in own.items()}
-        for series, own in data["recoveries"].items()
+        series: {
+            name: [math.inf if t is None else float(t) for t in times]
+            for name, times in by_expectation.items()
+        }
+        for series, by_expectation in data["recoveries"].items()
     }
-    identities = {series: Identity.from_json(one) for series, one in data["inputs"].items()}
+    identities = {series: Identity.from_json(inputs) for series, inputs in data["inputs"].items()}
     return Baseline(str(data["name"]), recoveries, identities, str(data["problem"]))

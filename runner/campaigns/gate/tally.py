@@ -45,18 +45,18 @@ class Tally:
 
 
 def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline | None) -> Tally:
-    """Count the outcomes of a series of identical trials."""
+    """Count the outcomes of a series, whose results are ``own``, and compare them with the baseline."""
     faulted = [r for r in own if not r.trial.undisturbed]
     controls = [r for r in own if r.trial.undisturbed]
     held = sum(r.held for r in faulted)
     violated = sum(r.counts and not r.held for r in faulted)
-    may_fail = gate.rules.allowed_failures(series.times)
+    allowed_failures = gate.rules.allowed_failures(series.times)
     recoveries, identity = recoveries_of(faulted), identity_of(own)
-    exact_s = max((r.sampled_s for r in faulted if r.counts), default=0.0)
-    slower = math.inf if gate.rules.slower is None else gate.rules.slower
-    before: Mapping[str, Sequence[float]] = {}
+    resolution_s = max((r.sampled_s for r in faulted if r.counts), default=0.0)
+    slower_limit = math.inf if gate.rules.slower is None else gate.rules.slower
+    baseline_times: Mapping[str, Sequence[float]] = {}
     if baseline and not incomparable(baseline, series.name, identity):
-        before = baseline.recoveries[series.name]
+        baseline_times = baseline.recoveries[series.name]
     return Tally(
         series,
         held,
@@ -64,16 +64,16 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
         sum(not r.counts and not r.unhealthy for r in faulted),
         sum(r.unhealthy for r in own),
         series.times,
-        False if violated > may_fail else True if held >= series.times - may_fail else None,
+        False if violated > allowed_failures else True if held >= series.times - allowed_failures else None,
         wilson_interval(held, held + violated),
         (sum(r.held for r in controls), sum(r.counts and not r.held for r in controls)),
         recoveries,
         {
-            name: compare(times, before[name], slower=slower, exact_s=exact_s)
+            name: compare(times, baseline_times[name], slower=slower_limit, exact_s=resolution_s)
             for name, times in recoveries.items()
-            if before.get(name)
+            if baseline_times.get(name)
         },
-        exact_s,
+        resolution_s,
         identity,
     )
 
@@ -93,8 +93,12 @@ def recoveries_of(results: Sequence[Result]) -> dict[str, list[float]]:
 def identity_of(results: Sequence[Result]) -> Identity:
     """Return the most completely recorded inputs (scenario, files, programs) of a conclusive trial."""
     identities = [r.identity for r in results if r.counts and not r.failed_start]
-    first = max(identities, key=lambda i: (bool(i.programs), i.files is not None), default=Identity())
-    return with_outputs(first, [r.identity for r in results if r.counts or r.began])
+    most_complete = max(
+        identities,
+        key=lambda identity: (bool(identity.programs), identity.files is not None),
+        default=Identity(),
+    )
+    return with_outputs(most_complete, [r.identity for r in results if r.counts or r.began])
 
 
 def incomparable(baseline: Baseline, series: str, identity: Identity) -> str:

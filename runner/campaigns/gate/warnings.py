@@ -34,22 +34,24 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
     if gate.reset and not any(s.shares for s in gate.series):
         yield "'reset' is not used: each trial starts a network of its own"
     for name in gate.rules.never:
-        if blind := [s.name for s in gate.series if name in s.ignores]:
-            yield f"'never' predicate '{name}' is not checked by {', '.join(blind)}"
+        if unchecked_series := [s.name for s in gate.series if name in s.ignores]:
+            yield f"'never' predicate '{name}' is not checked by {', '.join(unchecked_series)}"
         yield from partly_checked(name, gate.series)
     yield from without_faults(gate.series)
     if gate.brief and any(set(gate.rules.never) <= set(s.ignores) for s in gate.series):
         yield f"with 'brief', {BRIEF}"
-    if gate.brief and (full := [s.name for s in gate.series if set(gate.rules.never) - set(s.ignores)]):
-        yield f"'brief' is not used for {short_list(full)}: the 'never' rule needs full-length trials"
+    if gate.brief and (
+        full_length := [s.name for s in gate.series if set(gate.rules.never) - set(s.ignores)]
+    ):
+        yield f"'brief' is not used for {short_list(full_length)}: the 'never' rule needs full-length trials"
     if gate.rules.slower is None:
         return
-    timed = [s for s in gate.series if any(e.phase == "after" for e in scenarios[s.name].expect)]
+    with_recovery = [s for s in gate.series if any(e.phase == "after" for e in scenarios[s.name].expect)]
     outcome = "with a baseline, the gate cannot launch"
-    if not timed:
+    if not with_recovery:
         yield f"'slower' has no recovery time to compare: {outcome}. Add an 'after' expectation"
-    if few := [s.name for s in timed if s.times < MIN_TRIALS]:
+    if with_few_trials := [s.name for s in with_recovery if s.times < MIN_TRIALS]:
         yield (
-            f"'slower' has too few trials of {short_list(few)}: "
+            f"'slower' has too few trials of {short_list(with_few_trials)}: "
             f"{outcome}. Set 'times' to {MIN_TRIALS} or more"
         )

@@ -22,8 +22,8 @@ class AlertDeduplicator:
         self._steady |= event["event"] == "steady"
         self._deferred.append(event)
         if self._steady or not self._unhealthy:
-            for one in self._deferred:
-                self._on_event(one)
+            for deferred_event in self._deferred:
+                self._on_event(deferred_event)
             self._deferred = []
         if event["event"] == "exit":
             self._unhealthy, self._steady, self._deferred = not self._steady, False, []

@@ -24,15 +24,20 @@ class ErrorBudget:
         since = now - timedelta(seconds=self.window_s)
         window = format_time(self.window_s)
         if self.violated is not None:
-            failed = [p.result for p in past if p.ended > since and p.result.outcome == "violated"]
+            failed = [
+                entry.result for entry in past if entry.ended > since and entry.result.outcome == "violated"
+            ]
             if len(failed) >= self.violated:
                 last = failed[-1]
-                why = f": {last.reasons[0]}" if last.reasons else ""
-                if any(p.changes and p.ended > since for p in past):
+                detail = f": {last.reasons[0]}" if last.reasons else ""
+                if any(entry.changes and entry.ended > since for entry in past):
                     window += " (inputs changed in that time)"
-                return f"{len(failed)} violated in {window}, most recently trial {last.trial}{why}"
-        if self.unhealthy_s is not None and (lost := unhealthy_seconds(past, since)) >= self.unhealthy_s:
-            return f"the network was unhealthy for {format_time(round(lost))} in {window}"
+                return f"{len(failed)} violated in {window}, most recently trial {last.trial}{detail}"
+        if (
+            self.unhealthy_s is not None
+            and (downtime_s := unhealthy_seconds(past, since)) >= self.unhealthy_s
+        ):
+            return f"the network was unhealthy for {format_time(round(downtime_s))} in {window}"
         return ""
 
 
@@ -42,14 +47,14 @@ def unhealthy_seconds(past: Sequence[HistoryEntry], since: datetime) -> float:
     If a long gap follows (quiet hours, a shutdown), only the check's own duration counts.
     """
     total = 0.0
-    for index, one in enumerate(past):
-        if not one.result.unhealthy or one.ended <= since:
+    for index, entry in enumerate(past):
+        if not entry.result.unhealthy or entry.ended <= since:
             continue
-        until = one.ended
+        until = entry.ended
         if (
             index + 1 < len(past)
             and (past[index + 1].began - until).total_seconds() <= 2 * HEALTH_CHECK_INTERVAL_S
         ):
             until = past[index + 1].began
-        total += (until - max(one.began, since)).total_seconds()
+        total += (until - max(entry.began, since)).total_seconds()
     return total

@@ -92,6 +92,7 @@ class History:
             raise HistoryError(f"{self.path}: another 'seatrial watch' is using this folder") from None
 
     def _read(self) -> list[HistoryEntry]:
+        """Parse the history file. Raises HistoryError for an invalid line or another network's trial."""
         self._lines.seek(0)
         text = self._lines.read()
         valid_length = text.rfind(b"\n") + 1
@@ -105,6 +106,6 @@ class History:
             except (ValueError, KeyError, TypeError, AttributeError) as error:
                 raise HistoryError(f"{self.file}:{number}: invalid trial record ({error})") from None
             if network != self.network:
-                text_ = f"{self.path} has the trials of another network ({network}): choose another folder"
-                raise HistoryError(text_)
+                message = f"{self.path} has the trials of another network ({network}): choose another folder"
+                raise HistoryError(message)
         return entries

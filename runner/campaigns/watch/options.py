@@ -43,9 +43,13 @@ def hours(text: str) -> tuple[int, int]:
     """Parse ``22:00-06:00`` into minutes of the day."""
     match = re.fullmatch(r"(\d\d?):(\d\d) ?[-–] ?(\d\d?):(\d\d)", text)
     if match:
-        a, b, c, d = map(int, match.groups())
-        if max(a, c) <= 24 and max(b, d) < 60 and max(a * 60 + b, c * 60 + d) <= 1440:
-            begins, ends = (a * 60 + b) % 1440, c * 60 + d
+        start_hour, start_minute, end_hour, end_minute = map(int, match.groups())
+        if (
+            max(start_hour, end_hour) <= 24
+            and max(start_minute, end_minute) < 60
+            and max(start_hour * 60 + start_minute, end_hour * 60 + end_minute) <= 1440
+        ):
+            begins, ends = (start_hour * 60 + start_minute) % 1440, end_hour * 60 + end_minute
             if begins != ends % 1440:
                 return begins, ends
     raise ValueError(f"invalid hours '{text}': expected a range such as 22:00-06:00")
@@ -81,8 +85,8 @@ def zone(name: str) -> tuple[tzinfo, str]:
 
 def error_budget(text: str) -> ErrorBudget:
     """Parse ``3 in 24h`` (violated trials) or ``2h in 7d`` (unhealthy time)."""
-    amount, word, window = (part.strip() for part in text.partition(" in "))
-    if not word or not amount:
+    amount, separator, window = (part.strip() for part in text.partition(" in "))
+    if not separator or not amount:
         raise ValueError(
             f"invalid error budget '{text}': "
             "expected violated trials ('3 in 24h') or unhealthy time ('2h in 7d')"
@@ -102,16 +106,16 @@ def error_budget(text: str) -> ErrorBudget:
 
 def retention(texts: Sequence[str]) -> Retention:
     """Parse a size limit (``10GB``), an age limit (``14d``), or both."""
-    most_bytes, most_s = None, None
+    max_bytes, max_age_s = None, None
     for text in texts:
         if match := re.fullmatch(rf"({NUMBER}) ?({'|'.join(BYTES)})", text, re.IGNORECASE):
             unit = next(u for u in BYTES if u.lower() == match[2].lower())
-            most_bytes = float(match[1]) * BYTES[unit]
+            max_bytes = float(match[1]) * BYTES[unit]
         else:
             try:
-                most_s = parse_seconds(text)
+                max_age_s = parse_seconds(text)
             except ValueError:
                 raise ValueError(
                     f"invalid retention limit '{text}': expected a size (10GB) or an age (14d)"
                 ) from None
-    return Retention(most_bytes, most_s)
+    return Retention(max_bytes, max_age_s)

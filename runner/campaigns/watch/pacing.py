@@ -46,6 +46,7 @@ class Pace:
         return max(now, past[-1].ended + pause) if past and past[-1].ended <= now + pause else now
 
     def _pause(self, last: HistoryEntry) -> timedelta:
+        """Return the pause after a trial, with a jitter that its start time determines."""
         if last.result.unhealthy:
             return timedelta(seconds=min(self.every_s, HEALTH_CHECK_INTERVAL_S))
         jitter = random.Random(last.began.isoformat()).uniform(-JITTER, JITTER)
@@ -62,8 +63,8 @@ def next_trial(series: Sequence[Series], past: Sequence[HistoryEntry]) -> GateTr
 
     A trial that found the network unhealthy is repeated.
     """
-    tried = {
+    trial_counts = {
         s.name: sum(p.result.trial.series == s.name and not p.result.unhealthy for p in past) for s in series
     }
-    chosen = min(series, key=lambda s: tried[s.name] / s.times)
-    return GateTrial(chosen.name, tried[chosen.name] + 1)
+    chosen = min(series, key=lambda s: trial_counts[s.name] / s.times)
+    return GateTrial(chosen.name, trial_counts[chosen.name] + 1)

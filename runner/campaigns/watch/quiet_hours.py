@@ -41,14 +41,17 @@ class QuietHours:
         local_time = moment.astimezone(self.zone)
         minute = local_time.hour * 60 + local_time.minute
         return local_time.weekday() not in self.days or any(
-            a <= minute < b if a < b else minute >= a or minute < b for a, b in self.hours
+            start <= minute < end if start < end else minute >= start or minute < end
+            for start, end in self.hours
         )
 
     def next_window(self, moment: datetime, lasting_s: float) -> TrialWindow | None:
         """Return the first window of at least ``lasting_s`` from ``moment``, or None if no week has one."""
         if not self.hours and len(self.days) == len(DAYS):
             return TrialWindow(moment)
-        return next((o for o in self._windows(moment) if o.left_s(o.begins) >= lasting_s), None)
+        return next(
+            (window for window in self._windows(moment) if window.left_s(window.begins) >= lasting_s), None
+        )
 
     def _windows(self, start: datetime) -> Iterator[TrialWindow]:
         """Yield the allowed windows. Scanning minute by minute in UTC handles DST without special cases."""

@@ -58,13 +58,13 @@ class Retention:
 
         For the size limit, idle runs go first, then the oldest.
         """
-        oldest = None if self.most_s is None else now - timedelta(seconds=self.most_s)
-        full = [s for s in stored if s.size]
-        dropped = [s for s in full if oldest and s.ended < oldest]
-        left = sorted((s for s in full if s not in dropped), key=lambda s: (not s.is_idle, s.run))
-        used_bytes = sum(s.size for s in left)
-        while left and self.most_bytes is not None and used_bytes > self.most_bytes:
-            dropped.append(left.pop(0))
+        cutoff = None if self.most_s is None else now - timedelta(seconds=self.most_s)
+        prunable = [s for s in stored if s.size]
+        dropped = [s for s in prunable if cutoff and s.ended < cutoff]
+        remaining = sorted((s for s in prunable if s not in dropped), key=lambda s: (not s.is_idle, s.run))
+        used_bytes = sum(s.size for s in remaining)
+        while remaining and self.most_bytes is not None and used_bytes > self.most_bytes:
+            dropped.append(remaining.pop(0))
             used_bytes -= dropped[-1].size
         return [s.run for s in dropped]
 
@@ -84,19 +84,19 @@ def is_full(trials: Path, past: Collection[HistoryEntry]) -> bool:
 
 def stored(trials: Path, past: Collection[HistoryEntry]) -> list[StoredRun]:
     """List the run folders, including those of interrupted trials."""
-    known = {p.result.run: p for p in past if p.result.run}
+    entries_by_run = {p.result.run: p for p in past if p.result.run}
     runs = []
     for folder in sorted(p for p in trials.iterdir() if p.is_dir()):
-        one = known.get(folder.name)
-        ended = one.ended if one else datetime.fromtimestamp(folder.stat().st_mtime, UTC)
-        is_idle = one is not None and one.result.unhealthy
+        entry = entries_by_run.get(folder.name)
+        ended = entry.ended if entry else datetime.fromtimestamp(folder.stat().st_mtime, UTC)
+        is_idle = entry is not None and entry.result.unhealthy
         size, is_packed = _droppable_size(folder), not RunDirectory(folder).journal.is_file()
         runs.append(StoredRun(folder.name, size, ended, is_idle, is_packed))
     return runs
 
 
 def apply_retention(trials: Path, past: Collection[HistoryEntry], kept: Retention, now: datetime) -> None:
-    """Compress journals as needed, then prune runs that still exceed the limits. Raises OSError."""
+    """Compress journals, then prune the runs that still exceed the limits in ``kept``. Raises OSError."""
     stored_runs = {s.run: s for s in stored(trials, past)}
     try:
         while run := kept.to_pack(stored_runs.values(), shutil.disk_usage(trials).free):

@@ -62,7 +62,7 @@ class WatchScheduler:
     ) -> None:
         self._series, self._history, self._pace = {s.name: s for s in series}, history, pace
         self._budgets, self._retention, self._limits = budgets, kept, limits or {}
-        self._arguments, self._on_trial, self._note, self._waits = list(words), on_trial, note, waits
+        self._arguments, self._on_trial, self._note, self._on_wait = list(words), on_trial, note, waits
         self._now, self._trials, self._options = now, trials, options or RunOptions()
         self._inputs: dict[str, trial_identity.Identity] = {}
         self.spent = ""
@@ -81,23 +81,23 @@ class WatchScheduler:
             while not (processes.stopped or self.ended_by):
                 self._apply_retention()
                 now, past = self._now(), self._history.past
-                self.spent = next(filter(None, (b.spent(past, now) for b in self._budgets)), "")
+                self.spent = next(filter(None, (budget.spent(past, now) for budget in self._budgets)), "")
                 if self.spent:
                     return
                 trial = next_trial(list(self._series.values()), past)
-                opening = self._pace.next(past, trial.series, now)
-                if opening is None:
+                window = self._pace.next(past, trial.series, now)
+                if window is None:
                     self.ended_by = f"{trial.series} takes too long to fit between quiet hours"
-                elif opening.begins > now:
-                    why = self._pace.wait_reason(past, opening.begins, now)
-                    self._waits(
-                        opening.begins,
-                        why,
-                        _first_reason(past[-1].result) if why == UNHEALTHY_NETWORK else "",
+                elif window.begins > now:
+                    reason = self._pace.wait_reason(past, window.begins, now)
+                    self._on_wait(
+                        window.begins,
+                        reason,
+                        _first_reason(past[-1].result) if reason == UNHEALTHY_NETWORK else "",
                     )
-                    self._wait(opening.begins, processes)
+                    self._wait(window.begins, processes)
                 elif pool.has_room(self._series[trial.series].network_key):
-                    self._run_trial(trial, opening, pool)
+                    self._run_trial(trial, window, pool)
                 else:
                     pool.wait(SIGNAL_POLL_S)
             if processes.stopped:
@@ -115,12 +115,14 @@ class WatchScheduler:
                 self._note(f"{folder.name} was missing from the history, and is counted now")
                 self._record_trial(HistoryEntry(ended - timedelta(seconds=result.took_s), ended, result))
 
-    def _result(self, trial: GateTrial, ended: ProcessExit[Any], earlier: Sequence[Path]) -> Result:
+    def _result(self, trial: GateTrial, ended: ProcessExit[Any], earlier_folders: Sequence[Path]) -> Result:
         """Read a trial's result, also if its process died before it named its folder."""
         result = result_of(trial, ended, self._history.trials)
-        if not result.run and (new := [path for path in self._history.unlisted() if path not in earlier]):
+        if not result.run and (
+            new_folders := [path for path in self._history.unlisted() if path not in earlier_folders]
+        ):
             self._refuse_full_disk()
-            result = read_result(trial, new[-1], message=ended.error_message)
+            result = read_result(trial, new_folders[-1], message=ended.error_message)
             result = replace(result, exit_code=ended.code) if ended.code >= 0 else result
         return replace(result, outcome="violated") if ended.is_violated else result
 
@@ -140,11 +142,12 @@ class WatchScheduler:
         return tuple(trial_identity.differences(before, now))
 
     def _wait(self, until: datetime, processes: TrialProcesses) -> None:
+        """Sleep until a wall-clock time, or until a signal arrives."""
         local_time = until.astimezone(self._pace.quiet.zone)
         if (until - self._now()).total_seconds() > HEALTH_CHECK_INTERVAL_S:
             self._note(f"the next trial begins at {local_time:%a %H:%M %Z}")
-        while not processes.stopped and (left := (until - self._now()).total_seconds()) > 0:
-            processes.wait(min(left, SIGNAL_POLL_S))
+        while not processes.stopped and (remaining_s := (until - self._now()).total_seconds()) > 0:
+            processes.wait(min(remaining_s, SIGNAL_POLL_S))
 
     def _run_trial(self, trial: GateTrial, window: TrialWindow, pool: TrialPool) -> None:
         """Run one trial, with a timeout that ends it before quiet hours. Raises HistoryError."""
@@ -153,7 +156,7 @@ class WatchScheduler:
         available_s = window.left_s(began) - HEAL_S
         is_shortened = available_s < self._limits.get(trial.series, float("inf"))
         options = replace(self._options, timeout_s=available_s if is_shortened else None)
-        earlier = self._history.unlisted()
+        earlier_folders = self._history.unlisted()
         pool.offer(trial, request_for(series, self._history.trials, options), series.network_key)
         exits: list[ProcessExit[GateTrial]] = []
         while pool.is_busy:
@@ -161,7 +164,7 @@ class WatchScheduler:
         if not exits:
             return  # a signal came first
         ended = self._now()
-        result = self._result(trial, exits[0], earlier)
+        result = self._result(trial, exits[0], earlier_folders)
         self.left_fault = result.exit_code == NOT_HEALED
         if self.left_fault:
             self.ended_by = f"{trial} left a fault behind; run 'seatrial heal' to remove it"
@@ -180,19 +183,20 @@ class WatchScheduler:
             )
         self._record_trial(HistoryEntry(began, ended, result))
 
-    def _record_trial(self, one: HistoryEntry) -> None:
+    def _record_trial(self, entry: HistoryEntry) -> None:
+        """Add a trial to the history, and report when the network becomes unhealthy or recovers."""
         was_unhealthy = bool(self._history.past) and self._history.past[-1].result.unhealthy
-        one = replace(one, changes=self._changes(one.result))
-        self._history.add(one)
-        self._on_trial(one)
-        if one.result.unhealthy and not was_unhealthy:
-            spared = ", so no fault was injected" if one.result.run else ""
-            self._note(f"the network failed its health check{spared}: {_first_reason(one.result)}")
+        entry = replace(entry, changes=self._changes(entry.result))
+        self._history.add(entry)
+        self._on_trial(entry)
+        if entry.result.unhealthy and not was_unhealthy:
+            consequence = ", so no fault was injected" if entry.result.run else ""
+            self._note(f"the network failed its health check{consequence}: {_first_reason(entry.result)}")
             self._note(
                 f"repeating the health check every "
                 f"{format_time(min(self._pace.every_s, HEALTH_CHECK_INTERVAL_S))}"
             )
-        elif was_unhealthy and not one.result.unhealthy:
+        elif was_unhealthy and not entry.result.unhealthy:
             self._note("the network is healthy again; resuming trials")
 
     def _refuse_full_disk(self) -> None:

@@ -55,9 +55,9 @@ def follow(job: RunnerJob, context: str, scenario: Scenario | None, options: Tri
                 if options.exports:
                     options.exports.feed(event)
                 listener(event)
-        done = _fetch(job, options.out)
-        if options.exports and done.verdict:
-            options.exports.emit_verdict(done.verdict)
+        result = _fetch(job, options.out)
+        if options.exports and result.verdict:
+            options.exports.emit_verdict(result.verdict)
     except KeyboardInterrupt:
         console.note(f"\nthe trial continues in the cluster as {_reattach_hint(job, context)}")
         raise typer.Exit(exit_codes.ABORTED) from None
@@ -77,19 +77,20 @@ def follow(job: RunnerJob, context: str, scenario: Scenario | None, options: Tri
         console.note(f"seatrial: {options.out}: {error.strerror}; choose another folder with --out")
         console.note(f"the result stays in the cluster for an hour as {_reattach_hint(job, context)}")
         raise typer.Exit(exit_codes.ABORTED) from None
-    finish([done], options)
+    finish([result], options)
 
 
 def _reattach_hint(job: RunnerJob, context: str) -> str:
-    where = f"{job.name} --context {context} --agents {job.namespace}"
+    job_arguments = f"{job.name} --context {context} --agents {job.namespace}"
     return (
         f"Job {job.namespace}/{job.name}\n"
-        f"  reattach:  seatrial kube follow {where}\n"
-        f"  stop:      seatrial kube end {where}"
+        f"  reattach:  seatrial kube follow {job_arguments}\n"
+        f"  stop:      seatrial kube end {job_arguments}"
     )
 
 
 def _scenario_of(job: RunnerJob) -> Scenario:
+    """Download and load the scenario of a submitted trial."""
     import yaml
 
     from runner.scenario import load

@@ -75,6 +75,7 @@ def size() -> tuple[int, int]:
 
 
 def _write(stream: TextIO, text: str) -> None:
+    """Write and flush, replacing characters that cannot be encoded. Write errors are not raised."""
     try:
         stream.write(text)
         stream.flush()
@@ -126,6 +127,6 @@ def reopen_closed_streams() -> None:
 def _redirect_to_null(stream: TextIO) -> None:
     """Redirect a stream to /dev/null, so that later writes and Python's final flush cannot fail."""
     with suppress(OSError, ValueError):
-        nothing = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(nothing, stream.fileno())
-        os.close(nothing)
+        null_fd = os.open(os.devnull, os.O_WRONLY)
+        os.dup2(null_fd, stream.fileno())
+        os.close(null_fd)

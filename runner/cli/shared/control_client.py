@@ -25,33 +25,33 @@ def try_fast_inject(arguments: Sequence[str]) -> int | None:
     """Run a simple ``inject`` command and return its exit code; None defers to the full parser."""
     if arguments[:1] != ["inject"]:
         return None
-    given = {"--run": os.environ.get(RUN_VARIABLE), "--seed": None}
-    words, json, left = [], False, iter(arguments[1:])
-    for word in left:
-        name, equals, value = word.partition("=")
-        if name in given:
-            given[name] = value if equals else next(left, "")
-            if not given[name]:
+    options = {"--run": os.environ.get(RUN_VARIABLE), "--seed": None}
+    step_arguments, json, remaining = [], False, iter(arguments[1:])
+    for argument in remaining:
+        name, equals, value = argument.partition("=")
+        if name in options:
+            options[name] = value if equals else next(remaining, "")
+            if not options[name]:
                 return None
-        elif word == "--json":
+        elif argument == "--json":
             json = True
-        elif word.startswith("-"):
+        elif argument.startswith("-"):
             return None
         else:
-            words.append(word)
-    step, seed = _step_text(words), given["--seed"]
+            step_arguments.append(argument)
+    step, seed = _step_text(step_arguments), options["--seed"]
     if step is None or not (seed is None or (seed.isascii() and seed.isdigit())):
         return None
-    return inject(step, given["--run"], None if seed is None else int(seed), json=json)
+    return inject(step, options["--run"], None if seed is None else int(seed), json=json)
 
 
-def _step_text(words: Sequence[str]) -> str | None:
+def _step_text(arguments: Sequence[str]) -> str | None:
     """Convert arguments to a step's text; return None for malformed or duplicate keys."""
-    if is_mapping(words):
-        return words[0]
+    if is_mapping(arguments):
+        return arguments[0]
     values: dict[str, str] = {}
-    for word in words:
-        name, equals, value = word.partition("=")
+    for argument in arguments:
+        name, equals, value = argument.partition("=")
         name = name.strip()
         if not equals or not name or name in values:
             return None
@@ -82,8 +82,10 @@ def inject(step: str, run: str | os.PathLike[str] | None, seed: int | None, *, j
     if reply.get("waits"):
         console.out(f"{reply['trial']} is scheduled: it waits for {clean(reply['waits'])}")
     else:
-        hit = reply.get("targets") or ()
-        console.out(f"injected {reply.get('trial', 'the fault')}{f': {format_names(hit)}' if hit else ''}")
+        targets = reply.get("targets") or ()
+        console.out(
+            f"injected {reply.get('trial', 'the fault')}{f': {format_names(targets)}' if targets else ''}"
+        )
     return exit_codes.HELD
 
 

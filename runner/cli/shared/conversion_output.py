@@ -34,11 +34,15 @@ def print_conversion(
     *,
     json: bool,
 ) -> None:
-    """Print the result and the omitted parts, as one JSON document or on stdout and stderr."""
+    """Print a conversion's result and its omitted parts (``left_out``).
+
+    With ``json``, print one document with the fields in ``made``. Otherwise print ``text``, or the hint
+    ``then`` if the text was written to ``output``.
+    """
     if json:
-        listed = [{"what": item.what, "why": item.why} for item in left_out]
+        listed = [{"what": omission.what, "why": omission.why} for omission in left_out]
         console.out(jsonlib.dumps({**made, "left_out": listed}, indent=2, ensure_ascii=False))
         return
-    for item in left_out:
-        console.note(clean(f"left out: {item}"))
+    for omission in left_out:
+        console.note(clean(f"left out: {omission}"))
     console.out(text if output is None else then, end="" if output is None else "\n")

@@ -28,24 +28,26 @@ def check_files(
 ) -> int:
     """Print the errors and warnings of scenario and gate files, and return the exit code."""
     gates = [file for file in files if inputs.is_gate(file)]
-    plain = [file for file in files if file not in gates]
-    scenarios, problems = inputs.read(plain, network=network, params=param, sets=sets)
-    planned = {str(file): inputs.plan_problems(file, scenario) for file, scenario in scenarios.items()}
-    problems += [p for file_problems, _ in planned.values() for p in file_problems]
+    scenario_files = [file for file in files if file not in gates]
+    scenarios, problems = inputs.read(scenario_files, network=network, params=param, sets=sets)
+    plan_findings = {str(file): inputs.plan_problems(file, scenario) for file, scenario in scenarios.items()}
+    problems += [p for file_problems, _ in plan_findings.values() for p in file_problems]
     for file, scenario in scenarios.items():
-        if scenario.sweep and not planned[str(file)][0]:
+        if scenario.sweep and not plan_findings[str(file)][0]:
             problems += sweep_problems(
                 file, scenario.sweep, network, inputs.parse_pairs("--param", param), sets
             )
     warnings = [
-        {"file": file, "text": text} for file, (_, file_warnings) in planned.items() for text in file_warnings
+        {"file": file, "text": text}
+        for file, (_, file_warnings) in plan_findings.items()
+        for text in file_warnings
     ]
-    good = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
+    sizes = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
     for file in gates:
         file_problems, file_warnings, size = _check_gate(file)
         problems += file_problems
         warnings += [{"file": str(file), "text": text} for text in file_warnings]
-        good.update({str(file): size} if size else {})
+        sizes.update({str(file): size} if size else {})
     if json:
         rows = [asdict(p) for p in problems]
         console.out(jsonlib.dumps({"problems": rows, "warnings": warnings}, indent=2, ensure_ascii=False))
@@ -54,9 +56,9 @@ def check_files(
             console.note(clean(str(problem)))
         for warning in warnings:
             console.note(clean(f"{warning['file']}: warning: {warning['text']}"))
-        bad = {p.file for p in problems}
-        for name, size in good.items():
-            if name not in bad:
+        invalid_files = {p.file for p in problems}
+        for name, size in sizes.items():
+            if name not in invalid_files:
                 console.out(f"{name}: ok ({size})")
     return exit_codes.BAD_INPUT if problems else exit_codes.HELD
 
@@ -67,15 +69,20 @@ def _check_gate(file: Path) -> tuple[list[Problem], Sequence[str], str]:
     from runner.campaigns.gate.gate_file import read_gate
     from runner.reports.formatting import count
 
-    read = read_gate(file)
-    inputs.print_notes(read.notes)
-    if read.gate is None:
-        return list(read.problems), (), ""
-    warnings = [*read.warnings, *(p.message for p in read.missing), *check_configured_baseline(read.gate)]
-    return [], warnings, f"{len(read.gate.series)} scenarios, {count(read.gate.trials(), 'trial')}"
+    loaded = read_gate(file)
+    inputs.print_notes(loaded.notes)
+    if loaded.gate is None:
+        return list(loaded.problems), (), ""
+    warnings = [
+        *loaded.warnings,
+        *(p.message for p in loaded.missing),
+        *check_configured_baseline(loaded.gate),
+    ]
+    return [], warnings, f"{len(loaded.gate.series)} scenarios, {count(loaded.gate.trials(), 'trial')}"
 
 
 def _describe_size(scenario: Scenario) -> str:
+    """Describe a scenario's numbers of nodes, faults, activities and expectations."""
     from runner.reports.formatting import count
 
     nodes = sum(len(g.members) for g in scenario.network.groups)

@@ -41,27 +41,30 @@ def run_all(
     with Processes[GateTrial](heard, side_by_side=True) as processes:
         pool = TrialPool(processes, jobs, words=extra, note=console.note)
         while pool.is_busy or (waiting and not (processes.stopped or pool.failure)):
-            for i in list(waiting):
-                trial = GateTrial(str(files[i]), i + 1)
-                if pool.has_room() and pool.offer(trial, replace(template, scenario=trial.series), shared[i]):
-                    waiting.remove(i)
+            for index in list(waiting):
+                trial = GateTrial(str(files[index]), index + 1)
+                if pool.has_room() and pool.offer(
+                    trial, replace(template, scenario=trial.series), shared[index]
+                ):
+                    waiting.remove(index)
             for ended in pool.wait():
-                results[ended.key.number] = done = _trial_result(ended.key.series, ended)
+                results[ended.key.number] = result = _trial_result(ended.key.series, ended)
                 if not options.quiet:
-                    word = done.verdict["verdict"] if done.verdict else "no verdict"
+                    outcome = result.verdict["verdict"] if result.verdict else "no verdict"
                     console.note(
-                        f"{len(results)} of {len(files)}  {done.label}: {word} (exit {done.exit_code})"
+                        f"{len(results)} of {len(files)}  {result.label}: {outcome} (exit {result.exit_code})"
                     )
-                if fail_fast and done.exit_code:
+                if fail_fast and result.exit_code:
                     waiting.clear()
     if len(results) < len(files):
         console.note(f"seatrial: {len(files) - len(results)} of {len(files)} trials were not started")
     if processes.stopped:
         console.note(f"seatrial: ended by {processes.stopped}; the trials that ran have healed")
-    return [results[i] for i in sorted(results)], bool(processes.stopped)
+    return [results[index] for index in sorted(results)], bool(processes.stopped)
 
 
 def _trial_result(label: str, ended: ProcessExit[GateTrial]) -> TrialResult:
+    """Convert a subprocess's exit into a trial result. A trial that a signal killed is aborted."""
     verdict: dict[str, Any] | None = None
     with suppress(ValueError):
         verdict = json.loads(ended.out)

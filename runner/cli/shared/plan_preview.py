@@ -20,11 +20,11 @@ def make_plan(file: Path, scenario: Scenario, seed: int | None) -> Plan:
     from runner.networks.drivers import nodes_of
     from runner.plan.planner import make
 
-    drawn = seed if seed is not None else scenario.seed
-    if drawn is None:
-        drawn = random.SystemRandom().randrange(1, 2**31)
-    inputs.require_plannable([(file, scenario)], drawn)
-    plan = make(scenario, nodes_of(scenario.network), drawn)
+    effective_seed = seed if seed is not None else scenario.seed
+    if effective_seed is None:
+        effective_seed = random.SystemRandom().randrange(1, 2**31)
+    inputs.require_plannable([(file, scenario)], effective_seed)
+    plan = make(scenario, nodes_of(scenario.network), effective_seed)
     warnings = (*host_warnings.controller_warnings(plan), *host_warnings.storage_warnings(plan))
     return replace(plan, warnings=(*plan.warnings, *warnings))
 

@@ -32,34 +32,36 @@ def show_progress(
         with LiveView(sys.stderr, color=color) as view:
             yield _guarded(_with_status_events(scenario, view.feed))
     else:
-        yield _guarded(_with_status_events(scenario, _lines(color)))
+        yield _guarded(_with_status_events(scenario, _line_printer(color)))
 
 
 def _with_status_events(scenario: Scenario, show: Listener) -> Listener:
     """Wrap an event listener so that it also gets the expectations' status periodically (``standing``)."""
     from runner.reports.expectation_status import ExpectationStatus
 
-    standing = ExpectationStatus(scenario)
+    tracker = ExpectationStatus(scenario)
 
     def listen(event: Mapping[str, Any]) -> None:
         show(event)
-        if (stands := standing.feed(event)) is not None:
-            show(stands)
+        if (status_event := tracker.feed(event)) is not None:
+            show(status_event)
 
     return listen
 
 
-def _lines(color: bool) -> Listener:
-    narrator, paint = ProgressReporter(), console.paint(sys.stderr, wanted=color)
+def _line_printer(color: bool) -> Listener:
+    """Return a listener that prints events as plain lines on stderr."""
+    reporter, paint = ProgressReporter(), console.paint(sys.stderr, wanted=color)
 
     def print_event(event: Mapping[str, Any]) -> None:
-        for line in narrator.feed(event):
+        for line in reporter.feed(event):
             console.note(line.show(paint))
 
     return print_event
 
 
 def _guarded(show: Listener) -> Listener:
+    """Wrap a listener so that its first exception is reported and disables it."""
     broken = False
 
     def listen(event: Mapping[str, Any]) -> None:

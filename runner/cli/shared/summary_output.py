@@ -20,7 +20,7 @@ def write_summary_files(
     markdown: Path | None,
     quantities: Sequence[str] = (),
 ) -> None:
-    """Write the requested reports. Raises QuantityError before it writes any."""
+    """Write the requested reports of a summary (``found``). Raises QuantityError before it writes any."""
     from runner.reports import csv_table, quantity_table, trials_table
     from runner.reports import plot as plots
     from runner.reports.quantities import select
@@ -40,7 +40,7 @@ def write_summary_files(
 def print_summary(
     found: Mapping[str, Any], *, json: bool, color: bool, quantities: Sequence[str] = ()
 ) -> None:
-    """Print the summary to stdout."""
+    """Print a summary of runs (``found``) to stdout."""
     from runner.reports import trials_table
 
     if json:

@@ -58,52 +58,58 @@ class TrialOptions:
 
 def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool = False) -> NoReturn:
     """Report the trials and exit with their combined code, which is never 0 if ``interrupted``."""
-    for one in done if options.evidence else ():
-        folder = one.directory or options.out / str((one.verdict or {}).get("run", ""))
-        if one.verdict is not None and folder.is_dir():
+    for result in done if options.evidence else ():
+        folder = result.directory or options.out / str((result.verdict or {}).get("run", ""))
+        if result.verdict is not None and folder.is_dir():
             manifest.write(folder, options.sign)
     if done:
         _report(done, options)
     raise typer.Exit(
-        exit_codes.worst([*(d.exit_code for d in done), *([exit_codes.ABORTED] if interrupted else [])])
+        exit_codes.worst(
+            [*(result.exit_code for result in done), *([exit_codes.ABORTED] if interrupted else [])]
+        )
     )
 
 
-def _report(done: list[TrialResult], options: TrialOptions) -> None:
+def _report(results: list[TrialResult], options: TrialOptions) -> None:
     """Print the final results."""
     from runner.reports import run_summary
 
     if options.json:
-        verdicts = [d.verdict or placeholder_verdict(d) for d in done]
+        verdicts = [result.verdict or placeholder_verdict(result) for result in results]
         console.out(jsonlib.dumps(verdicts if options.several else verdicts[0], indent=2, ensure_ascii=False))
-        for d in done:
-            if d.verdict is None:
-                console.note(f"seatrial: {d.label}: {clean(d.message)}")
+        for result in results:
+            if result.verdict is None:
+                console.note(f"seatrial: {result.label}: {clean(result.message)}")
         return
     paint = console.paint(sys.stdout, wanted=options.color)
-    if len(done) > 1:
-        rows = [(d.label, d.verdict, d.exit_code, d.message) for d in done]
+    if len(results) > 1:
+        rows = [(result.label, result.verdict, result.exit_code, result.message) for result in results]
         console.out(run_summary.runs_table(rows, paint=paint), end="")
         return
-    only = done[0]
-    if only.verdict is None:
-        console.note(f"seatrial: {clean(only.message) or 'there is no verdict'}")
+    single_result = results[0]
+    if single_result.verdict is None:
+        console.note(f"seatrial: {clean(single_result.message) or 'there is no verdict'}")
         return
     if options.quiet:
-        console.out(run_summary.one_line(only.verdict, str(only.directory), paint))
+        console.out(run_summary.one_line(single_result.verdict, str(single_result.directory), paint))
         return
     width, height = console.size()
     console.out()
     console.out(
         run_summary.summary(
-            only.verdict, directory=str(only.directory), width=width, height=height, paint=paint
+            single_result.verdict,
+            directory=str(single_result.directory),
+            width=width,
+            height=height,
+            paint=paint,
         ),
         end="",
     )
-    reasons = " ".join(map(str, only.verdict.get("reasons", ())))
+    reasons = " ".join(map(str, single_result.verdict.get("reasons", ())))
     if (
-        only.message
-        and only.message not in reasons
-        and only.exit_code in (exit_codes.ABORTED, exit_codes.NOT_HEALED)
+        single_result.message
+        and single_result.message not in reasons
+        and single_result.exit_code in (exit_codes.ABORTED, exit_codes.NOT_HEALED)
     ):
-        console.note(f"seatrial: {clean(only.message)}")
+        console.note(f"seatrial: {clean(single_result.message)}")
