@@ -53,6 +53,6 @@ def test_only_feature_modules_test_for_a_fault_or_predicate_class():
     assert found == FEATURE_MODULES
 
 
-def test_each_form_of_class_test_is_recognised():
+def test_isinstance_identity_and_match_checks_of_a_class_are_all_detected():
     source = "from faults.x import A, B, C, D\nisinstance(f, A | int)\ncls is B\nmatch f:\n  case C(): D()"
     assert class_tests(source) == {"A", "B", "C"}

@@ -42,7 +42,7 @@ def test_the_manual_builds_and_has_the_structure_that_github_shows(tmp_path):
         ("unlisted.md", "# Unlisted", False),
     ],
 )
-def test_the_build_is_strict(tmp_path, page, text, builds):
+def test_a_broken_link_or_an_unlisted_page_fails_the_build(tmp_path, page, text, builds):
     docs = tmp_path / "root/docs"
     docs.mkdir(parents=True)
     (docs.parent / "README.md").write_text("# Home")

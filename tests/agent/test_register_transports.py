@@ -9,7 +9,7 @@ from faults.agent.workload.request_template import RandomWords, Template
 CONSUL = {"value_path": [0, "Value"], "revision_path": [0, "ModifyIndex"], "coded": "base64"}
 
 
-def test_a_request_has_its_arguments_and_their_length():
+def test_request_template_is_filled_with_the_arguments_and_a_matching_content_length():
     post = {"k": "$key_base64", "if": "$expected", "v": "$value_hex", "literal": "\x02value"}
     template = Template("n1", {"port": 80, "path": "/$key?cas=$revision", "post": post}, 0, RandomWords(0))
     head, body = template.filled(Call("cas", "r0", "s1n20", "s0n3", "17").fill).split(b"\r\n\r\n")

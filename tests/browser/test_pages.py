@@ -181,7 +181,7 @@ def test_dragging_zooms_and_a_link_restores_the_view(opened):
 
 
 @pytest.mark.parametrize("report", ["trial", "sweep"])
-def test_a_report_fits_a_phone(opened, browser, tmp_path, report):
+def test_a_report_has_no_horizontal_overflow_on_a_phone_screen(opened, browser, tmp_path, report):
     browser.execute_cdp_cmd(
         "Emulation.setDeviceMetricsOverride",
         {"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": False},

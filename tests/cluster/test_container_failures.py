@@ -198,7 +198,7 @@ def wait_for_fault(gate: Gate, phase: str) -> None:
 
 
 @pytest.mark.parametrize("phase", ["upgrade", "restart"])
-def test_the_control_launches_when_no_container_fails(project: Project, cluster: Cluster, phase: str) -> None:  # noqa: F811
+def test_the_gate_launches_when_no_container_fails(project: Project, cluster: Cluster, phase: str) -> None:  # noqa: F811
     with Gate(project, cluster, manifests("none"), FAULTS[phase]) as gate:
         wait_for_fault(gate, phase)
         code, verdict = gate.finish()
@@ -210,7 +210,12 @@ def test_the_control_launches_when_no_container_fails(project: Project, cluster:
 
 @pytest.mark.parametrize("name", CONTAINERS)
 @pytest.mark.parametrize("phase", ["deployment", "fault", "upgrade"])
-def test_a_failure_prevents_the_launch(project: Project, cluster: Cluster, phase: str, name: str) -> None:  # noqa: F811
+def test_any_failed_container_prevents_the_launch(
+    project: Project,  # noqa: F811
+    cluster: Cluster,
+    phase: str,
+    name: str,
+) -> None:
     with Gate(project, cluster, manifests(name if phase == "deployment" else "none"), FAULTS[phase]) as gate:
         wait_for_fault(gate, phase)
         kind = CONTAINERS[name][1]
@@ -226,7 +231,12 @@ def test_a_failure_prevents_the_launch(project: Project, cluster: Cluster, phase
 @pytest.mark.parametrize(
     ("signal", "cause"), [("USR1", "failed"), ("", "unfinished")], ids=["fails", "hangs"]
 )
-def test_a_job_outlasts_the_run(project: Project, cluster: Cluster, signal: str, cause: str) -> None:  # noqa: F811
+def test_a_job_outlasts_the_run_and_blocks_the_launch_if_it_then_fails_or_hangs(
+    project: Project,  # noqa: F811
+    cluster: Cluster,
+    signal: str,
+    cause: str,
+) -> None:
     with Gate(project, cluster, manifests("none"), FAULTS["fault"], within="90s") as gate:
         wait_for_fault(gate, "fault")
         code, verdict = gate.finish(seed=signal)
@@ -236,7 +246,10 @@ def test_a_job_outlasts_the_run(project: Project, cluster: Cluster, signal: str,
     ]
 
 
-def test_an_allowed_sidecar_is_no_crash(project: Project, cluster: Cluster) -> None:  # noqa: F811
+def test_an_allowed_sidecar_failure_does_not_count_as_a_node_crash(
+    project: Project,  # noqa: F811
+    cluster: Cluster,
+) -> None:
     with Gate(project, cluster, manifests("none"), FAULTS["fault"], may_fail="validator/proxy") as gate:
         wait_for_fault(gate, "fault")
         gate.fail("proxy")  # the pod's oldest process
@@ -245,7 +258,9 @@ def test_an_allowed_sidecar_is_no_crash(project: Project, cluster: Cluster) -> N
     assert code == 0, verdict["reasons"]
 
 
-def test_an_ambiguous_pod_asks_for_the_container(project: Project) -> None:  # noqa: F811
+def test_an_ambiguous_node_container_makes_the_run_inconclusive_and_suggests_find_container(
+    project: Project,  # noqa: F811
+) -> None:
     objects = manifests("none")
     objects[1]["metadata"]["name"] = "peer"
     (project.folder / "all.yaml").write_text(yaml.safe_dump_all(objects[:2]))
@@ -261,7 +276,7 @@ def test_an_ambiguous_pod_asks_for_the_container(project: Project) -> None:  # n
     assert [event for event in project.events("container") if event["kind"] != "init"] == []
 
 
-def test_a_pod_that_never_starts_prevents_held(project: Project) -> None:  # noqa: F811
+def test_a_pod_that_never_starts_makes_the_run_inconclusive(project: Project) -> None:  # noqa: F811
     settings, validator, indexer, seed, _ = manifests("none")
     indexer["spec"]["template"]["spec"]["volumes"] = [{"name": "state", "secret": {"secretName": "absent"}}]
     seed["spec"]["template"]["spec"]["serviceAccountName"] = "absent"

@@ -97,7 +97,7 @@ def test_foreign_namespaces_and_clusters_are_left_alone(
         assert admin.get(api.NAMESPACES, name)["status"]["phase"] == "Active"
 
 
-def test_gate_launches_six_trials_in_three_jobs(project: Project) -> None:
+def test_gate_launches_after_six_trials_run_three_at_a_time(project: Project) -> None:
     project.call(*project.gate(GOOD, 6))
     assert len(list(project.folder.rglob("verdict.json"))) == 6
 
@@ -106,7 +106,7 @@ def test_gate_refuses_a_faulty_image(project: Project) -> None:
     assert "headless" in project.call(*project.gate(FAULTY, 1), code=1)
 
 
-def test_signal_int_removes_a_gate_s_namespaces(project: Project) -> None:
+def test_signal_sigint_makes_a_gate_remove_its_namespaces(project: Project) -> None:
     gate = project.start(*project.gate(GOOD, 3))
     wait_until(lambda: project.admin.list(api.PODS, labels="app=etcd")[0], gate)
     gate.send_signal(signal.SIGINT)
@@ -114,7 +114,7 @@ def test_signal_int_removes_a_gate_s_namespaces(project: Project) -> None:
     assert gate.returncode == 4, output
 
 
-def test_signal_kill_leaves_the_namespace_to_heal(project: Project) -> None:
+def test_signal_sigkill_leaves_a_namespace_that_heal_then_removes(project: Project) -> None:
     run = project.start(*RUN)
     wait_until(lambda: any(event["state"] for event in project.events("model")), run)
     run.kill()
@@ -136,7 +136,9 @@ def test_signal_kill_leaves_the_namespace_to_heal(project: Project) -> None:
     ],
     ids=["pull", "crash", "scheduling", "scope"],
 )
-def test_failure_has_its_cause(project: Project, old: str, new: str, cause: str) -> None:
+def test_failure_to_deploy_exits_4_and_reports_its_cause(
+    project: Project, old: str, new: str, cause: str
+) -> None:
     file = project.folder / "statefulset.yaml"
     file.write_text(file.read_text().replace(old, new))
     within = ["--set", "network.deploy.within=30s"] if "scheduling" in cause else []
@@ -178,7 +180,7 @@ def add_volume(project: Project, number: int, host: str) -> None:
 
 @needs("helm")
 @pytest.mark.parametrize("last_host", [0, 1], ids=["same-host", "other-host"])
-def test_helm_with_late_start_upgrade_wipe_and_setup(project: Project, last_host: int) -> None:
+def test_helm_deployment_supports_late_start_upgrade_wipe_and_setup(project: Project, last_host: int) -> None:
     for number, host in enumerate((0, 0, last_host), 1):
         add_volume(project, number, layout.MACHINES[host].name)
     project.admin.create(api.SECRETS, {"metadata": {"name": "copied"}}, project.agents)

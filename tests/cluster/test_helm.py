@@ -97,7 +97,7 @@ def test_a_failed_hook_fails_the_deployment_although_its_job_is_deleted(chart: P
     ],
     ids=["plain", "kept", "allowed"],
 )
-def test_a_failed_delete_hook_prevents_held(
+def test_a_failed_delete_hook_makes_the_run_inconclusive_unless_allowed(
     chart: Project, options: list[str], code: int, excuse: str
 ) -> None:
     chart.call(*RUN, *values(failing="pre-delete"), *options, code=code)
@@ -123,7 +123,7 @@ def await_admission_policy(service_account: api.Cluster, namespace: str, agents:
     pytest.fail("the admission policy never refused a binding outside of a trial")
 
 
-def test_the_account_has_no_access_outside_of_trials(chart: Project, cluster: Cluster) -> None:
+def test_the_service_account_has_no_access_to_other_namespaces(chart: Project, cluster: Cluster) -> None:
     with kubeconfig.preferring(str(chart.folder / "kubeconfig")):
         service_account = api.Cluster(cluster.context)
     with cluster.namespace("other") as other:
@@ -139,7 +139,7 @@ def test_the_account_has_no_access_outside_of_trials(chart: Project, cluster: Cl
             assert refusal.value.status == 403
 
 
-def test_a_hook_that_only_the_installation_renders_is_checked(chart: Project) -> None:
+def test_a_hook_rendered_only_at_install_time_is_refused_if_it_has_a_fixed_namespace(chart: Project) -> None:
     assert "fixed namespace" in chart.call(*RUN, *values(stray=chart.agents), code=4)
     assert chart.admin.find(api.Kind("configmaps"), "stray", chart.agents) is None
 
@@ -192,7 +192,9 @@ def test_in_cluster_trials_install_an_uploaded_chart(chart: Project) -> None:
 
 
 @pytest.mark.parametrize(("code", "exit_code"), [(0, 0), (3, 4)])
-def test_a_deleted_job_in_manifests_counts_as_it_ended(chart: Project, code: int, exit_code: int) -> None:
+def test_a_deleted_job_in_manifests_is_judged_by_its_exit_code(
+    chart: Project, code: int, exit_code: int
+) -> None:
     def pod(script: str, **more: str) -> dict[str, Any]:
         return {"containers": [{"name": "c", "image": GOOD, "command": ["sh", "-c", script]}], **more}
 

@@ -113,7 +113,7 @@ def test_port_cut_blocks_only_the_selected_ports(bench, sessions):
 
 
 @pytest.mark.can("ports")
-def test_udp_traffic_is_observed_where_it_arrives(bench, sessions):
+def test_udp_traffic_is_reported_only_for_links_that_are_not_cut(bench, sessions):
     session = sessions(lease_s=30)
     a, b, *_ = bench.names
     session.change(cut(session, [a], [b]))

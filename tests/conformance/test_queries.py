@@ -63,7 +63,7 @@ def node(sessions, tmp_path):
 
 
 @on(*(name for name in BUILT_IN if name != "fake"))
-def test_https_and_grpc_with_client_certificates(node):
+def test_https_and_grpc_queries_succeed_with_client_certificates(node):
     with node.serving():
         assert node.echo("x" * 900_000, MUTUAL) == "x" * 900_000
         block = node.call("Get", {"height": 500_000, "block_hash": "pad"}, SECURE, tls=MUTUAL)
@@ -85,7 +85,7 @@ def test_certificates_are_verified_by_default(node):
 
 
 @on("local")
-def test_grpc_errors_and_limits(node, tmp_path):
+def test_grpc_errors_and_exceeded_limits_are_reported_with_their_cause(node, tmp_path):
     (tmp_path / "chain.pb").write_bytes(grpc_node.DESCRIPTORS.SerializeToString())
     endless = {"height": 2, "block_hash": "hang"}
     with node.serving():
@@ -134,7 +134,9 @@ def test_grpc_is_polled_while_the_runner_reads_nothing(sessions, tmp_path):
 
 
 @on("local")
-def test_the_released_relay_calls_a_node_and_separates_it_from_a_slow_link(sessions, tmp_path, monkeypatch):
+def test_the_released_grpc_relay_works_and_does_not_blame_its_own_delay_on_the_node(
+    sessions, tmp_path, monkeypatch
+):
     node, delay_s = Node(sessions(lease_s=120), make_certificates(tmp_path)), 0.0
 
     def request(host, do, **fields):

@@ -19,8 +19,14 @@ NODE = (
 @pytest.mark.parametrize(
     ("fails_at", "verdicts"), [(2, {"violated", "inconclusive"}), (0, {"held"})], ids=["crash", "good"]
 )
-def test_the_first_start_after_a_restart(docker, trial, tmp_path, fails_at, verdicts):  # noqa: F811
-    """The crash is only a gap if the engine is so slow that Seatrial starts the container itself."""
+def test_a_crash_at_the_first_start_after_a_restart_prevents_a_held_verdict(
+    docker,  # noqa: F811
+    trial,  # noqa: F811
+    tmp_path,
+    fails_at,
+    verdicts,
+):
+    """The run may be inconclusive if Docker is so slow that Seatrial starts the container itself."""
     name = f"once-{secrets.token_hex(4)}"
     scenario = {
         "seatrial": 1,

@@ -58,7 +58,7 @@ def assert_all_clocks(answer: list[int], line: Line) -> None:
 
 
 def test_emulated_machine_supports_clock_skew_and_uses_pointer_authentication(result_of: Of) -> None:
-    """So the other tests exercise PAC landing pads, which are kept, undone and redone around the blob."""
+    """This ensures that the other tests exercise patching around pointer authentication (PAC) code."""
     seen = result_of("machine")
     assert seen["available"] == [True, ""]
     assert seen["pac"]
@@ -140,7 +140,9 @@ def test_two_nodes_are_skewed_independently_until_the_tracer_exits(result_of: Of
 
 
 @pytest.mark.parametrize("how", ["quiet", "pelted"])
-def test_threads_that_hammer_the_clock_survive_and_never_see_a_torn_time(result_of: Of, how: str) -> None:
+def test_threads_that_read_the_clock_continuously_survive_patching_and_never_see_a_torn_time(
+    result_of: Of, how: str
+) -> None:
     seen = result_of("hammering")[how]
     assert seen["problems"] == []
     assert seen["untouched"] == [True] * 6

@@ -171,7 +171,7 @@ def test_join_targets_are_undecided_while_the_departed_nodes_are_unknown():
         fault("churn", {"join": 1}).choose(pool(9, lasting_s=20.0))
 
 
-def test_churn_and_upgrade_declare_their_claims():
+def test_churn_and_upgrade_declare_the_effects_that_must_be_verified():
     assert fault("churn", "1/s").claims() == {"down", "started"}
     assert fault("churn", {"leave": 1}).claims() == {"down"}
     assert fault("churn", {"join": 1}).claims() == {"started"}

@@ -81,7 +81,7 @@ def test_every_fault_has_a_test_sample():
 
 
 @given(st.lists(hits(), max_size=5), st.randoms())
-def test_effects_commute(faults, random):
+def test_the_order_of_applying_faults_does_not_change_the_model(faults, random):
     other = list(faults)
     random.shuffle(other)
     assert folded(other).describe() == folded(faults).describe()

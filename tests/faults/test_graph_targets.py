@@ -22,7 +22,7 @@ def choose(graph, kind, written, *, seed=7, count=None, name="overlay"):
 
 
 @pytest.mark.parametrize("seed", range(15))
-def test_selection_agrees_with_networkx(seed):
+def test_selection_by_centrality_cut_vertex_and_min_cut_agrees_with_networkx(seed):
     graph = nx.connected_watts_strogatz_graph(14, 2 + seed % 2 * 2, 0.6, seed=seed)
     truth = named(graph)
     for by, scores in {"degree": dict(truth.degree), "betweenness": nx.betweenness_centrality(truth)}.items():
@@ -36,18 +36,18 @@ def test_selection_agrees_with_networkx(seed):
 
 
 @pytest.mark.parametrize("fault", [("kill", {"pick": 1, "by": "betweenness"}), ("partition", "min_cut")])
-def test_the_seed_breaks_ties(fault):
+def test_the_seed_breaks_ties_between_equally_ranked_nodes(fault):
     first, second = ([choose(nx.cycle_graph(9), *fault, seed=s) for s in range(5)] for _ in range(2))
     assert first == second
     assert any(chosen != first[0] for chosen in first)
 
 
-def test_filters_narrow_the_candidates_but_not_the_graph():
+def test_filters_narrow_the_candidates_but_ranking_uses_the_whole_graph():
     written = {"of": ["n1", "n4", "n9"], "pick": 1, "by": "betweenness in mesh"}
     assert choose(BARBELL, "pause", written, name="mesh").targets == ("n4",)
 
 
-def test_a_side_can_be_selected_from_the_graph():
+def test_a_partition_side_can_be_selected_by_node_degree():
     chosen = choose(BARBELL, "partition", {"sides": [{"pick": 2, "by": "degree"}, "rest"]})
     assert chosen.sides["a"] == ("n4", "n6")
 
@@ -90,12 +90,12 @@ def problems(nodes, **rest):
         ({"partition": {"shape": "halves", "graph": "overlay"}}, "requires 'shape: min_cut'"),
     ],
 )
-def test_mistakes_are_reported_before_the_run(fault, message):
+def test_invalid_graph_selectors_are_reported_before_the_run(fault, message):
     (problem,) = problems({"use": "devnet"}, timeline=[{"at": "1s", "for": "1s", **fault}])
     assert message in str(problem)
 
 
 @pytest.mark.parametrize("selector", [{"by": "cut_vertex"}, {"where": "restarts"}])
-def test_command_lists_cannot_depend_on_observations(selector):
+def test_node_lists_for_start_commands_cannot_depend_on_observations(selector):
     (problem,) = problems({"run": ["node", "$hubs"], "lists": {"hubs": {**selector, "each": "$address"}}})
     assert "before the nodes start" in str(problem)

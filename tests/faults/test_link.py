@@ -67,7 +67,7 @@ def test_link_fault_applied_to_one_target_shapes_all_its_outgoing_links():
     assert shaped(model) == {("n1", "n2"), ("n1", "n3"), ("n3", "n1")}
 
 
-def test_every_field_reaches_the_model():
+def test_every_link_setting_appears_in_the_models_link_condition():
     written = {"delay": "50ms", "jitter": "5ms", "loss": "1%", "rate": "10mbit"}
     more = {"duplicate": "2%", "reorder": "25%", "corrupt": "0.1%"}
     one = fault("link", {"of": "n1", **written, **more})
@@ -133,7 +133,7 @@ rules = st.lists(st.tuples(*[st.frozensets(st.sampled_from(NAMES), min_size=1)] 
 
 
 @given(rules, st.permutations(NAMES))
-def test_felt_blocks_give_the_effective_condition_of_every_link(rules, order):
+def test_link_blocks_give_the_effective_condition_of_every_link(rules, order):
     model = NetworkModel(tuple(NAMES))
     apart = NetworkModel(tuple(NAMES))
     for sources, targets, condition in rules:

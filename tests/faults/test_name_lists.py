@@ -6,7 +6,7 @@ from faults.name_lists import abbreviate, ranges
 
 
 @pytest.mark.parametrize(("most", "text"), [(3, "a, b, c"), (1, "a and 2 more")])
-def test_names_beyond_the_limit_are_counted(most, text):
+def test_names_beyond_the_limit_are_replaced_by_their_count(most, text):
     assert abbreviate(["a", "b", "c"], most) == text
 
 

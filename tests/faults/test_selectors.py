@@ -14,7 +14,7 @@ def selector(**fields):
     return Targets.model_validate(fields)
 
 
-def test_nodes_selects_all_nodes_even_if_a_group_has_that_name():
+def test_keyword_nodes_selects_all_nodes_even_if_a_group_has_that_name():
     infos = nodes(5, groups={"nodes": 3, "late": 2})
     assert len(select(Targets(of=("nodes",)), pool(infos))) == 5
 
@@ -82,7 +82,7 @@ def test_impossible_selection_is_rejected_with_a_reason(fields, message):
         select(selector(**fields), pool(10))
 
 
-def test_where_is_undecided_without_facts_and_fails_without_a_match():
+def test_where_filter_is_undecided_without_facts_and_fails_without_a_match():
     with pytest.raises(Undecided):
         select(selector(where="leader"), pool(3))
     with pytest.raises(ChoiceError, match="no node matches"):
@@ -99,12 +99,12 @@ def test_where_is_undecided_without_facts_and_fails_without_a_match():
         ("peers > 4", ("n2",)),
     ],
 )
-def test_where_treats_zero_as_false_and_other_numbers_as_true(where, expected):
+def test_where_filter_treats_zero_as_false_and_other_numbers_as_true(where, expected):
     facts = {"n1": {"second": 0, "peers": 0}, "n2": {"second": 1, "peers": 5}, "n3": {"peers": 2}}
     assert select(selector(where=where), pool(3, facts=facts)) == expected
 
 
-def test_where_error_explains_incomparable_values():
+def test_where_filter_error_explains_incomparable_values():
     facts = {"n1": {"height": "none"}, "n2": {"height": "none"}}
     with pytest.raises(ChoiceError, match="no node matches: n1 reports height none, which is not a number"):
         select(selector(where="height > 3"), pool(2, facts=facts))

@@ -34,7 +34,7 @@ def test_shipped_scenario_holds(trial, name):
 
 
 @pytest.mark.parametrize("name", ["validators"])
-def test_shipped_operations_change_the_power_that_the_nodes_report(trial, name):
+def test_shipped_operations_change_the_voting_power_that_the_nodes_report(trial, name):
     live = trial(SCENARIOS / f"{name}.yaml", "--json", "--allow-exec")
     ended = live.end(220)
     assert ended.code == 0, str(ended)
@@ -44,7 +44,7 @@ def test_shipped_operations_change_the_power_that_the_nodes_report(trial, name):
 @pytest.mark.parametrize(
     ("validators", "safety"), [("[v4]", "held"), ("[v3,v4]", "violated")], ids=["f", "more"]
 )
-def test_twins(trial, validators, safety):
+def test_twins_violate_safety_only_with_more_than_f_duplicated_validators(trial, validators, safety):
     ended = trial(SCENARIOS / "twins.yaml", "--json", "--param", f"validators={validators}").end(180)
     assert verdicts(ended)["safety"][0] == ended.verdict["verdict"] == safety, str(ended)
 

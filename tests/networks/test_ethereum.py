@@ -62,7 +62,7 @@ def judge_recording(name, scenario, folder, capsys):
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("name", RECORDED)
-def test_a_recorded_run_holds_and_agrees_with_the_poller(name, tmp_path, capsys):
+def test_a_recorded_run_holds_and_its_recovery_times_match_an_independent_poller(name, tmp_path, capsys):
     # The recording of 'halves' is shorter than the shipped deadline.
     scenario = None if name == "halves" else EXAMPLE / f"{name}.yaml"
     code, verdict = judge_recording(name, scenario, tmp_path, capsys)
@@ -88,22 +88,22 @@ def test_the_gate_runs_each_scenario_twice():
     assert {Path(series.file).stem: series.times for series in gate.series} == dict.fromkeys(FIRST_FAULTS, 2)
 
 
-def test_the_network_file_is_short():
+def test_the_example_network_file_has_at_most_40_lines():
     assert len((EXAMPLE / "network.yaml").read_text().splitlines()) <= 40
 
 
-def test_a_node_key_belongs_to_its_public_key(tmp_path):
+def test_a_generated_node_key_matches_the_returned_public_key(tmp_path):
     public = KEYS["new_node_key"](tmp_path / "node.key")
     assert PrivateKey(bytes.fromhex((tmp_path / "node.key").read_text())).public_key.to_bytes() == public
 
 
-def test_a_peer_id_is_the_one_that_prysm_reported():
+def test_the_derived_peer_id_equals_the_one_that_prysm_reported():
     x = "cbb725744cc1576302a305bd94fecc3fb1b45d4282912e1c4e179167dec67805"
     y = "eb6390ae3cf148311522f171c6290fa276e93e80e91f2d7f5acb966cbb647594"
     assert KEYS["peer_id"](bytes.fromhex(x + y)) == "16Uiu2HAm98ticArjGAep6eHWaeVdUZHZV5gQyVdj51d9BHc2xv9z"
 
 
-def test_every_account_is_funded(tmp_path):
+def test_every_generated_account_gets_a_genesis_balance(tmp_path):
     for address in ("aa", "bb"):
         (tmp_path / "data" / address).mkdir(parents=True)
         (tmp_path / "data" / address / "account.json").write_text(json.dumps({"address": address}))

@@ -37,7 +37,7 @@ def test_a_healthy_node_reports_every_required_fact(name):
     assert promised(name) - read(name).keys() == optional - {"beacon_parent"}
 
 
-def test_finality_has_a_fact_in_epochs_and_one_in_slots():
+def test_finality_is_reported_both_in_epochs_and_in_slots():
     facts = read("beacon")
     assert (facts["height"], facts["finalized"][0], facts["finalized_slot"][0]) == (35, 2, 16)
     assert facts["finalized"][1] == facts["finalized_slot"][1]
@@ -50,11 +50,11 @@ def test_an_optimistic_node_is_not_synced():
     assert (restarted["optimistic"], restarted["synced"]) == (True, False)
 
 
-def test_the_execution_head_names_the_parent_of_the_beacon_head():
+def test_geth_and_the_beacon_node_report_the_same_parent_beacon_block():
     assert read("geth")["beacon_parent"] == read("beacon")["parent"]
 
 
-def test_the_validators_are_counted():
+def test_the_validators_preset_reports_the_numbers_of_all_and_of_slashed_validators():
     assert read("beacon-validators") == {"slashed": 0, "validators": 16}
 
 

@@ -77,7 +77,7 @@ def test_reproduces(trial, name):
 
 
 @pytest.mark.parametrize("name", FIXED)
-def test_holds_on_a_fixed_release(trial, name):
+def test_scenario_of_a_known_bug_holds_on_a_fixed_release(trial, name):
     for _ in range(ATTEMPTS):
         ended, _ = run(trial, name, FIXED[name], "--param", f"version={FIXED[name].rpartition('-')[2]}")
         if ended.code != exit_codes.ABORTED:  # a new NATS cluster sometimes fails to create its stream

@@ -54,7 +54,7 @@ def test_shipped_scenario_holds_and_observations_match_the_nodes_own_records(tri
         assert journaled == re.findall(r'received "(\w+)"', log.read_text())[: len(journaled)]
 
 
-def test_a_permanent_split_is_violated(trial):
+def test_a_network_that_never_reconnects_after_a_partition_violates_the_scenario(trial):
     ended = trial(ROOT / "scenarios/libp2p/halves.yaml", "--param", "redial=false", "--json").end(200)
     assert ended.code == 1, ended
     assert "do not connect to the other" in verdicts(ended)["after split"][1]

@@ -44,7 +44,7 @@ def sender():
     return Sender(0, Account.from_key(b"\1" * 32))
 
 
-def test_a_count_that_falls_after_a_restart_reuses_no_nonce(node, sender):
+def test_no_nonce_is_reused_when_the_nodes_transaction_count_falls_after_a_restart(node, sender):
     for node.count in (5, 6, 2):
         assert sender.send(f"key{node.count}") == "ok"
     assert list(node.accepted.values()) == [5, 6, 7]
@@ -59,6 +59,6 @@ def test_an_unknown_outcome_neither_skips_nor_reuses_a_nonce(node, sender, lost)
     assert list(node.accepted.values()) == [0, 1]
 
 
-def test_nothing_new_is_sent_while_an_outcome_stays_unknown(node, sender):
+def test_no_new_transaction_is_sent_while_an_earlier_outcome_stays_unknown(node, sender):
     node.loses = "request"
     assert [sender.send(key).split()[0] for key in ("first", "second")] == ["unknown", "refused"]

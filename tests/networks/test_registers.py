@@ -48,12 +48,12 @@ def check(live, code):
 @pytest.mark.parametrize(
     ("serializable", "code"), [("false", 0), ("true", 1)], ids=["default", "serializable"]
 )
-def test_etcd(trial, serializable, code):
+def test_etcd_is_linearizable_by_default_but_not_with_serializable_reads(trial, serializable, code):
     file = ROOT / "scenarios" / "etcd" / "linearizable.yaml"
     check(trial(file, "--json", "--brief", "--param", f"serializable={serializable}"), code)
 
 
 @needs("consul")
-def test_consul(trial, tmp_path):
+def test_consul_register_history_is_linearizable(trial, tmp_path):
     (tmp_path / "consul.yaml").write_text(CONSUL)
     check(trial(tmp_path / "consul.yaml", "--json"), 0)

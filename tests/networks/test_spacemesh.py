@@ -111,7 +111,7 @@ def test_every_preset_fact_tracks_changes_in_the_recording():
 
 
 @pytest.mark.quick
-def test_there_is_no_chain_before_the_first_real_layer():
+def test_preset_reports_no_chain_facts_before_the_first_real_layer():
     early = [preset_facts(one) for one in recorded("run1-n1") if one["v2"].get("appliedLayer") == 9]
     assert {facts["layer"] for facts in early} >= set(range(10))
     for facts in early:
@@ -121,7 +121,7 @@ def test_there_is_no_chain_before_the_first_real_layer():
 
 @pytest.mark.quick
 @pytest.mark.parametrize("node", ["n1", "n2", "n3", "n4"])
-def test_the_head_advances_when_the_verified_status_is_stuck(node):
+def test_the_head_fact_follows_the_applied_layer_when_the_verified_status_is_stuck(node):
     last = [one for one in recorded(f"run2-{node}") if one["v2"].get("appliedLayer") == 51][1]
     facts = preset_facts(last)
     number, digest = facts["head"]

@@ -32,7 +32,7 @@ def network(first, last, delay_s=0):
     return json.dumps(nodes)
 
 
-def test_the_grpc_preset_reads_the_recording(trial, scenario):
+def test_the_grpc_preset_extracts_every_fact_from_recorded_responses(trial, scenario):
     running = trial(scenario(REST, network=network(51, 60)), "--json")
     ended = running.end(220)
     assert ended.verdict["expectations"][0]["verdict"] == "held", str(ended)

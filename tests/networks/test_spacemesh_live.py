@@ -56,14 +56,14 @@ def judge(run, capsys):
 
 
 @pytest.mark.timeout(300)
-def test_survivors_that_catch_up_in_turn_agree(failed_nodes, capsys):
+def test_surviving_nodes_that_catch_up_one_after_another_satisfy_the_scenario(failed_nodes, capsys):
     code, expectations = judge(failed_nodes, capsys)
     assert code == 0
     assert expectations["after failure"]["recovery_s"] == pytest.approx(POLLER_RECOVERY_S, abs=1)
 
 
 @pytest.mark.timeout(300)
-def test_survivors_that_catch_up_on_different_chains_do_not_agree(failed_nodes, capsys):
+def test_surviving_nodes_that_catch_up_on_different_chains_are_reported_as_a_fork(failed_nodes, capsys):
     journal = failed_nodes / "journal.jsonl"
     events = [json.loads(line) for line in journal.read_text().splitlines()]
     for nodes in (event["nodes"] for event in events if event["event"] == "sample"):
@@ -80,7 +80,7 @@ def test_the_gate_runs_each_scenario_twice():
     assert {Path(series.file).stem: series.times for series in gate.series} == dict.fromkeys(EXPECTED, 2)
 
 
-def test_an_identity_has_the_libp2p_format(tmp_path, capsys):
+def test_a_generated_node_identity_has_the_libp2p_format(tmp_path, capsys):
     script, file = runpy.run_path(str(LIVE / "identity.py")), tmp_path / "p2p" / "p2p.key"
     script["main"](file)
     identity = json.loads(file.read_text())

@@ -34,7 +34,7 @@ def test_every_old_name_resolves_to_its_replacement():
             assert getattr(import_module(path), old) is expected, (path, old)
 
 
-def test_no_alias_hides_a_file():
+def test_no_module_alias_shadows_an_existing_source_file():
     paths = [ROOT / old.replace(".", "/") for old in MODULES]
     assert [p for p in paths if p.with_suffix(".py").exists() or (p / "__init__.py").exists()] == []
 

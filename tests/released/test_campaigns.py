@@ -30,7 +30,7 @@ def stored(tmp_path):
 
 
 @pytest.mark.parametrize(("release", "kind"), CAMPAIGNS)
-def test_a_campaign_opens(release, kind, tmp_path, capsys):
+def test_summary_and_report_read_the_campaigns_of_each_release(release, kind, tmp_path, capsys):
     stored = unpack(release, tmp_path)
     folder = next((stored / kind).rglob("trials")).parent
     assert called("summary", str(folder), "--json") == 0
@@ -56,7 +56,7 @@ def test_the_signed_gate_is_a_baseline_in_another_checkout(stored):
     assert [decide(gate, trials, baseline).answer for trials in (same, slow)] == ["launch", "do not launch"]
 
 
-def test_the_interrupted_gate_resumes_only_on_its_scenario(stored):
+def test_the_interrupted_gate_resumes_only_if_its_scenario_is_unchanged(stored):
     gate, found = read_gate(stored / "gate.yaml").gate, state.load(stored / INTERRUPTED)
     assert (len(found.history.results), len(found.history.interrupted)) == (2, 1)
     assert resume.changes(gate, stored / INTERRUPTED, found.cache.results) == []

@@ -47,7 +47,7 @@ def test_the_signature_shows_the_released_name_and_default(module):
     assert str(inspect.signature(module.Box.of)) == "(*, room=1)"
 
 
-def test_every_row_names_an_existing_attribute_or_parameter():
+def test_every_alias_table_entry_names_an_existing_attribute_or_parameter():
     assert MEMBERS
     for path, renames in MEMBERS.items():
         for definition, names in renames.items():

@@ -88,7 +88,7 @@ HEALTHY, BEHIND, SILENT = network({"synced": True}), network({"synced": False}),
         (WithHelper(), BEHIND, "violated"),
     ],
 )
-def test_judge_is_called_and_holds_only_for_observed_nodes(predicate, journal, verdict):
+def test_a_plug_ins_judge_method_is_used_and_cannot_hold_for_unobserved_nodes(predicate, journal, verdict):
     assert result(journal, Expectation("x", "always", Named(predicate))).verdict == verdict
 
 
@@ -182,7 +182,7 @@ SOUNDNESS = {
 
 
 @pytest.mark.parametrize(("that", "journal", "verdict"), SOUNDNESS.values(), ids=SOUNDNESS)
-def test_a_careless_predicate_cannot_pass_without_evidence(that, journal, verdict):
+def test_a_plug_in_predicate_that_ignores_missing_data_cannot_hold_without_evidence(that, journal, verdict):
     assert result(journal, Expectation("x", "always", that)).verdict == verdict
 
 
@@ -196,12 +196,12 @@ def test_a_careless_predicate_cannot_pass_without_evidence(that, journal, verdic
         Named(scripted(has_no_stranger)),
     ],
 )
-def test_the_same_predicates_hold_on_a_healthy_network(that):
+def test_plug_in_predicates_hold_on_a_healthy_network(that):
     assert result(following(), Expectation("x", "always", that)).verdict == "held"
 
 
 @pytest.mark.parametrize(("answers", "when_idle"), [({Answer.HELD}, "holds"), ((), "neither")])
-def test_idle_says_what_a_lost_host_may_cause(answers, when_idle):
+def test_released_idle_attribute_sets_when_idle_in_a_predicates_needs(answers, when_idle):
     class Declared(Always):
         idle = frozenset(answers)
 
@@ -209,7 +209,7 @@ def test_idle_says_what_a_lost_host_may_cause(answers, when_idle):
 
 
 @pytest.mark.parametrize("base", [object, Reconciler])
-def test_look_and_can_of_a_holder_are_called(base, monkeypatch):
+def test_released_reconciler_methods_look_and_can_serve_as_find_drift_and_capabilities(base, monkeypatch):
     class Own(base):
         def look(self, now):
             return {"n1": f"gone at {now}"}
@@ -222,6 +222,6 @@ def test_look_and_can_of_a_holder_are_called(base, monkeypatch):
     assert (holder.find_drift(2), holder.capabilities()) == ({"n1": "gone at 2"}, {"own": True})
 
 
-def test_a_finding_can_be_replaced_like_the_dataclass_that_it_was():
+def test_dataclasses_replace_still_works_on_a_finding():
     changed = replace(Finding(Answer.HELD, "fine", unit="s"), reason="also fine")
     assert changed == Finding(Answer.HELD, "also fine", unit="s")

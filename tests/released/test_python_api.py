@@ -70,13 +70,13 @@ def test_every_public_definition_of_the_last_release_can_still_be_used():
     assert {" ".join(row[:2]): why for row in definitions if (why := incompatibility(*row))} == {}
 
 
-def test_shaped_blocks_ignores_cuts():
+def test_released_shaped_blocks_method_groups_nodes_regardless_of_cuts():
     slow = LinkCondition(delay_s=0.1)
     model = NetworkModel(("a", "b", "c")).with_link(["a"], ["b", "c"], slow).with_cut(["a"], ["b"])
     assert model.shaped_blocks() == (({"a"}, {"b", "c"}), {(0, 1): slow})
 
 
-def test_a_wiped_node_restarts_under_a_driver_without_set_up_again():
+def test_a_wiped_node_restarts_even_if_its_driver_lacks_the_set_up_again_method():
     network = load("seatrial: 1\nnetwork: {driver: local, nodes: {count: 1, run: [node]}}").scenario.network
     failures = []
     readiness = Readiness(SimpleNamespace(network=network), None, print, failures.append)

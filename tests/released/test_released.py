@@ -55,7 +55,7 @@ def test_stored_run_keeps_its_released_verdict(stored, release, name, capsys, mo
     assert answers(now) == answers(before) | expected.expectations
 
 
-def test_the_released_first_scenario_misses_a_crash_and_a_halt(stored, capsys):
+def test_the_released_first_scenario_has_blind_spots_for_crashes_halts_and_lost_writes(stored, capsys):
     assert called("judge", str(stored / "7b6cc70a/runs/devnet-first"), "--json") == 0
     spots = json.loads(capsys.readouterr().out)["blind_spots"]
     assert {spot["defect"] for spot in spots} == {"crash", "halt", "lost_write"}

@@ -26,7 +26,7 @@ expect:
 """
 
 
-def test_a_rewritten_history_is_found_and_a_slow_node_is_observed(trial, scenario):
+def test_rewritten_blocks_are_detected_and_a_slow_node_is_still_observed(trial, scenario):
     nodes = mock_node.nodes("fork@n3:restart", "slow=1.6@n1:restart")
     live = trial(scenario(REWRITE, network=nodes), "--json")
     ended = live.end()
@@ -35,7 +35,7 @@ def test_a_rewritten_history_is_found_and_a_slow_node_is_observed(trial, scenari
     assert type_errors(live.events()) == set()
 
 
-def test_a_wiped_devnet_node_restores_its_prefix_and_a_brief_run_is_audited(trial, scenario):
+def test_a_wiped_devnet_node_restores_its_chain_and_a_brief_run_still_audits_blocks(trial, scenario):
     live = trial(scenario(DEVNET), "--json", "--brief")
     ended = live.end()
     assert ended.code == 0, str(ended)

@@ -358,7 +358,7 @@ def by_hand(up: Trial, *method: dict[str, Any]) -> dict[str, Any]:
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda n: n.name)
 def test_signal_cancels_only_the_faults_of_the_interrupted_experiment(chaos, up, number):
-    """Its active fault ends and its scheduled steps are dropped. Faults from other clients stay active."""
+    """The experiment's active fault and scheduled steps end. Faults from other clients stay active."""
     done = seatrial("inject", "pause=n1", "for=50s", "name=other", "--run", str(up.directory))
     assert done.code == 0, str(done)
     method = [

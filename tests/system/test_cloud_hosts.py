@@ -82,7 +82,7 @@ def start(network, trial, tmp_path):
     return run
 
 
-def test_a_partition_covers_the_public_addresses(start, nodes, network):
+def test_a_partition_also_blocks_the_hosts_public_addresses(start, nodes, network):
     with Path(network["ssh_config"]).open("a") as config:  # n3 is known only by an alias
         config.write(f"Host n3\n    HostName {network['inventory'][2].pop('address')}\n")
     assert nodes.connects("n1", "n3")
@@ -131,7 +131,9 @@ def udp_traffic(nodes, addresses):
 
 @pytest.mark.parametrize("nodes", [ExternalDevnet], indirect=True)
 @pytest.mark.parametrize("through_nat", [True, False])
-def test_udp_through_an_unknown_address_matters_only_on_a_peer_port(start, nodes, network, through_nat):
+def test_udp_through_an_unknown_address_makes_the_run_inconclusive_only_on_a_peer_port(
+    start, nodes, network, through_nat
+):
     private, public = {name: nodes.addresses[name][0] for name in nodes.names}, cloud.public_address
     for host in network["inventory"]:
         host["address"] = private[host["name"]]
@@ -167,7 +169,9 @@ def idle_connection(nodes):
 
 @pytest.mark.parametrize("nodes", [ExternalDevnet], indirect=True)
 @pytest.mark.parametrize(("path", "length"), [("tcp", "6s"), ("tcp", "900ms"), ("udp", "6s")])
-def test_a_second_path_through_nat_is_not_verified(start, nodes, network, path, length):
+def test_a_partition_bypassed_by_a_second_path_through_nat_is_not_verified(
+    start, nodes, network, path, length
+):
     """The nodes also peer by their known addresses."""
     for host in network["inventory"]:
         host["address"] = nodes.addresses[host["name"]][0]
@@ -185,7 +189,9 @@ class LoneDevnet(ExternalDevnet):
 
 
 @pytest.mark.parametrize("nodes", [LoneDevnet], indirect=True)
-def test_a_connection_per_request_through_nat_is_not_verified(nodes, network, trial, tmp_path):
+def test_a_partition_bypassed_by_short_connections_through_nat_is_not_verified(
+    nodes, network, trial, tmp_path
+):
     for host in network["inventory"]:
         host["address"] = nodes.addresses[host["name"]][0]
     nodes.inside("n1", lambda: socket.create_connection((cloud.public_address("n3"), PEERS), 5).close())
@@ -261,7 +267,9 @@ def test_doctor_does_not_log_in_to_hosts_without_nodes(network, nodes, tmp_path)
 
 
 @pytest.mark.parametrize("has_public_addresses", [True, False])
-def test_a_live_expectation_waits_for_the_nat_check(nodes, network, tmp_path, has_public_addresses):
+def test_an_expectation_on_a_live_network_does_not_hold_before_nat_bypass_is_ruled_out(
+    nodes, network, tmp_path, has_public_addresses
+):
     for host in () if has_public_addresses else network["inventory"]:
         host["address"] = nodes.addresses[host["name"]][0]
     (path := tmp_path / "network.yaml").write_text(json.dumps(network))

@@ -99,7 +99,7 @@ def gate(folder: Path, victim: str, phase: str, **deploy):
     return result, json.loads(verdict.read_text()), verdict.with_name("journal.jsonl")
 
 
-def test_the_control_launches_when_no_container_fails(docker, tmp_path):
+def test_the_gate_launches_when_no_container_fails(docker, tmp_path):
     result, verdict, _ = gate(tmp_path, "", "fault")
     assert result.code == 0, result
     assert not verdict.get("containers")
@@ -141,7 +141,9 @@ def test_an_allowed_failure_is_a_warning(docker, tmp_path):
     ],
     ids=["fails", "hangs", "ambiguous"],
 )
-def test_a_service_outlasts_the_run(docker, trial, tmp_path, keys, after, code, expected):
+def test_a_service_outlasts_the_run_and_makes_it_inconclusive_if_it_fails_or_must_finish(
+    docker, trial, tmp_path, keys, after, code, expected
+):
     script = f"until [ -f /shared/healed ]; do sleep 0.2; done; sleep 2; {after}"
     task = {"image": GOOD, "command": ["sh", "-c", script], "volumes": ["./shared:/shared:ro"], **keys}
     (tmp_path / "shared").mkdir()
@@ -154,7 +156,9 @@ def test_a_service_outlasts_the_run(docker, trial, tmp_path, keys, after, code, 
     assert [(one["cause"], one["excuse"]) for one in result.verdict["containers"]] == [expected]
 
 
-def test_an_optional_dependency_and_an_unhealthy_helper_are_no_node_crash(docker, trial, tmp_path):
+def test_an_optional_dependency_or_helper_that_fails_is_a_container_failure_not_a_node_crash(
+    docker, trial, tmp_path
+):
     optional = {"seed": {"condition": "service_completed_successfully", "required": False}}
     check = {"test": ["CMD", "sh", "-c", "exit 1"], "interval": "1s", "retries": 1}
     project = {

@@ -53,7 +53,7 @@ def logs_of(running) -> dict[str, list[str]]:
     return {log.stem: log.read_text().splitlines() for log in running.directory.glob("logs/*.log")}
 
 
-def test_configs_secrets_hooks_and_sidecars_follow_each_replacement(docker, trial, tmp_path):
+def test_configs_secrets_hooks_and_sidecars_work_after_an_upgrade_and_a_late_start(docker, trial, tmp_path):
     project = tmp_path / "project"
     project.mkdir()
     (project / ".env").write_text("NODE_KEY=b\n")
@@ -153,7 +153,7 @@ def test_a_partition_applies_to_a_replaced_node_from_its_first_packet(docker, tr
     assert logs_of(running)["one-1"][0].split()[1] in received
 
 
-def test_a_container_handles_the_copies_of_an_unprivileged_runner(docker, tmp_path):
+def test_mount_copies_made_through_a_container_keep_owner_and_mode_and_can_be_removed(docker, tmp_path):
     source = tmp_path / "home"
     (source / "config").mkdir(parents=True)
     (source / "config/node.key").touch(0o600)
@@ -167,7 +167,7 @@ def test_a_container_handles_the_copies_of_an_unprivileged_runner(docker, tmp_pa
 
 
 @pytest.mark.parametrize("has_pwd", [True, False], ids=["shell", "sudo"])
-def test_a_mount_with_a_variable_is_an_input(tmp_path, monkeypatch, has_pwd):
+def test_a_mount_whose_path_has_a_variable_counts_as_a_trial_input(tmp_path, monkeypatch, has_pwd):
     monkeypatch.setenv("PATH", path())
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PWD", str(tmp_path)) if has_pwd else monkeypatch.delenv("PWD", raising=False)

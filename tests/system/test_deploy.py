@@ -21,7 +21,7 @@ PRINT_MOUNTS = "while read mount; do echo $name $$mount >&2; done < /proc/self/m
 LONG_PAUSE = [{"at": "0s", "for": "10m", "pause": {"pick": 1}}]
 
 
-def test_wipe_upgrade_late_start_and_setup(docker, trial, tmp_path):
+def test_wipe_upgrade_late_start_and_setup_work_on_a_compose_deployment(docker, trial, tmp_path):
     precious = docker("volume", "create")
     (tmp_path / "bound").mkdir()
     disks = ["named:/named", "/anonymous", "./bound:/bound"]
@@ -88,7 +88,9 @@ def test_nothing_remains_after_a_signal(docker, trial, tmp_path, phase, how):
     assert leftovers(docker, tmp_path) == []
 
 
-def test_a_crashed_node_is_reported_and_can_be_kept(docker, trial, tmp_path):
+def test_a_node_crash_during_deployment_is_reported_and_keep_failed_keeps_the_network(
+    docker, trial, tmp_path
+):
     crashing = {**SERVICE, "command": ["sh", "-c", "echo bad genesis; exit 3"]}
     running = trial(write(tmp_path, {"services": {"one": crashing}}, LONG_PAUSE), "--keep-failed")
     result = running.end(WITHIN_S)
@@ -115,7 +117,9 @@ def test_a_node_that_exits_at_once_after_an_upgrade_has_crashed(docker, trial, t
 
 
 @pytest.mark.parametrize("policy", ["no", "always"])
-def test_a_node_from_up_that_exits_at_once_has_crashed(docker, trial, tmp_path, policy):
+def test_a_node_deployed_by_an_up_command_that_exits_right_after_a_restart_has_crashed(
+    docker, trial, tmp_path, policy
+):
     command = ["sh", "-c", f"[ -f /anonymous/used ] && exit 7; {SERVICE['command'][2]}"]
     services = {
         "one": {**SERVICE, "command": command, "volumes": ["/anonymous"], "restart": policy},
@@ -209,7 +213,7 @@ def test_a_failed_pull_is_reported(docker, trial, tmp_path):
     assert "the image pull of 127.0.0.1:1/no failed" in running.events("end")[0]["detail"]
 
 
-def test_up_and_down_commands(docker, trial, tmp_path):
+def test_custom_up_and_down_commands_deploy_and_remove_the_network(docker, trial, tmp_path):
     deploy = {
         "up": ["docker", "run", "--detach", "--name", "$deployment-solo", GOOD, "sleep", "3600"],
         "down": ["docker", "rm", "--force", "$deployment-solo"],
@@ -222,7 +226,7 @@ def test_up_and_down_commands(docker, trial, tmp_path):
 
 
 @pytest.mark.parametrize(("image", "code"), [(GOOD, 0), (FAULTY, 1)], ids=["good", "faulty"])
-def test_the_shipped_gate(docker, tmp_path, image, code):
+def test_the_shipped_gate_launches_a_good_image_and_refuses_a_faulty_one(docker, tmp_path, image, code):
     gate = shutil.copytree(EXAMPLE, tmp_path / "example") / "gate.yaml"
     gate.write_text(gate.read_text().replace("quay.io/coreos/etcd:v3.5.15", image))
     result = seatrial("gate", str(gate), "--jobs", "3", "--out", str(tmp_path / "runs"), within_s=850)

@@ -60,7 +60,7 @@ def missing_evidence(ended):
     }
 
 
-def test_only_faults_that_touch_the_nodes_on_time_are_verified(run, scenario, tmp_path):
+def test_only_faults_that_affect_real_traffic_at_their_planned_time_are_verified(run, scenario, tmp_path):
     (tmp_path / "node.py").write_text(NODE)
     nodes = json.dumps({"count": 6, "run": ["python3", "-S", "node.py", "$name", "$n1.address"]})
     clock = "  units: {epoch: 2s}\n  genesis: 2020-01-01T00:00:00Z"
@@ -71,7 +71,9 @@ def test_only_faults_that_touch_the_nodes_on_time_are_verified(run, scenario, tm
 
 
 @pytest.mark.parametrize(("peers", "code"), [(["$n2.address", "$n3.address"], 0), (["$n1.address"], 3)])
-def test_a_twin_must_reach_its_own_side(run, scenario, tmp_path, peers, code):
+def test_a_twins_fault_is_verified_only_if_the_twin_reaches_the_nodes_on_its_side(
+    run, scenario, tmp_path, peers, code
+):
     (tmp_path / "twin.py").write_text(TWIN)
     spare = {"group": "spare", "waits": True, "helper": True, "run": ["python3", "-S", "twin.py", *peers]}
     ended = run(scenario(TWINS, network=json.dumps([{"count": 3, "run": ["sleep", "100"]}, spare])))

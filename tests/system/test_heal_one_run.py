@@ -18,7 +18,7 @@ def is_paused(network):
 
 
 @pytest.mark.parametrize("driver", ["attach", "ssh"])
-def test_two_runs_on_existing_networks(driver, trial, tmp_path, monkeypatch):
+def test_healing_one_dead_run_leaves_the_faults_of_another_in_place(driver, trial, tmp_path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     with ExitStack() as stack:
 

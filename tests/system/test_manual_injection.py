@@ -185,7 +185,7 @@ def test_down_stops_the_network_and_leaves_nothing_behind(trial, scenario):
     assert "no live network" in again.err
 
 
-def test_a_run_is_kept_on_violation_until_a_signal(trial, scenario):
+def test_keep_on_violation_keeps_a_violated_runs_network_up_until_a_signal(trial, scenario):
     rest = CRASH + "expect:\n  - {always: height > 9999}\n"
     live = trial(scenario(rest), "--keep-on-violation", "--json")
     live.wait_event("kept")
@@ -234,7 +234,7 @@ def test_fault_injected_while_the_run_ends_lasts_its_full_duration(trial, scenar
     assert 1.9 < free - cuts[0] < 2.5
 
 
-def test_a_run_that_held_is_not_kept_on_violation(trial, scenario):
+def test_a_run_that_held_exits_despite_the_keep_on_violation_option(trial, scenario):
     assert (
         trial(scenario(CRASH + "expect: [{before: faults, that: up}]\n"), "--keep-on-violation").end(20).code
         == 0

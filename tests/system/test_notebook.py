@@ -44,7 +44,7 @@ def check_against_logs(run):
     return 100 * sum(map(len, delays)) / (10 * len(delays)), ninth_of_ten
 
 
-def test_the_packet_loss_study(tmp_path, monkeypatch):
+def test_the_packet_loss_notebook_runs_and_its_results_match_the_node_logs(tmp_path, monkeypatch):
     import nbformat
     from nbclient import NotebookClient
 

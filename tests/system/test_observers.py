@@ -84,7 +84,7 @@ expect:
 KEY, TOKEN = "a-key-of-somebody", "a-token-of-somebody"
 
 
-def test_a_login_is_read_from_the_volume_of_a_node_with_a_disk_fault(
+def test_an_observer_reads_its_login_file_from_the_volume_of_a_node_with_a_disk_fault(
     trial: Callable[..., Trial], tmp_path: Path
 ):
     (tmp_path / "node.py").write_text(NODE)

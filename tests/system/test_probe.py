@@ -34,7 +34,7 @@ workload:
 """
 
 
-def test_a_working_mapping_shows_its_facts_and_finds_its_writes(scenario):
+def test_probe_of_a_correct_scenario_shows_its_facts_and_reads_back_its_writes(scenario):
     file = scenario(WORKING, network=mock_node.nodes(count=2))
     done = seatrial("probe", str(file), "--json", "--wait", "100s", within_s=280)
     assert done.code == 0, done

@@ -14,7 +14,9 @@ STORE = Path(__file__).with_name("register_store.py")
 @pytest.mark.parametrize(
     ("folder", "code"), [("shared", 0), ("$name", 1)], ids=["one store", "a store per node"]
 )
-def test_a_program_serves_the_registers(trial, tmp_path, folder, code):
+def test_register_workload_through_a_client_program_detects_a_non_linearizable_store(
+    trial, tmp_path, folder, code
+):
     file = tmp_path / "register.yaml"
     file.write_text(f"""
 seatrial: 1

@@ -21,7 +21,7 @@ expect: [{always: no_crash}, {after: crash, within: 6s, that: up}]
 """
 
 
-def test_a_panic_is_quoted_and_dated(scenario, tmp_path):
+def test_a_panic_is_quoted_in_the_output_and_timestamped_in_the_report(scenario, tmp_path):
     (script := tmp_path / "node.sh").write_text(NODE)
     network = mock_node.nodes().replace('"python3"', f'"sh", "{script}", "$data", "python3"')
     ended = seatrial(

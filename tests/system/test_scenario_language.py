@@ -203,7 +203,7 @@ def test_onset_and_heal_stagger_the_targets_in_the_given_order(trial, scenario):
     assert proved(ended)
 
 
-def test_a_flap_is_one_fault_with_many_intervals(trial, scenario):
+def test_a_flapping_fault_is_reported_as_one_fault_with_several_intervals(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, for: 6s, flap: {every: 2s, for: 1s}, isolate: s1, name: wire}\n"

@@ -24,7 +24,7 @@ def test_bundled_scenario_holds_unmodified(run, name):
         assert [spot["defect"] for spot in ended.verdict["blind_spots"]] == ["lost_write"]
 
 
-def test_a_large_run_is_analysed_on_request(run, scenario, monkeypatch):
+def test_blind_spots_of_a_large_run_are_analysed_only_on_request(run, scenario, monkeypatch):
     without_budget = "from runner.judge.blind_spots import analysis; analysis.BUDGET = 0"
     main = "import sys; from runner.cli.main import main; main(sys.argv[1:])"
     monkeypatch.setattr(conftest, "COMMAND", [sys.executable, "-c", f"{without_budget}; {main}"])

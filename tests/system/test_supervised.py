@@ -69,8 +69,10 @@ STARTS = {
 
 @pytest.mark.parametrize(("start", "verdicts"), STARTS.values(), ids=STARTS)
 @pytest.mark.parametrize("fault", ["for: 2s, kill: n1", "restart: n1"], ids=["kill", "restart"])
-def test_a_start_that_fails_between_two_polls(start, verdicts, fault, run, tmp_path, monkeypatch):
-    """A crash is only a gap if the host is too busy to read the command line in time."""
+def test_a_start_that_fails_between_two_polls_prevents_a_held_verdict(
+    start, verdicts, fault, run, tmp_path, monkeypatch
+):
+    """The result may be unknown if the host is too busy to read the process's command line in time."""
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     marker, path = tmp_path / "crash", tmp_path / "supervised.yaml"
     with ExternalNetwork(3) as network:

@@ -130,7 +130,9 @@ CRASHES = {
 
 
 @pytest.mark.parametrize(("settings", "fault", "when", "verdict"), CRASHES.values(), ids=CRASHES)
-def test_a_unit_that_crashes_at_its_start(systemd, tmp_path, settings, fault, when, verdict):
+def test_a_unit_that_crashes_at_its_start_prevents_a_held_verdict(
+    systemd, tmp_path, settings, fault, when, verdict
+):
     unit, marker = f"{tmp_path.name}.service", tmp_path / "crash"
     crash = {"once": f"rm {marker}; exit 3", "always": "exit 3", "never": "true"}[when]
     start = f"/bin/sh -c 'if test -e {marker}; then {crash}; fi; exec sleep 999'"

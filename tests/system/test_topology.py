@@ -28,7 +28,7 @@ expect: [{before: faults, that: connected}, {always: restarts == 0}]
 """
 
 
-def test_the_centre_of_a_star_is_its_only_cut_vertex(trial, scenario, tmp_path):
+def test_a_fault_on_the_cut_vertex_of_a_star_topology_targets_its_centre(trial, scenario, tmp_path):
     (tmp_path / "node.py").write_text(NODE)
     live = trial(scenario(STEPS, network=NETWORK % (tmp_path / "node.py")))
     ended = live.end()

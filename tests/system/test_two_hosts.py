@@ -73,7 +73,7 @@ def test_cuts_between_hosts_are_proved_and_healed(network, tmp_path):
     assert differences(before, network.snapshot()) == []
 
 
-def test_writes_are_read_on_the_other_host(network, tmp_path):
+def test_acknowledged_writes_are_read_back_from_nodes_on_the_other_host(network, tmp_path):
     rest = f"""
 workload:
   send: {{command: [touch, {tmp_path}/$key]}}

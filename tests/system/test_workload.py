@@ -24,7 +24,7 @@ expect:
     ("defect", "reason"),
     [("lose:restart", "is missing at n1"), ("corrupt@n2:restart", "another value at n2")],
 )
-def test_total_loss_and_wrong_values_are_violations(run, scenario, defect, reason):
+def test_lost_writes_and_corrupted_values_are_violations(run, scenario, defect, reason):
     ended = run(scenario(STORE, network=mock_node.nodes(defect)))
     lost, stale, _ = ended.verdict["expectations"]
     assert (ended.code, lost["verdict"], stale["verdict"]) == (1, "violated", "violated"), str(ended)

@@ -42,7 +42,7 @@ def judged(topic, seed):
 
 
 @pytest.mark.parametrize(("topic", "runs"), [("chain", 40), ("store", 15)])
-def test_the_judge_agrees_with_the_hidden_world(topic, runs):
+def test_availability_verdicts_agree_with_the_simulations_ground_truth(topic, runs):
     outcomes = Counter()
     for seed in range(runs):
         truth, verdict, is_observed = judged(topic, seed)

@@ -90,5 +90,5 @@ def verdict_of(defect, seed, monkeypatch):
         ("needless rejection", "unknown"),
     ],
 )
-def test_the_judge_agrees_with_the_hidden_register(defect, verdict, monkeypatch):
+def test_linearizability_verdicts_agree_with_the_simulated_registers_defect(defect, verdict, monkeypatch):
     assert [verdict_of(defect, seed, monkeypatch) for seed in range(2)] == [verdict] * 2

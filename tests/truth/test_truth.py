@@ -103,7 +103,7 @@ def assert_clean(tally):
 
 
 @pytest.mark.parametrize("first", [0, 100])
-def test_the_judge_agrees_with_the_hidden_world(first):
+def test_verdicts_agree_with_the_simulations_ground_truth(first):
     tally = run_seeds(range(first, first + 100))
     assert_clean(tally)
     # A reference that calls most expectations borderline would accept any judge.
@@ -113,7 +113,7 @@ def test_the_judge_agrees_with_the_hidden_world(first):
     assert decided > 0.45 * tally.outcomes.total()
 
 
-def test_a_late_response_on_a_fast_chain_is_not_lag():
+def test_a_late_response_on_a_fast_chain_is_not_mistaken_for_a_lagging_node():
     nodes = ("n1", "n2", "n3")
     world = World(Script("chain", nodes, 7, 33, Episode("kill", ("n3",), 9, 25), (), block_ticks=1, burst=3))
     view = Visibility(Queries("chain", "tip"), (Episode("timeout", ("n2",), 17, 19),))
@@ -126,7 +126,7 @@ def assert_correct(script, visibility, expectation):
     assert not [f"{name}: {result}" for name, result in broken_properties([run])]
 
 
-def test_other_nodes_cannot_vouch_for_a_node_that_rewrote_blocks(monkeypatch):
+def test_rewritten_blocks_never_hold_when_the_block_audit_fails(monkeypatch):
     fault, defect = Episode("partition", ("n3",), 9, 15), Episode("rewrite", NODES, 20, 31)
     script = Script("chain", NODES, 7, 30, fault, (defect,), block_ticks=1)
     view = Visibility(Queries("chain", "by height"), (Episode("no history", NODES, 9, 31),))
@@ -137,7 +137,7 @@ def test_other_nodes_cannot_vouch_for_a_node_that_rewrote_blocks(monkeypatch):
         assert_correct(script, view, expectation)
 
 
-def test_a_truncation_long_after_a_restart_is_a_gap_in_the_log():
+def test_a_log_truncation_long_after_a_restart_causes_no_wrong_verdict():
     fault, defect = Episode("kill", ("n3",), 6, 22), Episode("flood", ("n3",), 25, 35)
     outages = Episode("copytruncate", ("n3",), 25, 35), Episode("backlog", ("n2",), 15, 29)
     expectation = Expectation("always", {}, (Check("log", {"text": "ERR wrong app hash"}),))
@@ -150,7 +150,7 @@ def test_every_predicate_and_counted_fact_has_a_generator():
 
 
 @pytest.mark.parametrize("name", CHECKS)
-def test_every_check_reaches_both_verdicts(name):
+def test_every_check_is_both_held_and_violated_in_some_simulated_run(name):
     tally = Tally()
     for seed in seeds_with({name, "no outage"}):
         tally.add(run_seeds([seed]))
@@ -161,7 +161,7 @@ def test_every_check_reaches_both_verdicts(name):
 
 
 @pytest.mark.parametrize("rule", DISABLED_RULES)
-def test_disabling_a_soundness_rule_breaks_a_property(rule, monkeypatch):
+def test_disabling_any_soundness_rule_is_detected_by_the_simulation(rule, monkeypatch):
     module, function, replacement, required = DISABLED_RULES[rule]
     with monkeypatch.context() as patch:
         patch.setattr(module, function, replacement)
@@ -171,7 +171,7 @@ def test_disabling_a_soundness_rule_breaks_a_property(rule, monkeypatch):
     assert_clean(run_seeds([failure.seed]))
 
 
-def test_disabling_progress_inside_the_hold_breaks_a_property(monkeypatch):
+def test_not_requiring_progress_during_the_hold_period_is_detected_as_a_false_held(monkeypatch):
     """Use a fixed script: few random ones halt exactly one block after the fault."""
     nodes = ("n1", "n2", "n3")
     world = World(
@@ -190,7 +190,7 @@ def test_disabling_progress_inside_the_hold_breaks_a_property(monkeypatch):
     assert broken() == [FALSE_HELD]
 
 
-def test_a_planted_defect_that_an_expectation_excludes_is_never_held():
+def test_a_planted_defect_that_an_expectation_forbids_never_yields_held():
     tally = plant_seeds(range(40))
     assert_clean(tally)
     assert tally.planted.total() > 150
@@ -211,7 +211,7 @@ def test_the_reference_imports_no_product_code():
     subprocess.run([sys.executable, "-c", code], cwd=Path(__file__).parents[2], check=True)
 
 
-def test_the_command_reports_a_failure_and_replays_it(monkeypatch, capsys):
+def test_the_simulation_command_reports_a_failing_seed_and_replays_it(monkeypatch, capsys):
     assert main(["--runs", "3", "--json"]) == 0
     assert json.loads(capsys.readouterr().out)["runs"] == 3
     monkeypatch.setattr(*DISABLED_RULES["decisive"][:3])

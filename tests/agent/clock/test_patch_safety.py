@@ -49,7 +49,7 @@ def run() -> Iterator[object]:
 
 
 @pytest.mark.parametrize("signals", ["0", "1"], ids=["quiet", "pelted-with-signals"])
-def test_threads_that_hammer_the_clock_survive_and_never_see_a_torn_time(
+def test_threads_that_read_the_clock_continuously_survive_patching_and_never_see_a_torn_time(
     folder: Path, clock_tracer: Keeper, run, signals: str
 ) -> None:
     node = run(compiled(folder, "hammer"), "4", signals)
@@ -224,7 +224,7 @@ def test_clock_skew_works_unprivileged_inside_a_user_namespace() -> None:
 def test_thread_stopped_inside_the_patched_bytes_is_relocated(
     folder: Path, clock_tracer: Keeper, run
 ) -> None:
-    """Stop the thread at the second instruction deliberately: by chance it would take a million attempts."""
+    """The test stops the thread at the second instruction, which almost never happens by chance."""
     from faults.agent.clock import ptrace_stops
 
     inside = [at for at, new in patch_plan().inside.items() if new is not None]

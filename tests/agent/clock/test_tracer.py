@@ -104,7 +104,9 @@ def test_every_wall_clock_function_is_skewed_and_restored(
     assert_all_clocks(node.ask(), Line())
 
 
-def test_an_observers_command_is_neither_skewed_nor_measured(folder: Path, clock_tracer: Keeper, run) -> None:
+def test_an_observers_command_is_excluded_from_the_nodes_clock_skew(
+    folder: Path, clock_tracer: Keeper, run
+) -> None:
     auxiliary = run(compiled(folder, "shows"), SEATRIAL_BESIDE="1")
     assert clock_tracer.set("a", auxiliary.inode, {"offset_ns": HOUR})["pids"] == []
     assert_all_clocks(auxiliary.ask(), Line())

@@ -62,7 +62,7 @@ def status(pid: int) -> str:
     ("name", "argument", "counts"),
     [("exe", "init", False), ("6", "init", False), ("exe", "serve", True), ("geth", "init", True)],
 )
-def test_runc_is_not_the_node_before_it_renames_itself(tmp_path, name, argument, counts):
+def test_runc_init_process_is_not_counted_as_a_process_of_the_container(tmp_path, name, argument, counts):
     (tmp_path / name).symlink_to("/bin/sh")
     (tmp_path / argument).write_text("echo; read line")
     with subprocess.Popen(
@@ -297,7 +297,7 @@ def test_container_detached_from_its_node_is_restored_to_its_original_state(agen
 
 
 @pytest.mark.root
-def test_invalid_refind_request_changes_no_node(agent: FoundAgent) -> None:
+def test_invalid_rediscovery_request_changes_no_node(agent: FoundAgent) -> None:
     with FakeContainers(1) as network:
         agent.ask("attach", nodes=described(network))
         for nodes, why in (({"n1": {"pid": "7"}}, "needs exactly one of"), ({"n9": None}, "no node 'n9'")):
@@ -382,7 +382,7 @@ def test_restart_command_runs_only_after_the_stop_command_finishes(agent: FoundA
 
 @pytest.mark.root
 @pytest.mark.parametrize("pods", [False, True], ids=["containers", "pods"])
-def test_a_supervised_node_is_kept_down_and_then_left_to_its_supervisor(
+def test_a_supervised_node_stays_down_during_a_kill_and_its_supervisor_restarts_it_afterwards(
     agent: FoundAgent, pods: bool
 ) -> None:
     with FakeContainers(2, pods=pods) as network:
@@ -401,6 +401,6 @@ def test_a_supervised_node_is_kept_down_and_then_left_to_its_supervisor(
 
 
 @pytest.mark.root
-def test_run_back_and_supervised_are_mutually_exclusive(agent: FoundAgent) -> None:
+def test_node_with_both_a_restart_command_and_a_supervisor_is_rejected(agent: FoundAgent) -> None:
     with FakeContainers(1) as network, pytest.raises(Refused, match="n1: 'run', 'back' and 'supervised'"):
         agent.ask("attach", nodes=described(network, back=["true"], supervised=True))

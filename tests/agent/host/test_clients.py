@@ -45,7 +45,7 @@ def stdin(client: object) -> int:
 # --- coming and going
 
 
-def test_bye_stops_the_daemon_and_removes_its_state_folder(host: Host) -> None:
+def test_bye_request_stops_the_daemon_and_removes_its_state_folder(host: Host) -> None:
     client = host.client()
     assert client.greeting["run"] == RUN
     assert (client.greeting["resumed"], client.greeting["undone"], client.greeting["left"]) == (False, [], [])

@@ -142,7 +142,7 @@ def test_invalid_command_queries_are_rejected(monitor, wrong):
 
 
 def test_query_command_is_not_counted_as_a_process_of_the_node(monitor):
-    """Neither are the children that it starts in a new session."""
+    """Children that the command starts in a new session are not counted either."""
     words = ["sh", "-c", "setsid sleep 60 & sleep 60"]
     number = monitor.send("fetch", gets=[{"key": "it", "node": "n0", "command": words}], timeout=1.0)
     end = time.monotonic() + 0.9

@@ -136,7 +136,7 @@ class inside:
 
 @pytest.mark.lab
 @lab_needed
-def test_excerpts_and_crash_lines_need_no_pattern(lab, monitor, tmp_path):
+def test_log_excerpts_and_crash_lines_are_available_without_a_declared_pattern(lab, monitor, tmp_path):
     (log := tmp_path / "0.log").write_text(f"{AT}Z stdout F before the run\n")
     monitor.ask("tail", files={"n0": str(log)}, patterns={}, keep=3000, **{"from": "end"})
     with log.open("a") as file:

@@ -70,7 +70,7 @@ def test_a_header_of_any_length_is_encoded(length):
 
 
 @given(st.integers(1, 40))
-def test_a_response_may_arrive_in_any_pieces(size):
+def test_a_response_is_parsed_however_it_is_fragmented(size):
     session, response = started(stream=True), HELLO + headers() + data(b"one") + data(b"") + trailers()
     for at in range(0, len(response), size):
         assert session.outcome is None
@@ -103,7 +103,7 @@ def test_a_compressed_message_is_unpacked():
     assert messages(session) == [b"packed"]
 
 
-def test_the_rest_of_a_cancelled_stream_is_not_the_response_to_the_next_call():
+def test_late_frames_of_a_cancelled_stream_are_not_delivered_to_the_next_call():
     session = started(stream=True, messages=1)
     session.feed(HELLO + headers() + data(b"first") + data(b"second"))
     assert messages(session) == [b"first"]
@@ -113,7 +113,7 @@ def test_the_rest_of_a_cancelled_stream_is_not_the_response_to_the_next_call():
     assert messages(session) == [b"own"]
 
 
-def test_a_large_request_waits_for_the_window_and_a_ping_is_answered():
+def test_a_large_request_respects_flow_control_and_a_ping_is_answered():
     session = started(bytes(100_000))
     assert sum(len(payload) for kind, payload in sent(session) if kind == h2.DATA) == 65_535
     more = b"".join(frame(h2.WINDOW_UPDATE, 0, stream, struct.pack(">I", 1 << 20)) for stream in (0, 1))
@@ -123,7 +123,7 @@ def test_a_large_request_waits_for_the_window_and_a_ping_is_answered():
     assert sum(len(payload) for kind, payload in frames if kind == h2.DATA) == 100_005 - 65_535
 
 
-def test_a_query_without_a_message_calls_nothing():
+def test_a_query_sends_no_request_while_its_schema_is_pending():
     session = started(None)
     session.feed(HELLO)
     assert session.outcome.why == SCHEMA_PENDING
@@ -136,7 +136,7 @@ def test_a_plain_http_server_is_not_taken_for_a_grpc_server():
 
 
 @given(st.lists(st.tuples(st.integers(0, 10), st.integers(0, 63), st.integers(0, 1), st.binary(max_size=12))))
-def test_damaged_frames_raise_nothing_else(frames):
+def test_damaged_frames_never_succeed_and_raise_only_malformed_response(frames):
     session = started()
     try:
         session.feed(HELLO + b"".join(frame(*one) for one in frames))

@@ -51,7 +51,7 @@ def test_a_stall_is_reported_with_its_cause(nodes, host, cause):
         pytest.param([node()] * 3, {"io": 0.7}, id="own writes"),
     ],
 )
-def test_other_delays_are_no_stall(nodes, host):
+def test_delays_caused_by_nodes_or_injected_limits_are_not_host_stalls(nodes, host):
     assert lost_in_one_second(nodes, **host) is None
 
 
@@ -63,13 +63,13 @@ def test_other_delays_are_no_stall(nodes, host):
     ],
     ids=["v2", "v1"],
 )
-def test_both_cgroup_versions_are_read(tmp_path, files):
+def test_cpu_throttling_and_quota_are_read_from_cgroup_v1_and_v2(tmp_path, files):
     for name, text in files.items():
         (tmp_path / name).write_text(text)
     assert (KernelDelays()._throttled_s(str(tmp_path)), kernel_delays._quota(str(tmp_path))) == (2.5, 0.5)
 
 
-def test_the_counters_of_a_live_process_are_read_and_an_exited_one_is_left_out():
+def test_cpu_counters_are_read_for_live_processes_and_omitted_for_exited_ones():
     found = KernelDelays().node([os.getpid(), 2**22 + 1])
     assert list(found.cpu_s) == [os.getpid()]
     assert str(os.getpid()) in found.threads
@@ -84,7 +84,7 @@ def lab():
 
 @pytest.mark.lab
 @pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here")
-def test_the_monitor_reports_its_own_suspension(monitor):
+def test_the_monitor_reports_its_own_suspension_as_a_host_stall(monitor):
     monitor.ask("observe", every=0.5, processes=True)
     stopped = time.monotonic()
     os.kill(monitor.pid, signal.SIGSTOP)

@@ -51,7 +51,7 @@ def test_timestamp_is_parsed_in_each_supported_format(line):
     ],
     ids=range(6),
 )
-def test_other_times_are_ignored(line):
+def test_a_time_in_the_message_is_not_taken_for_the_lines_timestamp(line):
     assert timestamp_of(line, line.index("ID")) is None
 
 
@@ -70,16 +70,16 @@ def events_of(monkeypatch):
     return match
 
 
-def test_each_id_has_the_timestamp_of_its_first_line(events_of):
+def test_each_message_id_gets_the_timestamp_of_the_first_line_that_mentions_it(events_of):
     (event,) = events_of(["10:17:02.412 got a", "got b", "10:17:02.450 got a, got c"])
     assert event["ids"] == ["a", "b", "c"]
     assert (event["stamps_s"], event["resolution_s"]) == ([-0.088, None, -0.05], 0.001)
 
 
 @pytest.mark.parametrize("stamp", ["10:17:02", "10:17:02.4", "10:17:02.000000", UNIX])
-def test_coarse_timestamps_are_not_sent(events_of, stamp):
+def test_timestamps_with_too_coarse_a_resolution_are_left_out_of_the_event(events_of, stamp):
     assert "stamps_s" not in events_of([f"{stamp} got a"])[0]
 
 
-def test_trimmed_zeros_do_not_make_a_timestamp_coarse(events_of):
+def test_a_timestamp_with_trimmed_trailing_zeros_is_not_discarded_as_too_coarse(events_of):
     assert events_of(["10:17:02.399 got a"], ["10:17:02.4 got b"])[1]["stamps_s"] == [-0.1]

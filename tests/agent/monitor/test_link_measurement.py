@@ -137,7 +137,7 @@ def test_delays_read_during_a_monitor_stall_are_excluded(lab, monitor):
     assert one["delay_s"]["max"] < 0.25
 
 
-def test_a_cut_pair_receives_nothing(lab, monitor):
+def test_measurement_of_a_cut_link_reports_no_received_packets_and_no_delay(lab, monitor):
     lab.cut((0, 1))
     one = pair_figures(monitor.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1, wait=0.1), 0, 1)
     assert (one["sent"], one["received"]) == (20, 0)

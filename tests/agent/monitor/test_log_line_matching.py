@@ -6,6 +6,6 @@ from faults.agent.monitor.logs.line_matching import Block, Interval, Pattern, se
 
 
 @pytest.mark.quick
-def test_a_pattern_that_backtracks_on_a_short_line_leaves_a_gap():
+def test_search_with_a_catastrophically_backtracking_pattern_is_abandoned():
     block = Block(b"a" * 28 + b"!", Interval(0, 1), set())
     assert list(search(block, {"slow": Pattern("(a+)+$")})) == [("slow", None)]

@@ -73,7 +73,7 @@ def log(tmp_path):
         ("panic", [MAX_LINE - 2, b"pan", b"ic", 100, b"\n"]),
     ],
 )
-def test_formatting_does_not_hide_a_match(log, pattern, pieces):
+def test_colour_codes_and_log_formatting_do_not_prevent_a_pattern_match(log, pattern, pieces):
     log.follow(p=pattern)
     for piece in pieces:
         log.write(b"x" * piece if isinstance(piece, int) else piece)
@@ -89,14 +89,14 @@ def test_a_ready_check_ignores_colour_codes(log):
     assert result.value.value["found"]
 
 
-def test_an_expression_that_backtracks_is_a_gap_for_itself_only(log):
+def test_a_backtracking_pattern_reports_a_log_gap_while_other_patterns_still_match(log):
     log.follow(slow="(x+)+y", panic="panic")
     log.write(b"x" * 1000 + b" panic\n")
     log.read()
     assert (log.values("line", "pattern"), log.values("log_gap", "pattern")) == (["panic"], ["slow"])
 
 
-def test_a_backlog_is_reported_and_keeps_the_time_of_writing(log):
+def test_a_read_backlog_is_reported_and_its_lines_keep_the_time_they_were_written(log):
     log.write(NOISE * 50_000 + b"panic\n")
     log.poll()
     log.poll()
@@ -107,7 +107,7 @@ def test_a_backlog_is_reported_and_keeps_the_time_of_writing(log):
     assert log.values("log_read", "nodes")[-1] == {"n1": log.path.stat().st_size}
 
 
-def test_a_new_containers_lines_are_dated_by_the_runtime(log, tmp_path):
+def test_lines_of_a_new_container_get_the_timestamps_of_its_runtime(log, tmp_path):
     stamp = (datetime.now(UTC) - timedelta(seconds=50)).isoformat()
     (tmp_path / "0.log").write_text(f"{stamp} stderr F panic\n")
     log.tail.follow({"n1": str(tmp_path / "0.log")}, {"p": "panic"}, existing="undated")
@@ -117,7 +117,7 @@ def test_a_new_containers_lines_are_dated_by_the_runtime(log, tmp_path):
 
 @pytest.mark.parametrize("polled", [False, True])
 @pytest.mark.parametrize(("before", "regrown"), [(100, 0), (100, 500), (0, 0), (0, 5)])
-def test_copytruncate_is_continued_in_the_copy(log, before, regrown, polled):
+def test_unread_lines_are_read_from_the_copy_after_copytruncate_rotation(log, before, regrown, polled):
     log.write(NOISE * before)
     log.read()
     log.write(b"panic 1\n")
@@ -132,7 +132,7 @@ def test_copytruncate_is_continued_in_the_copy(log, before, regrown, polled):
 
 
 @pytest.mark.parametrize("regrown", [b"", b"another line\n" * 100], ids=["empty", "regrown"])
-def test_truncation_without_a_copy_is_a_gap(log, regrown):
+def test_truncation_without_a_rotated_copy_is_reported_as_a_log_gap(log, regrown):
     log.write(NOISE)
     log.read()
     log.path.write_bytes(regrown)
@@ -171,7 +171,7 @@ def test_random_rotation_reports_every_line_once(log, seed, glob):
     assert "truncated" not in log.values("log_gap", "cause")
 
 
-def test_a_flood_is_batched_and_hides_no_other_match(log):
+def test_a_flood_of_matching_lines_is_batched_without_hiding_other_patterns(log):
     log.follow(panic="panic", fatal="fatal")
     log.write(b"panic\n" * 100_000 + b"fatal\n")
     log.read()
@@ -180,7 +180,7 @@ def test_a_flood_is_batched_and_hides_no_other_match(log):
     assert sum(count or 1 for count in log.values("line", "count")) == 100_002
 
 
-def test_a_flood_of_facts_is_cut_to_its_first_lines_and_the_latest_values(log):
+def test_a_flood_of_fact_lines_is_reduced_to_the_first_lines_and_the_latest_values(log):
     log.follow(facts={"match": r"h=(?P<height>\d+)|p=(?P<peers>\d+)", "facts": True})
     log.write(b"p=3\n" + b"".join(b"h=%d\n" % i for i in range(1000)))
     assert log.read() == ["p=3", *(f"h={i}" for i in range(499)), "h=999"]

@@ -164,14 +164,14 @@ def test_each_kind_of_http_response_is_reported_and_the_next_query_works(lab, mo
     assert fetch(monitor, "n0", "/same")["status"] == 200
 
 
-def test_json_is_posted(lab, monitor):
+def test_small_and_large_post_bodies_are_sent_as_json(lab, monitor):
     start(lab, monitor, 0)
     assert fetch(monitor, "n0", "/echo", post={"a": ["é"]})["body"] == 'POST {"a": ["\\u00e9"]}'
     big = "x" * (600 << 10)  # more than the kernel takes at once
     assert fetch(monitor, "n0", "/echo", post=big)["body"] == f'POST "{big}"'
 
 
-def test_keep_filters_response_lines_by_prefix(lab, monitor):
+def test_keep_option_filters_response_lines_by_prefix(lab, monitor):
     """A filtered response may exceed the usual size limit."""
     start(lab, monitor, 0)
     assert fetch(monitor, "n0", "/metrics", keep=["up", "low"])["body"] == "up 1\nupper 2\nlow 3"
@@ -460,7 +460,7 @@ def test_a_flood_in_one_log_does_not_lose_a_line_of_another(monitor, log, tmp_pa
     assert sorted(lines(monitor, 2)) == [("n0", "l", "last"), ("n1", "l", "last")]
 
 
-def test_a_pending_query_is_sent_once_it_is_amended_however_long_its_interval(lab, monitor):
+def test_a_query_that_waits_for_a_value_is_sent_as_soon_as_the_value_is_supplied(lab, monitor):
     start(lab, monitor, 0)
     query = {"node": "n0", "port": PORT, "path": "/echo", "post": "$fact.x", "every": 3600, "timeout": 20}
     monitor.ask("observe", every=0.1, fetch=[{**query, "pending": "no x"}])

@@ -57,7 +57,7 @@ def test_heartbeats_detect_a_one_way_cut_with_its_start_and_end_times(lab, monit
     assert not [e for e in monitor.listen(0.3) if e["event"] == "beat"]  # the other way nothing happened
 
 
-def test_slow_heartbeats_see_a_cut_and_are_no_gap_in_observation(lab, monitor):
+def test_heartbeats_at_the_slow_rate_detect_a_cut_and_report_no_observation_gap(lab, monitor):
     monitor.ask("watch", pairs=[["n0", "n1"]])
     beat(monitor, "n0", "n1", True)
     monitor.ask("silence", cut=[], slow=True)
@@ -130,7 +130,7 @@ def test_monitor_stall_is_not_reported_as_a_cut(lab, monitor):
     flood.close()
 
 
-def test_long_monitor_stall_emits_a_blind_event(lab, monitor):
+def test_long_monitor_stall_is_reported_as_an_observation_gap(lab, monitor):
     monitor.ask("watch", pairs=[["n0", "n1"]])
     beat(monitor, "n0", "n1", True)
     monitor.listen(0.3)

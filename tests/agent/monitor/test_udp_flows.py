@@ -51,7 +51,7 @@ def tables(lab):
     return lab.inside(0, lambda: subprocess.check_output(["nft", "list", "ruleset"], text=True))
 
 
-def test_probes_and_other_ports_are_excluded(lab, monitor):
+def test_probe_packets_and_undeclared_ports_do_not_count_as_peer_traffic(lab, monitor):
     observe(monitor, ports=[4001, 9, 19])
     monitor.ask("sweep")
     send(lab, 2, 0, 9000)
@@ -59,7 +59,7 @@ def test_probes_and_other_ports_are_excluded(lab, monitor):
     assert first_traffic(monitor) == {"n0": [], "n1": ["n0"], "n2": []}
 
 
-def test_packets_are_counted_in_the_direction_of_a_partition(lab, monitor):
+def test_only_packets_in_the_direction_of_a_cut_are_counted(lab, monitor):
     observe(monitor, ports=[4001])
     send(lab, 0, 1, 9000, count=3)
     send(lab, 1, 0, 9000)
@@ -67,7 +67,7 @@ def test_packets_are_counted_in_the_direction_of_a_partition(lab, monitor):
     assert [(a, b, packets) for a, b, _, packets in rows] == [("n0", "n1", 3)]
 
 
-def test_automatic_counting_starts_with_a_udp_socket_and_distrusts_a_tcp_port(lab, monitor):
+def test_automatic_counting_starts_once_a_udp_socket_exists_and_flags_a_port_shared_with_tcp(lab, monitor):
     observe(monitor, automatic=True)
     assert tables(lab) == ""
     udp = lab.inside(1, lambda: socket.socket(type=socket.SOCK_DGRAM))
@@ -100,7 +100,7 @@ def test_udp_traffic_is_detected_over_ipv6(lab, monitor):
     assert first_traffic(monitor)["n0"] == ["far"]
 
 
-def test_automatic_counting_distrusts_a_second_protocol(lab, monitor):
+def test_automatic_counting_flags_traffic_on_a_second_udp_port(lab, monitor):
     with lab.inside(1, lambda: socket.socket(type=socket.SOCK_DGRAM)) as udp:
         udp.bind(("", 4001))
         observe(monitor, automatic=True)
@@ -112,7 +112,7 @@ def test_automatic_counting_distrusts_a_second_protocol(lab, monitor):
 
 
 @pytest.mark.parametrize("shared", [False, True])
-def test_flows_with_unknown_addresses_are_reported_without_system_traffic(lab, monitor, shared):
+def test_flows_with_unknown_addresses_are_reported_except_for_dns_and_ntp(lab, monitor, shared):
     local = lab.described(0)[0] | ({"pids": [os.getpid()]} if shared else {})
     removed = [{"name": name, "ns": None} for name in ("n1", "n2")]
     monitor.ask("nodes", nodes=[local, *removed], far={"far": [address(1)]})

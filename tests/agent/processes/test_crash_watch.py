@@ -32,7 +32,7 @@ from tests.builders.agent_client import node
         pytest.param(Exit(1, 30, early=False, alone=False), HELPER, id="a CLI call times out"),
     ],
 )
-def test_each_process_exit_is_classified(ended, kind):
+def test_process_exits_are_classified_as_crashes_or_not(ended, kind):
     assert classify(ended) == kind
 
 
@@ -50,7 +50,7 @@ def server(seconds):
 
 
 @pytest.mark.lab
-def test_only_programs_that_end_without_a_fault_have_crashed(agent):
+def test_a_wrapped_server_exit_is_a_crash_but_helper_exits_and_injected_kills_are_not(agent):
     helper = f"{sys.executable} -S -c 'import time; time.sleep(0.3); 1 / 0'"
     scripts = {
         "once": f"{server(3)}; sleep 999",

@@ -83,7 +83,7 @@ def test_kill_overrides_pause_and_the_pause_reapplies_when_the_kill_ends(agent: 
     assert wait_for(lambda: [(m["state"], m["comm"]) for m in agent.members("a")] == [("S", "sleep")])
 
 
-def test_a_node_started_while_down_waits_for_the_heal(agent: Agent) -> None:
+def test_starting_a_node_during_a_kill_fault_is_deferred_until_the_heal(agent: Agent) -> None:
     agent.ask("create", nodes=[node("a")])
     agent.change(1, status(a="down"))
     assert agent.ask("start", nodes=["a"]) == {"pids": {}, "errors": {}}

@@ -36,8 +36,8 @@ def paused_then_killed():
             child.kill()
 
 
-def test_a_stopped_process_is_exiting_as_soon_as_it_is_killed():
-    """It becomes runnable in order to exit, which must not count as a lapse of a pause."""
+def test_a_stopped_process_is_reported_as_exiting_as_soon_as_it_is_killed():
+    """A killed process becomes runnable in order to exit, which must not count as a lapse of a pause."""
     attempts = [paused_then_killed() for _ in range(50)]  # the process sometimes gets the CPU first
     assert {(paused.stopped, paused.exiting) for paused, _ in attempts} == {(True, False)}
     assert {killed.exiting for _, killed in attempts if killed} == {True}

@@ -22,7 +22,7 @@ def test_each_process_is_reported_once(monkeypatch, reports_last_pid):
         assert child.pid not in finder.since_last_call()
 
 
-def test_a_constant_last_pid_delays_a_listing_by_at_most_a_second(monkeypatch):
+def test_new_processes_are_found_within_a_second_even_if_the_last_pid_never_changes(monkeypatch):
     clock, listing = [0.0], ["self", "1"]
     monkeypatch.setattr(new_processes, "_last_pid", lambda: b"7")
     monkeypatch.setattr(new_processes.time, "monotonic", lambda: clock[0])

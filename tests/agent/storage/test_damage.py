@@ -39,7 +39,7 @@ def test_file_damage_skips_symlinks_and_hard_links(tmp_path):
     assert outside.read_text() == "kept"
 
 
-def test_a_restore_that_changes_nothing_is_not_verified(tmp_path):
+def test_restoring_a_backup_is_not_verified_if_it_changes_no_data(tmp_path):
     (data := tmp_path / "data").mkdir()
     assert restore(str(data))["verified"] is False
     back_up(str(data))
@@ -57,6 +57,6 @@ def test_a_node_restarts_with_its_damaged_data(agent, tmp_path):
         assert f"'wal': '{wal}'" in line(log, step + 1)
 
 
-def test_a_pattern_may_start_with_the_current_directory(tmp_path):
+def test_a_file_pattern_may_start_with_dot_slash(tmp_path):
     (tmp_path / "db").write_bytes(b"record")
     assert damage_file(str(tmp_path), "truncate", "./db", 1, 0)["verified"] is True

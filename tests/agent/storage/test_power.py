@@ -64,13 +64,13 @@ def test_a_killed_node_keeps_its_page_cache_until_it_loses_power(agent, tmp_path
 
 
 @pytest.mark.parametrize(("opens", "verified"), [("0", None), ("open(sys.argv[1] + '.db', 'w')", False)])
-def test_a_node_without_data_on_the_volume_is_not_verified(agent, tmp_path, opens, verified):
+def test_power_loss_is_not_verified_if_the_node_has_no_data_on_the_volume(agent, tmp_path, opens, verified):
     start(agent, tmp_path, f"import sys, time; f = {opens}; print(flush=True); time.sleep(1000)")
     agent.change(1, OFF)
     assert agent.event("storage")["verified"] is verified
 
 
-def test_a_plain_folder_cannot_lose_power(agent, tmp_path):
+def test_power_loss_is_refused_for_a_data_folder_without_a_loop_device(agent, tmp_path):
     log = start(agent, tmp_path, disk=None)
     with pytest.raises(Refused, match="not on a loop device"):
         agent.change(1, OFF)

@@ -47,13 +47,13 @@ def run_under(agent, folder, **rule):
         ({"do": "kill", "call": "rename", "files": "c"}, "c", {"b": "123"}),
     ],
 )
-def test_a_node_crashes_just_before_the_matching_call(agent, tmp_path, rule, file, left):
+def test_a_crash_point_kills_the_node_just_before_the_matching_system_call(agent, tmp_path, rule, file, left):
     log = run_under(agent, tmp_path, **rule)
     assert agent.event("storage", what="crash_point")["file"] == file
     assert line(log, 2) == str(left)
 
 
-def test_a_pause_begins_in_the_matching_call_and_lasts_as_long_as_its_rule(agent, tmp_path):
+def test_a_pause_rule_stops_the_node_at_the_matching_system_call_until_healed(agent, tmp_path):
     rule = {"do": "pause", "files": "*.wal", "nth": 2}
     log = run_under(agent, tmp_path, **rule)
     agent.event("paused")
@@ -65,13 +65,13 @@ def test_a_pause_begins_in_the_matching_call_and_lasts_as_long_as_its_rule(agent
     assert line(log, 2) == "done"
 
 
-def test_calls_fail_from_the_nth_on(agent, tmp_path):
+def test_a_fail_rule_makes_the_nth_and_all_later_sync_calls_fail(agent, tmp_path):
     log = run_under(agent, tmp_path, do="fail", nth=2)
     assert [line(log, n) for n in (2, 3, 4)] == ["2 Input/output error", "3 Input/output error", "done"]
 
 
 @pytest.mark.parametrize("rule", [{"do": "stall"}, {"do": "delay", "delay_s": 1000}])
-def test_healing_releases_a_held_call(agent, tmp_path, rule):
+def test_healing_releases_a_stalled_or_delayed_fsync(agent, tmp_path, rule):
     log = run_under(agent, tmp_path, **rule)
     agent.event("storage", what="fsync")
     assert (tmp_path / "data/a.wal").read_text() == "1"
@@ -135,11 +135,11 @@ def test_synchronous_writes_that_bypass_a_fault_are_reported(agent, tmp_path, wr
     assert [e["file"] for e in agent.events if e["event"] == "storage" and not e["verified"]] == bypassed
 
 
-def test_delayed_calls_complete(agent, tmp_path):
+def test_delayed_sync_calls_eventually_complete(agent, tmp_path):
     assert line(run_under(agent, tmp_path, do="delay", delay_s=0.01), 2) == "done"
 
 
-def test_a_node_without_a_filter_is_refused(agent, tmp_path):
+def test_a_system_call_fault_is_refused_for_a_node_started_without_interception(agent, tmp_path):
     start(agent, tmp_path, disk=None)
     with pytest.raises(Refused, match="interception"):
         agent.change(1, {"syscalls": {"a": [{"do": "stall"}]}})

@@ -78,7 +78,7 @@ def test_empty_slots_are_skipped(audited, empty):
     assert (result, audit["of"]) == (True, {"0": "0-1"})
 
 
-def test_waiting_for_confirmations_is_not_inclusion_time(audited):
+def test_inclusion_time_excludes_the_wait_for_confirmations(audited):
     assert audited(healthy, behind=6)[2] == {"0": (2.5, 3.5), "1": (20.5, 21.5)}
 
 
@@ -87,12 +87,12 @@ def test_a_key_that_a_reorg_dropped_is_not_found(audited):
     assert (result, audit["of"], list(times)) == (True, {"0": "1"}, ["1"])
 
 
-def test_a_key_that_a_reorg_moved_is_there_once_and_late(audited):
+def test_a_key_that_a_reorg_moved_is_found_once_with_its_later_inclusion_time(audited):
     result, audit, times = audited(lambda t, h: {21: [1], 27: [0]}.get(h, []) if t > 25 else healthy(t, h))
     assert (result, audit["of"], "twice" in audit, times["0"]) == (True, {"0": "0-1"}, False, (26.5, 27.5))
 
 
-def test_a_chain_that_is_gone_has_no_keys(audited):
+def test_audit_finds_no_keys_if_all_blocks_have_disappeared(audited):
     result, audit, _ = audited(lambda t, height: 404 if t > 25 else healthy(t, height))
     assert (result, audit["of"]) == (True, {})
 
@@ -105,7 +105,9 @@ def test_a_chain_that_is_gone_has_no_keys(audited):
         (lambda t, height: 404 if height < t - 10 else healthy(t, height), "pruned"),
     ],
 )
-def test_errors_and_pruning_are_not_empty_slots(audited, block, why):
+def test_server_errors_and_pruned_blocks_fail_the_audit_instead_of_counting_as_empty_slots(
+    audited, block, why
+):
     result, audit, _ = audited(block)
     assert why in result
     assert audit is None

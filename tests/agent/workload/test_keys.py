@@ -79,12 +79,12 @@ K = key(0, 1)
         ({"blocks": [{"items": [K, K]}], "last": K}, 2),
     ],
 )
-def test_copies_are_counted_by_transaction_and_not_by_mention(block, copies):
+def test_a_key_is_counted_once_per_transaction_however_often_it_is_mentioned(block, copies):
     assert keys_in(json.dumps(block)) == [(0, 1)] * copies
 
 
 @pytest.mark.parametrize(("stored", "intact"), [("=1", True), ("=2", False), ("=17", False), ("", False)])
-def test_the_payload_in_a_block_is_compared(stored, intact):
+def test_a_payload_in_a_block_is_intact_only_if_it_equals_the_written_one(stored, intact):
     finder = KeyFinder(PREFIX, "base64", lambda _: f"{K}=1".encode())
     for text in (K + stored, base64.b64encode((K + stored).encode()).decode()):
         assert list(finder.transactions(json.dumps([text]).encode())) == [((0, 1), intact)]

@@ -52,7 +52,7 @@ def test_an_error_in_a_200_response_is_not_an_acknowledgement(described, body, o
         ({"ok": {"place": ["v"], "op": "==", "value": "$word"}}, {"v": "abc"}, "acked"),
     ],
 )
-def test_a_lookup_tells_missing_from_wrong_and_from_failed(described, body, outcome):
+def test_a_lookup_distinguishes_a_missing_key_a_wrong_value_and_a_failed_request(described, body, outcome):
     assert classify(described, body, finding=True) == outcome
 
 
@@ -76,7 +76,9 @@ def lookup_of(respond):
         (("unknown", "error 7: no leader"), ("unknown", "error 7: no leader"), (False, None), "unknown"),
     ],
 )
-def test_controls_check_both_ways_and_learn_the_error_for_a_missing_key(written, other, results, afterwards):
+def test_lookup_self_test_tries_a_written_and_an_unsent_key_and_learns_the_not_found_error(
+    written, other, results, afterwards
+):
     lookup = lookup_of(lambda node, key: written if key == (0, 0) else (other[0], other[1].format(key[1])))
     reports, outcomes = [], []
     control = Control(lookup, {"node": "n1"}, "st0", 5.0, reports.append)
@@ -91,7 +93,7 @@ def test_controls_check_both_ways_and_learn_the_error_for_a_missing_key(written,
 
 
 @pytest.mark.parametrize("count", [2, 3, 5])
-def test_every_writer_reader_pair_gets_its_turn(count):
+def test_read_after_write_checks_rotate_through_all_pairs_of_writer_and_reader(count):
     pairs = []
     reads = Reads("st0", 5.0, own_writes=False)
     lookup = lookup_of(lambda node, key: pairs.append((key[0], int(node))) or DONE)

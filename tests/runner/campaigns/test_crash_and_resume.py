@@ -3,7 +3,7 @@
 from tests.runner.campaigns.reference_model import SearchHistory, SweepHistory, histories, sampled
 
 
-def test_no_history_launches_where_the_model_would_not(tmp_path):
+def test_random_crashes_and_resumes_never_launch_unless_the_reference_model_does(tmp_path):
     assert {sampled(tmp_path, seed) for seed in range(120)} >= {"launch", "do not launch", "cannot tell"}
 
 

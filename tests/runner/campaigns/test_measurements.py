@@ -95,12 +95,12 @@ def test_censored_trials_count_and_inconclusive_trials_do_not(study):
     assert list(table.confidence) == [0.75] * 5 + [0.5]
 
 
-def test_a_phase_or_a_variant_can_be_selected(study):
+def test_a_quantity_can_be_selected_for_one_phase_or_percentile(study):
     table = study.table("delivery:before", "latency_p99", "propagation_100")
     assert list(table["median"]) == [100, 100, 90, 90, INF, INF]
 
 
-def test_each_trial_has_a_row(study):
+def test_the_measurements_table_has_a_row_per_trial_and_quantity(study):
     rows = study.measurements("outage").query("x_percent == 50")
     assert rows[["value", "limit"]].fillna(-1).values.tolist() == [[2, -1], [4, -1], [-1, 20], [-1, -1]]
     assert (list(rows.censored[:3]), rows.censored.isna().sum()) == ([False, False, True], 1)
@@ -126,14 +126,14 @@ def test_a_combination_without_a_conclusive_trial_keeps_its_row(store):
         (["0.00001", "1.0", "2.5"], [0.00001, 1, 2.5]),
     ],
 )
-def test_text_stays_text_in_data_frames(store, values, expected):
+def test_textual_parameter_values_are_not_converted_to_numbers_in_data_frames(store, values, expected):
     for value in values:
         sweep = store(value, verdict())
     for frame in (sweep.table("outage"), sweep.measurements("outage"), sweep.trials(), sweep.expectations()):
         assert list(frame.x) == (expected or values)
 
 
-def test_the_figure_shows_the_selected_quantities(study, tmp_path):
+def test_the_plot_shows_only_the_selected_quantities(study, tmp_path):
     figure = study.plot("delivery", "outage")
     assert {"delivery during faults (%)", "longest outage (s)", "> 20"} <= set(texts(figure._repr_svg_()))
     assert "recovery" not in figure.svg
@@ -147,7 +147,7 @@ def test_the_figure_shows_the_selected_quantities(study, tmp_path):
         figure.save(tmp_path / "a.pdf")
 
 
-def test_the_command_line_shows_the_same_figures(study, tmp_path):
+def test_the_summary_command_reports_the_same_values_as_the_python_api(study, tmp_path):
     files = {kind: tmp_path / f"out.{kind}" for kind in ("csv", "plot", "markdown")}
     result = summary(study, "--quantity", "outage", *(f"--{kind}={file}" for kind, file in files.items()))
     assert result.exit_code == 0
@@ -172,12 +172,12 @@ def test_an_unknown_or_unmeasured_quantity_is_refused(store, tmp_path, name):
     assert not (tmp_path / "a.csv").exists()
 
 
-def test_a_loss_never_rounds_to_full_delivery(store):
+def test_a_tiny_message_loss_is_not_rounded_up_to_100_percent_delivery(store):
     lines = summary(store("1", verdict(delivered=999.99)), "--quantity", "delivery").stdout
     assert "99.99" in lines.split()
 
 
-def test_a_run_with_damaged_figures_is_skipped(store):
+def test_a_run_with_damaged_measurements_is_skipped(store):
     store("1", verdict())
     with pytest.warns(UserWarning, match="damaged"):
         sweep = store("1", verdict(delivered="all"))
@@ -185,7 +185,7 @@ def test_a_run_with_damaged_figures_is_skipped(store):
 
 
 @pytest.mark.parametrize("n", range(6, 80))
-def test_the_interval_is_the_narrowest_that_covers_the_median(n):
+def test_the_median_interval_is_the_narrowest_with_95_percent_confidence(n):
     def coverage(rank):
         return sum(Fraction(math.comb(n, below), 2**n) for below in range(rank, n - rank + 1))
 

@@ -31,7 +31,7 @@ def recorded(run):
 
 
 @pytest.mark.parametrize("tag", ["1.10", "007", "008", "1e3", "0x1F", "1.0", "1.2345678"])
-def test_a_run_and_its_replay_record_the_spelling(tmp_path, tag):
+def test_a_run_and_its_replay_keep_a_number_like_parameter_as_written(tmp_path, tag):
     scenario, run = stored(tmp_path, tag=tag)
     assert recorded(run) == {"tag": tag, "count": 3}
     replayed = load(run.scenario).scenario
@@ -46,7 +46,7 @@ def test_a_commit_hash_that_resembles_a_huge_number_is_text(tmp_path):
     assert recorded(run)["tag"] == scenario.network.groups[0].env["TAG"] == "12e3456"
 
 
-def test_a_run_that_recorded_only_the_number_has_the_same_identity(tmp_path):
+def test_a_run_that_stored_a_parameter_only_as_a_number_keeps_its_trial_identity(tmp_path):
     scenario, run = stored(tmp_path)
     assert recorded(run)["tag"] == "1.50"
     document = yaml.safe_load(run.scenario.read_text())
@@ -56,7 +56,7 @@ def test_a_run_that_recorded_only_the_number_has_the_same_identity(tmp_path):
 
 
 @pytest.mark.parametrize("tags", [["007", "1.1", "1.10", "7"], ["-0.50", "1.10", "1.9"]])
-def test_tables_and_plots_show_the_spelling(tmp_path, tags):
+def test_tables_and_plots_show_parameter_values_as_written(tmp_path, tags):
     data = {"seatrial": "", "schema": 0, "run": "", "scenario": {"name": "test"}, "seed": 1}
     verdict = Verdict.from_json(
         {**data, "verdict": "held", "exit_code": 0, "reasons": [], "expectations": []}

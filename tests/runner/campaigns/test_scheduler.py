@@ -147,7 +147,7 @@ def test_timed_out_reset_is_killed_with_its_children(run, tmp_path):
     _until(lambda: not _runs(started))
 
 
-def test_a_refused_trial_keeps_its_cause(run):
+def test_a_gate_that_ends_on_a_refused_trial_reports_the_cause_of_the_refusal(run):
     assert "n1: no such pid file" in run(gate(running("a")), {"a": ["missing"]})[1].ended_by
 
 
@@ -198,7 +198,7 @@ def test_interrupted_gate_resumes_with_the_remaining_trials(run):
     assert sorted(r.trial.number for r in scheduler.results) == [1, 2, 3]
 
 
-def test_a_signal_after_the_last_trial_interrupts_nothing(run):
+def test_a_signal_after_the_last_trial_does_not_mark_the_gate_as_interrupted(run):
     decision, scheduler, _ = run(
         gate(("a", 1)), {"a": ["held"]}, on_trial=lambda result: os.kill(os.getpid(), signal.SIGTERM)
     )

@@ -40,7 +40,7 @@ def seeds(started):
     return list(by_series.values())
 
 
-def test_an_inconclusive_trial_is_replaced_and_adds_no_figure(run):
+def test_an_inconclusive_trial_is_replaced_and_contributes_no_recovery_time(run):
     code, output = run("sweep s.yaml --sweep a=1 --times 3 --json -q", "unobserved", "slow", "late", "slow")
     (group,) = json.loads(output)["groups"]
     assert (code, group["held"], group["violated"], group["inconclusive"]) == (0, 2, 1, 1)
@@ -55,12 +55,12 @@ def test_an_inconclusive_trial_is_replaced_and_adds_no_figure(run):
 
 
 @pytest.mark.parametrize(("options", "trials"), [("", 6), ("--budget 4", 4), ("--budget 5", 5)])
-def test_replacements_are_limited(run, started, options, trials):
+def test_replacements_of_inconclusive_trials_are_capped_and_respect_the_budget(run, started, options, trials):
     run(f"sweep s.yaml --sweep a=1 --times 4 {options}", "held", "held", "held", "unobserved")
     assert len(started) == trials
 
 
-def test_a_repetition_has_the_same_seed_at_every_point(run, started):
+def test_each_repetition_uses_the_same_seed_for_every_parameter_value(run, started):
     run("sweep s.yaml --sweep a=1,2 --times 3", "held")
     first, second = seeds(started)
     assert first == second
@@ -97,7 +97,7 @@ def test_check_and_sweep_refuse_the_same_values(run, started, sweep, culprit):
         assert (run("sweep lossy.yaml", "held")[0], started) == (2, [])
 
 
-def test_a_link_fault_of_zeros_is_a_control_with_a_warning():
+def test_a_link_fault_with_all_settings_zero_is_planned_as_a_control_with_a_warning():
     scenario = load(LOSSY, params={"delay": "0ms", "jitter": "0ms", "loss": "0%"}).scenario
     plan = make(scenario, describe_nodes(scenario.network), 1)
     assert plan.occurrences[0].fault.claims() == {"undisturbed"}

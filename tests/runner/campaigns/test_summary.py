@@ -137,7 +137,7 @@ def built_from(folder, sha256):
         journal.write(json.dumps({"t": 99.0, "event": "programs", "programs": programs}) + "\n")
 
 
-def test_releases_are_never_pooled(run, tmp_path):
+def test_runs_of_different_node_releases_are_summarized_in_separate_groups(run, tmp_path):
     run("a-unrecorded")
     for name, sha256 in (("b", "aaaa"), ("c", "bbbb"), ("d", "aaaa")):
         built_from(run(name), sha256)
@@ -147,7 +147,7 @@ def test_releases_are_never_pooled(run, tmp_path):
     assert "1 of 4 trials did not record" in unrecorded
 
 
-def test_parameter_values_are_not_compared_across_releases_silently(run, tmp_path):
+def test_parameter_values_run_with_different_releases_are_labelled_by_their_inputs(run, tmp_path):
     for lasting, sha256 in (("8s", "aaaa"), ("30s", "bbbb")):
         built_from(run(lasting, ("parameters: {}", f"parameters: {{lasting: {lasting}}}")), sha256)
     assert {values["inputs"] for values, _, _ in groups(tmp_path)} == {"#1", "#2"}
@@ -169,7 +169,7 @@ def test_copies_of_a_run_count_once(run, tmp_path):
     assert groups(tmp_path) == [({}, 1, 0)]
 
 
-def test_brief_trials_are_not_pooled_silently(run, tmp_path):
+def test_trials_ended_early_by_the_brief_option_cause_a_warning(run, tmp_path):
     run("full")
     put(run("brief") / "journal.jsonl", '"event":"end","why":"plan"', '"event":"end","why":"decided"')
     (warning,) = summarize(find([tmp_path]))["warnings"]

@@ -66,7 +66,7 @@ def call(project, monkeypatch, capsys):
         (["fork"], 1, "3 of 3"),
     ],
 )
-def test_a_search_exits_0_only_on_evidence(call, project, kinds, code, message):
+def test_a_search_exits_0_only_if_enough_of_its_trials_held(call, project, kinds, code, message):
     ended, output = call("explore s.yaml --budget 3 --per-network 1 --seed 1", *kinds)
     assert (ended, message in output) == (code, True), output
     assert len(list(Path().glob("runs/*/attempts/*"))) == len(project.started)
@@ -107,7 +107,7 @@ def test_a_damaged_sweep_is_refused(call, damage):
     assert (code, "sweep.json" in output) == (2, True)
 
 
-def test_a_watch_records_a_new_release(project):
+def test_a_watch_records_when_the_node_release_changes_between_trials(project):
     project.script = script(project, ["fork", "rebuild", "held", "fork"]).__next__
     history = History(project.path / "watch", "testnet")
     options = {"budgets": [ErrorBudget(3600, violated=2)], "trials": lambda: Trials(project)}

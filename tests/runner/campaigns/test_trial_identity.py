@@ -71,7 +71,7 @@ def trial(project, during=lambda: None):
         ("probe.py", "v1", "v2", False),
     ],
 )
-def test_an_edited_input_is_a_difference(project, file, old, new, release):
+def test_editing_an_input_file_changes_the_trial_identity(project, file, old, new, release):
     before = trial(project)
     put(project / file, old, new)
     after = trial(project)
@@ -89,7 +89,7 @@ def test_outputs_labels_and_the_checkout_folder_are_not_inputs(project):
     assert differences(before, trial(moved, lambda: (moved / "node.log").write_text("three"))) == []
 
 
-def test_an_edit_during_a_trial_is_not_taken_for_output(project):
+def test_an_input_edited_during_a_trial_is_not_mistaken_for_node_output(project):
     edited = trial(project, lambda: put(project / "node.toml", "v1", "v2"))
     assert "node.toml" in differences(edited, trial(project))[0]
     assert trial(project, lambda: put(project / "node.py", "v1", "v2")).files["node.py"].replaced
@@ -136,7 +136,7 @@ def decided(*identities, program="/opt/node"):
         ("python3, node.py, --config=conf", {}, "conf/deep/mode"),
     ],
 )
-def test_indirect_inputs_are_found(project, command, files, edited):
+def test_files_that_the_node_command_uses_indirectly_count_as_inputs(project, command, files, edited):
     use(project, command, {**files, edited: "v1"})
     before = trial(project)
     put(project / edited, "v1", "v2")
@@ -154,7 +154,7 @@ def test_a_file_rewritten_with_the_same_bytes_is_an_input(project):
 
 
 @pytest.mark.parametrize("writes", [["a", "b", "c"], ["", "dump", ""], ["db", "db", "new"], ["../x"] * 3])
-def test_nodes_may_write_into_a_folder_argument(project, writes):
+def test_files_that_nodes_write_into_an_input_folder_do_not_count_as_changed_inputs(project, writes):
     def writing(text, name):
         return trial(project, lambda: name and (project / "conf" / name).write_text(str(text) * 40))
 

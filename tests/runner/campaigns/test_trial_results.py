@@ -16,13 +16,13 @@ TRIAL = GateTrial("a", 1)
 
 
 @pytest.mark.parametrize(("run", "outcome"), [(BAD, "violated"), (GOOD, "inconclusive")])
-def test_without_a_verdict_the_journal_can_only_count_against_the_release(folder, run, outcome):
+def test_a_trial_without_a_verdict_is_violated_or_inconclusive_but_never_held(folder, run, outcome):
     (folder / run / "verdict.json").unlink()
     assert read_result(TRIAL, folder / run).outcome == outcome
 
 
 @pytest.mark.parametrize(("member", "broken"), [("up", ()), ({"not": "up"}, ("up",))])
-def test_never_judges_each_member_of_a_list_as_it_is_written(folder, member, broken):
+def test_never_rule_judges_each_predicate_of_a_list_separately_including_negation(folder, member, broken):
     file = folder / BAD / "scenario.yaml"
     scenario = yaml.safe_load(file.read_text())
     scenario["expect"][-1] = {"always": ["connected", member]}
@@ -33,7 +33,7 @@ def test_never_judges_each_member_of_a_list_as_it_is_written(folder, member, bro
 
 
 @pytest.mark.parametrize(("fact", "broken"), [("head", ("no_conflict",)), ("finalized", ())])
-def test_never_covers_the_whole_trial_whatever_the_window(folder, fact, broken):
+def test_never_rule_checks_an_invariant_over_the_whole_trial_regardless_of_its_window(folder, fact, broken):
     run = folder / BAD
     scenario = yaml.safe_load((run / "scenario.yaml").read_text())
     scenario["expect"] = [{"before": "faults", "that": ["up", {"no_conflict": fact}]}]

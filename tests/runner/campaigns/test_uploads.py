@@ -45,7 +45,7 @@ def project(tmp_path):
     ("example", "needed"),
     [("etcd", ["member.sh", "client.py"]), ("geth", ["genesis.json", "keys/g4.json", "keys/password"])],
 )
-def test_shipped_scenarios_bring_their_files(example, needed, tmp_path):
+def test_uploads_of_shipped_scenarios_include_the_files_that_they_need(example, needed, tmp_path):
     folder = bundled_examples.root() / example
     assert sent(folder / "load.yaml", tmp_path) >= {folder / name for name in needed}
 
@@ -65,7 +65,7 @@ def test_an_oversized_upload_names_its_largest_file(project, tmp_path):
         sent(project / "chaos/trial.yaml", tmp_path / "pod")
 
 
-def test_an_unwritable_pod_gets_a_remedy(project, tmp_path):
+def test_an_unwritable_path_in_the_pod_is_reported_with_a_remedy(project, tmp_path):
     (tmp_path / "pod").touch()
     with pytest.raises(SystemExit, match="mount an emptyDir"):
         sent(project / "chaos/trial.yaml", tmp_path / "pod")

@@ -82,7 +82,7 @@ def test_a_baseline_that_cannot_be_compared_blocks_the_launch(user, file, old, n
     assert user("gate", "g.yaml", "--baseline", "none") == 0
 
 
-def test_a_gate_json_kept_without_its_trials_is_the_last_baseline(user, tmp_path):
+def test_a_gate_json_without_its_trial_folders_can_serve_as_the_last_baseline(user, tmp_path):
     user("gate", "g.yaml")
     kept = tmp_path / "cache" / "20200101-000000-g"
     kept.mkdir(parents=True)
@@ -106,7 +106,7 @@ def test_a_gate_resumes_only_on_the_inputs_it_began_with(user, name):
 @pytest.mark.parametrize(
     ("first", "code"), [("late", 0), ("late, then fork", 1), ("late, cut short", 3), ("late, unobserved", 3)]
 )
-def test_a_tolerated_trial_must_still_satisfy_the_never_rule(user, first, code):
+def test_a_violation_within_the_allowed_number_must_still_satisfy_the_never_rule(user, first, code):
     user.define(2, "held: 1 of 2, never: no_conflict", "brief: true")
     assert user("gate", "g.yaml", trials=[first, "held"]) == code
 
@@ -127,7 +127,7 @@ def test_every_command_derives_the_decision_from_the_trials(user, cache):
 
 
 @pytest.mark.parametrize("pattern", ["trials/*", "attempts/*", "trials/*/verdict.json"])
-def test_removing_a_violated_trial_does_not_launch(user, pattern):
+def test_deleting_a_violated_trial_does_not_let_a_resumed_gate_launch(user, pattern):
     user.define(1, "inconclusive: 5")
     assert user("gate", "g.yaml", trials=["late"]) == 1
     next(user.folder.glob(pattern)).rename("removed")
@@ -151,7 +151,7 @@ def test_only_a_covers_rule_requests_the_analysis_of_large_trials(user, rule, re
     assert ["--blind-spots" in trial.options for trial in user.project.started] == [requested]
 
 
-def test_the_evidence_covers_every_file(user):
+def test_the_manifest_detects_a_change_to_any_file_of_the_gate(user):
     user.define(1, "held: 100%")
     user("gate", "g.yaml")
     assert (user("report", user.folder), user("verify", user.folder, "--no-judge")) == (0, 0)
@@ -164,7 +164,7 @@ def test_the_evidence_covers_every_file(user):
 
 
 @pytest.mark.parametrize("also", ["gate.json", "evidence.json"])
-def test_removing_the_last_trial_with_its_record_does_not_launch(user, also):
+def test_deleting_the_last_trial_with_its_record_makes_the_gate_refuse_to_resume(user, also):
     user.define(1, "never: no_conflict")
     assert user("gate", "g.yaml", trials=["fork"]) == 1
     shutil.rmtree(next(user.folder.glob("trials/*")))
@@ -174,7 +174,7 @@ def test_removing_the_last_trial_with_its_record_does_not_launch(user, also):
 
 
 @pytest.mark.parametrize("pattern", ["definition.json", "attempts/*", "trials/*/journal*", "evidence.json"])
-def test_altered_results_are_not_signed_again(user, pattern):
+def test_a_gate_with_altered_results_refuses_to_resume_and_sign_them(user, pattern):
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", "key"], check=True)
     user.define(1, "held: 100%")
     assert user("gate", "g.yaml", "--sign", "key") == 0
@@ -184,7 +184,7 @@ def test_altered_results_are_not_signed_again(user, pattern):
     assert user("verify", user.folder, "--no-judge") == 1
 
 
-def test_outdated_evidence_does_not_block_a_resume(user):
+def test_an_outdated_manifest_does_not_block_a_resume(user):
     user("gate", "g.yaml")
     baseline = user.folder
     assert user("gate", "g.yaml", trials=["late"]) == 1
@@ -201,7 +201,7 @@ def test_outdated_evidence_does_not_block_a_resume(user):
         ("held: 100%", "never: up", "only in part of each trial"),
     ],
 )
-def test_a_launch_states_what_was_not_tested(user, old, new, text):
+def test_the_report_of_a_launch_states_what_was_not_tested(user, old, new, text):
     user.define(1, "held: 100%")
     put(user.project.path / "g.yaml", old, new)
     assert (user("check", "g.yaml"), text in user.output) == (0, True)

@@ -32,13 +32,15 @@ ANALYSED = {"blind_spots": (HALT,), "covered": ("crash",)}
         ("crash", [], "not evaluated", "cannot tell"),
     ],
 )
-def test_covers_needs_every_held_trial_of_every_scenario(defect, second, status, answer):
+def test_covers_rule_passes_only_if_every_held_trial_would_have_caught_the_defect(
+    defect, second, status, answer
+):
     decision = decide(gate("a", "b", covers=(defect,)), [*results("a", "+", **ANALYSED), *second])
     assert decision.answer == answer
     assert {rule.name: rule.status for rule in decision.rules}[f"covers {defect}"] == status
 
 
-def test_blind_spots_and_incidents_are_listed_below_a_launch():
+def test_blind_spots_and_incidents_are_listed_in_the_report_of_a_launch():
     crash = Incident("crash", 3.0, ("n1",), "n1 crashed at 3.0 s")
     found = [
         *results("a", "+", **ANALYSED),
@@ -58,7 +60,7 @@ def test_blind_spots_and_incidents_are_listed_below_a_launch():
         assert "not checked in a, b: a halt after crash" in text
 
 
-def test_a_gate_file_names_known_defects(tmp_path):
+def test_covers_rule_in_a_gate_file_accepts_only_known_defects(tmp_path):
     file = tmp_path / "gate.yaml"
     text = f"seatrial: 1\ngate: g\nscenarios: [{{file: {SCENARIOS}/halves.yaml}}]\n"
     text += "pass: {covers: [crash, halt]}\n"
@@ -71,7 +73,7 @@ def test_a_gate_file_names_known_defects(tmp_path):
 
 
 @pytest.mark.parametrize(("defect", "code"), [("fork", 0), ("crash", 1)])
-def test_verify_repeats_the_analysis_that_a_launch_relied_on(
+def test_verify_repeats_the_blind_spot_analysis_that_a_launch_relied_on(
     folder, verify, capsys, monkeypatch, defect, code
 ):
     shutil.rmtree(folder / BAD)

@@ -38,7 +38,7 @@ def gaps_of(folder):
 
 
 @pytest.mark.parametrize(("events", "gaps"), JOURNALS.values(), ids=JOURNALS)
-def test_an_unexpected_exit_in_an_inconclusive_trial_is_a_gap(tmp_path, events, gaps):
+def test_an_unexpected_exit_in_an_inconclusive_trial_leaves_no_crash_unconfirmed(tmp_path, events, gaps):
     store(tmp_path, [RUN, *events])
     assert gaps_of(tmp_path) == gaps
     (tmp_path / "verdict.json").unlink()
@@ -54,7 +54,7 @@ DAMAGES = {
 
 
 @pytest.mark.parametrize("damage", DAMAGES.values(), ids=DAMAGES)
-def test_an_unreadable_journal_is_a_gap(tmp_path, damage):
+def test_an_unreadable_journal_leaves_no_crash_unconfirmed(tmp_path, damage):
     store(tmp_path, [RUN, END])
     damage(tmp_path / "journal.jsonl")
     assert gaps_of(tmp_path) == 1
@@ -73,7 +73,7 @@ def answer_with(folder):
 
 
 @pytest.mark.parametrize("damage", BEYOND_REPAIR.values(), ids=BEYOND_REPAIR)
-def test_no_allowance_excuses_an_unreadable_journal(tmp_path, damage):
+def test_an_unreadable_journal_blocks_the_launch_even_if_inconclusive_trials_are_allowed(tmp_path, damage):
     store(tmp_path, [RUN, END])
     assert answer_with(tmp_path) == "launch"
     damage(tmp_path / "journal.jsonl")
@@ -98,18 +98,20 @@ def test_the_journal_of_a_killed_runner_must_be_readable_up_to_its_last_line(tmp
         ([{**FAILED, "cause": ""}], "1", "launch"),
     ],
 )
-def test_a_crash_at_start_up_must_fit_the_allowed_failures(tmp_path, events, held, answer):
+def test_a_crash_at_start_up_blocks_the_launch_unless_a_violation_would_be_tolerated(
+    tmp_path, events, held, answer
+):
     store(tmp_path, [RUN, *events])
     found = [read_result(GateTrial("s", 1), tmp_path), *results("s", "++", first=2)]
     assert decide(gate(("s", 2), held=held, inconclusive=1), found).answer == answer
 
 
-def test_a_killed_runner_without_a_crash_is_excused(tmp_path):
+def test_a_journal_cut_short_by_a_killed_runner_does_not_count_as_a_possible_crash(tmp_path):
     (tmp_path / "journal.jsonl").write_text('{"t": 0, "event": "run", "schema": 0}\n{"t": 1, "ev')
     assert gaps_of(tmp_path) == 0
 
 
-def test_a_node_that_exits_before_the_steady_state_is_a_gap(monkeypatch, tmp_path):
+def test_a_node_that_exits_before_the_steady_state_leaves_no_crash_unconfirmed(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, expect=[{"before": "faults", "that": "height < 0"}]) as run:
         monkeypatch.setattr(run.hosts, "_members", lambda nodes: {n: [] for n in nodes})
         run.clock.at(1.0, lambda: run.hosts.tell("exited", node="n2", code=1))

@@ -85,7 +85,7 @@ def test_trial_starts_only_if_its_usual_duration_ends_before_quiet_hours():
     assert Pace(60, NIGHT).next([long, short], "long", now).begins == berlin("2026-12-25 06:00")
 
 
-def test_series_alternate_by_weight_and_a_failed_health_check_keeps_the_turn():
+def test_series_alternate_by_weight_and_a_trial_is_retried_after_a_failed_health_check():
     series, done = [Series("a", "", 2), Series("b", "", 1)], []
     for _ in range(6):
         done.append(past(series=next_trial(series, done).series))

@@ -213,7 +213,7 @@ def test_history_folder_belongs_to_one_network_and_one_watch_process(run, tmp_pa
     held.close()
 
 
-def test_a_violation_that_a_killed_watch_did_not_list_spends_the_budget(run, tmp_path):
+def test_a_violation_left_unrecorded_by_a_killed_watch_counts_against_the_error_budget(run, tmp_path):
     _, first, _ = run(["held", "violated"])
     lines = tmp_path / "watch" / "trials.jsonl"
     lines.write_text(lines.read_text().splitlines(keepends=True)[0])
@@ -224,7 +224,7 @@ def test_a_violation_that_a_killed_watch_did_not_list_spends_the_budget(run, tmp
         assert (bool(scheduler.spent), second.began, outcomes(tmp_path)) == (True, [], ["held", "violated"])
 
 
-def test_a_trial_that_dies_after_its_verdict_counts(run, tmp_path, monkeypatch):
+def test_a_trial_killed_after_writing_its_verdict_is_still_counted(run, tmp_path, monkeypatch):
     wait = Testnet.wait
     monkeypatch.setattr(Testnet, "wait", lambda *a: [ProcessExit(e.key, -9, "", "") for e in wait(*a)])
     run(["violated", "held"])
