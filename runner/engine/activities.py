@@ -56,6 +56,7 @@ class _Probe:
     activity: Mapping[str, Any]
     due: float
     asked: float | None = None
+    """When the request in flight was sent; None if there is none."""
 
 
 class Activities:
@@ -69,21 +70,27 @@ class Activities:
     ) -> None:
         self._live, self._scenario = live, scenario
         toolkit = scenario.chaostoolkit
-        home, run = Path(scenario.home).resolve(), log.parents[1]
-        self._homeless = "" if home.is_dir() else f" (the scenario's folder does not exist: {home})"
+        scenario_folder, run_folder = Path(scenario.home).resolve(), log.parents[1]
+        self._missing_folder_note = (
+            "" if scenario_folder.is_dir() else f" (the scenario's folder does not exist: {scenario_folder})"
+        )
         settings = {
             "title": scenario.name,
             "configuration": toolkit.configuration,
             "secrets": toolkit.secrets,
             "controls": toolkit.controls,
-            "folder": str(run.resolve() if self._homeless else home),
+            "folder": str(run_folder.resolve() if self._missing_folder_note else scenario_folder),
         }
-        self._process = ActivityProcess(settings, log, live.clock, put, run=run)
+        self._process = ActivityProcess(settings, log, live.clock, put, run=run_folder)
         self._requests: RequestSteps = RequestSteps(live, AdminRequests(live.driver, Path(scenario.folder)))
-        specs = probes(scenario)
-        self._probes = [_Probe(k, a, i * EVERY_S / len(specs)) for i, (k, a) in enumerate(specs.items())]
+        probe_activities = probes(scenario)
+        # Stagger the probes evenly over one polling interval.
+        self._probes = [
+            _Probe(key, activity, index * EVERY_S / len(probe_activities))
+            for index, (key, activity) in enumerate(probe_activities.items())
+        ]
         self._started_at: dict[str, float] = {}
-        """Trial name → start time of its activity."""
+        """Occurrence name → start time of its activity."""
         self._checked = self._ended = False
 
     # -- before the network starts
@@ -105,29 +112,29 @@ class Activities:
             )
             return [str(Problem(self._scenario.file, 0, 0, text))]
 
-        def opened(answer: Reply) -> None:
-            if text := answer.get("problem"):  # absent if the run ended meanwhile
-                if answer.get("about") == ALL:
+        def on_opened(reply: Reply) -> None:
+            if text := reply.get("problem"):  # absent if the run ended meanwhile
+                if reply.get("about") == ALL:
                     kind, activity = activities[0]  # report it at the first use
                     problems.append(self._with_position((kind,), activity, text))
                 else:
-                    problems.append(self._with_position(("control", "configuration"), answer, text))
+                    problems.append(self._with_position(("control", "configuration"), reply, text))
 
-        def checked(kind: str, activity: Mapping[str, Any], answer: Reply) -> None:
-            if problem := answer.get("problem"):
-                text = f"{kind} '{activity['name']}': {problem}{self._homeless}"
+        def on_checked(kind: str, activity: Mapping[str, Any], reply: Reply) -> None:
+            if problem := reply.get("problem"):
+                text = f"{kind} '{activity['name']}': {problem}{self._missing_folder_note}"
                 problems.append(self._with_position((kind,), activity, text))
 
-        def stopped() -> bool:
+        def is_interrupted() -> bool:
             return self._live.stop.asked > 0
 
-        self._process.open(opened)
-        self._wait(stopped)
+        self._process.open(on_opened)
+        self._wait(is_interrupted)
         for kind, activity in [] if problems else activities:
-            if not stopped():
-                self._process.ask("check", partial(checked, kind, activity), CHECK_S, activity=activity)
-                self._wait(stopped)
-        self._checked = not problems and not stopped()
+            if not is_interrupted():
+                self._process.ask("check", partial(on_checked, kind, activity), CHECK_S, activity=activity)
+                self._wait(is_interrupted)
+        self._checked = not problems and not is_interrupted()
         return problems
 
     def _all_activities(self) -> Iterator[tuple[str, Mapping[str, Any]]]:
@@ -142,17 +149,21 @@ class Activities:
     def _with_position(self, kinds: tuple[str, ...], activity: Mapping[str, Any], text: str) -> str:
         """Format a problem with the activity's position in the scenario file."""
         name = activity.get("about") or activity.get("name")
-        named = [p for p in self._scenario.programs if p.kind in kinds and p.name == name]
-        for program in sorted(named, key=lambda p: p.runs != describe_activity(activity)):
+        candidates = [
+            program for program in self._scenario.programs if program.kind in kinds and program.name == name
+        ]
+        # Among programs with the same name, prefer the one that runs exactly this activity.
+        for program in sorted(candidates, key=lambda program: program.runs != describe_activity(activity)):
             return str(Problem(program.at.file, program.at.line, program.at.column, text))
         return str(Problem(self._scenario.file, 0, 0, text))
 
     def _wait(self, stopped: Callable[[], bool]) -> None:
         """Wait for all replies or until ``stopped``, renewing the lease if the network is up."""
         while self._process.busy and not stopped():
-            self._pass_time()
+            self._poll_once()
 
-    def _pass_time(self) -> None:
+    def _poll_once(self) -> None:
+        """Process queued events, kill an overdue worker, and renew the lease if the network is up."""
         self._live.process_events()
         self._process.kill_if_overdue()
         if self._live.is_up:
@@ -168,11 +179,11 @@ class Activities:
     def on_change(self, change: PlannedChange) -> None:
         """Start the Chaos Toolkit activities that are scheduled for this point of the timeline."""
         for occurrence in self._live.scheduler.plan.occurrences:
-            new = occurrence.name in change.starts and occurrence.name not in self._started_at
-            if new and (activity := occurrence.fault.toolkit_activity()):
+            is_starting = occurrence.name in change.starts and occurrence.name not in self._started_at
+            if is_starting and (activity := occurrence.fault.toolkit_activity()):
                 self._started_at[occurrence.name] = self._live.clock.now()
                 self._run(activity, partial(self._on_activity_result, occurrence.name, activity["name"]))
-            elif new and (request := occurrence.fault.admin_request()):
+            elif is_starting and (request := occurrence.fault.admin_request()):
                 self._started_at[occurrence.name] = self._live.clock.now()
                 callback = partial(self._on_activity_result, occurrence.name, occurrence.step)
                 self._requests.start(occurrence.name, request, occurrence.chosen.targets, callback)
@@ -192,6 +203,7 @@ class Activities:
         now = self._live.clock.now()
         for probe in self._probes:
             if probe.asked is None and now >= probe.due:
+                # The next due time stays on the probe's grid; missed polls are skipped.
                 probe.asked, probe.due = now, now + EVERY_S - (now - probe.due) % EVERY_S
                 self._run(probe.activity, partial(self._on_probe_result, probe))
         self._process.kill_if_overdue()
@@ -203,28 +215,30 @@ class Activities:
         limit_s = activity_timeout_s(activity)
         self._process.ask("run", callback, limit_s, activity=activity, within_s=limit_s, keep=keep)
 
-    def _on_probe_result(self, probe: _Probe, answer: Reply) -> None:
+    def _on_probe_result(self, probe: _Probe, reply: Reply) -> None:
+        """Mark the probe as idle, and journal its result unless the run has ended."""
         requested_at, probe.asked = probe.asked, None
         if not self._ended:
-            fields = self._result_fields(answer, requested_at)
+            fields = self._result_fields(reply, requested_at)
             emit(
                 self._live.write,
                 ProbeEvent,
                 key=probe.key,
                 name=probe.activity["name"],
-                met=answer.get("met"),
+                met=reply.get("met"),
                 **fields,
             )
 
-    def _on_activity_result(self, occurrence: str, name: str, answer: Reply) -> None:
-        fields = self._result_fields(answer, self._started_at[occurrence])
+    def _on_activity_result(self, occurrence: str, name: str, reply: Reply) -> None:
+        """Journal the result of a step's activity or request, and schedule the steps that wait for it."""
+        fields = self._result_fields(reply, self._started_at[occurrence])
         emit(
             self._live.write,
             ActivityEvent,
             trial=occurrence,
             name=name,
             of="step",
-            status=answer["status"],
+            status=reply["status"],
             **fields,
         )
         if self._ended:
@@ -236,18 +250,18 @@ class Activities:
             live.end("abort", f"the steps after '{occurrence}' could not be scheduled: {error}")
         live.after_sample()
 
-    def _result_fields(self, answer: Reply, requested_at: float | None) -> Result:
+    def _result_fields(self, reply: Reply, requested_at: float | None) -> Result:
         """Return the journal fields that activities and probes share."""
         clock = self._live.clock
-        times = {k: clock.from_monotonic(answer[k]) for k in ("from", "to") if k in answer}
+        times = {key: clock.from_monotonic(reply[key]) for key in ("from", "to") if key in reply}
         fields: Result = {
             "t": times.get("to", clock.now()),
             "from": times.get("from", requested_at),
-            "output": answer.get("output"),
-            "why": answer.get("why", ""),
+            "output": reply.get("output"),
+            "why": reply.get("why", ""),
         }
-        if answer.get("unanswered"):
-            fields["unanswered"] = answer["unanswered"]
+        if reply.get("unanswered"):
+            fields["unanswered"] = reply["unanswered"]
         return fields
 
     # -- the end
@@ -255,18 +269,18 @@ class Activities:
     def roll_back(self) -> list[str]:
         """Cancel running activities, run the rollbacks in order, and return their failure messages."""
         self._ended = True
-        left = self._undo_requests()
+        failures = self._undo_requests()
         if self._checked:
             if self._process.busy:
                 self._process.cancel_all()
-                until = self._live.clock.now() + ENDED_WITHIN_S
-                self._wait(lambda: self._live.stop.urgent or self._live.clock.now() > until)
+                deadline = self._live.clock.now() + ENDED_WITHIN_S
+                self._wait(lambda: self._live.stop.urgent or self._live.clock.now() > deadline)
             if self._process.busy:
                 self._process.close()  # unresponsive: a new worker runs the rollbacks
             for activity in self._scenario.chaostoolkit.rollbacks:
-                left += self._run_rollback(activity)
+                failures += self._run_rollback(activity)
         self._process.close()
-        return left
+        return failures
 
     def _undo_requests(self) -> list[str]:
         """Undo the unfinished ``request`` steps of a network that outlives the run; describe those left."""
@@ -277,11 +291,12 @@ class Activities:
         requests.undo_now()
         while requests.busy and not live.stop.urgent:
             requests.poll()
-            self._pass_time()
+            self._poll_once()
         requests.close()
         return requests.not_undone()
 
     def _run_rollback(self, activity: Mapping[str, Any]) -> list[str]:
+        """Run one rollback and journal its result; return a failure message unless it succeeded."""
         live, name, replies = self._live, activity["name"], list[Reply]()
         started_at = live.clock.now()
         if not live.stop.urgent:

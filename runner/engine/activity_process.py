@@ -65,7 +65,7 @@ class ActivityProcess:
         self._process: subprocess.Popen[bytes] | None = None
         self._requests: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         self._pending: dict[int, _PendingRequest] = {}
-        self._number = 0
+        self._last_request_id = 0
         self._starts = 0
         self._unavailable_reason = ""
         """Why the worker is permanently unavailable."""
@@ -100,36 +100,48 @@ class ActivityProcess:
         return {**os.environ, "PATH": path, **run}
 
     def ask(self, do: str, then: Callable[[Reply], None], limit_s: float, **fields: Any) -> None:
-        """Send a request without blocking; ``then`` gets the reply, or ``status: failed`` and a reason."""
+        """Send the request ``do`` without blocking, restarting the worker if it has exited.
+
+        The callback ``then`` gets the reply, or ``status: failed`` and a reason.
+        """
         if self._process is None and not self._unavailable_reason:
             if self._starts < MAX_STARTS:
-                self.open(self._reopened)
+                self.open(self._on_reopened)
             else:
                 self._unavailable_reason = f"the activity worker process exited {self._starts} times"
         self._send(do, then, limit_s, fields)
 
-    def _reopened(self, answer: Reply) -> None:
-        if answer["problem"] and "status" not in answer:  # replies synthesized after a crash have a status
-            self._unavailable_reason = str(answer["problem"])
+    def _on_reopened(self, reply: Reply) -> None:
+        """Mark the worker as permanently unavailable if its restart reported a problem."""
+        if reply["problem"] and "status" not in reply:  # replies synthesized after a crash have a status
+            self._unavailable_reason = str(reply["problem"])
 
     def _send(
         self, action: str, callback: Callable[[Reply], None], limit_s: float, fields: Mapping[str, Any]
     ) -> None:
-        self._number += 1
-        self._pending[self._number] = _PendingRequest(callback, self._clock.now() + limit_s + GRACE_S)
+        """Register a request with its deadline and send it; it fails at once if the worker is unavailable."""
+        self._last_request_id += 1
+        self._pending[self._last_request_id] = _PendingRequest(
+            callback, self._clock.now() + limit_s + GRACE_S
+        )
         if self._unavailable_reason:
             self._put(
-                {"event": "beside", "answer": {"id": self._number, **self._failure(self._unavailable_reason)}}
+                {
+                    "event": "beside",
+                    "answer": {"id": self._last_request_id, **self._failure(self._unavailable_reason)},
+                }
             )
         else:
-            self._requests.put(json.dumps({"do": action, "id": self._number, **fields}).encode() + b"\n")
+            self._requests.put(
+                json.dumps({"do": action, "id": self._last_request_id, **fields}).encode() + b"\n"
+            )
 
     def cancel_all(self) -> None:
         """Cancel all running activities; each replies with ``status: unfinished``."""
         self._requests.put(b'{"do": "end", "id": 0}\n')
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
-        """Process an event that was queued with ``put``."""
+        """Process a queued event: either a reply, or the worker's exit, which fails all pending requests."""
         if "answer" in event:
             request = self._pending.pop(event["answer"]["id"], None)
             if request is not None:
@@ -141,7 +153,7 @@ class ActivityProcess:
     def kill_if_overdue(self) -> None:
         """Kill the worker if a reply is overdue."""
         now = self._clock.now()
-        if self._process is not None and any(a.until < now for a in self._pending.values()):
+        if self._process is not None and any(request.until < now for request in self._pending.values()):
             self._process.kill()
 
     def close(self) -> None:
@@ -155,26 +167,28 @@ class ActivityProcess:
             process.wait()
         self._reply_to_all({"status": "unfinished", "why": "the run ended"})
 
-    def _reply_to_all(self, answer: Reply) -> None:
+    def _reply_to_all(self, reply: Reply) -> None:
         pending, self._pending = self._pending, {}
         for request in pending.values():
-            request.then(answer)
+            request.then(reply)
 
-    def _failure(self, why: str) -> dict[str, Any]:
-        return {"status": "failed", "why": why, "problem": why}
+    def _failure(self, reason: str) -> dict[str, Any]:
+        return {"status": "failed", "why": reason, "problem": reason}
 
     def _read(self, process: subprocess.Popen[bytes]) -> None:
+        """Queue each reply from the worker's stdout, and finally an event that reports its exit."""
         assert process.stdout is not None
         for line in process.stdout:
             with suppress(ValueError):  # the worker was killed in the middle of a line
                 self._put({"event": "beside", "answer": json.loads(line)})
         code = process.wait()
         cause = f"was killed by {signal.Signals(-code).name}" if code < 0 else f"exited with code {code}"
-        why = f"the activity worker process {cause}; see {os.path.join(*self._log.parts[-2:])}"
-        self._put({"event": "beside", "process": process, "why": why})
+        reason = f"the activity worker process {cause}; see {os.path.join(*self._log.parts[-2:])}"
+        self._put({"event": "beside", "process": process, "why": reason})
 
 
 def _write(requests: queue.SimpleQueue[bytes | None], pipe: IO[bytes]) -> None:
+    """Write queued requests to the worker's stdin; None closes the pipe."""
     with suppress(OSError), pipe:
         while (request := requests.get()) is not None:
             pipe.write(request)

@@ -37,7 +37,7 @@ class AdminRequests:
         self._closed = threading.Event()
 
     def send(self, request: Request, nodes: Sequence[str], then: Callable[[Reply], None]) -> None:
-        """Send the request to all nodes at once."""
+        """Send the request to all nodes at once, in a thread; ``then`` gets the combined result."""
 
         def work() -> None:
             self._results.put((then, self._result(request, nodes)))
@@ -61,10 +61,10 @@ class AdminRequests:
             responses = self._fetch(request, nodes, request.timeout_s)
             while request.operation and request.new_stake is None:
                 failed = [node for node in nodes if _has_failed(request, responses[node])]
-                left_s = deadline - time.monotonic() - RETRY_S
-                if not failed or left_s < RETRY_S or self._closed.wait(RETRY_S):
+                remaining_s = deadline - time.monotonic() - RETRY_S
+                if not failed or remaining_s < RETRY_S or self._closed.wait(RETRY_S):
                     break
-                responses |= self._fetch(request, failed, left_s)
+                responses |= self._fetch(request, failed, remaining_s)
         except (LinkError, CredentialUnavailable, UnknownVariable) as error:
             return {"status": "failed", "why": str(error)}
         return result_of(request, responses)
@@ -72,6 +72,7 @@ class AdminRequests:
     def _fetch(
         self, request: Request, nodes: Sequence[str], timeout_s: float
     ) -> dict[str, Mapping[str, Any]]:
+        """Make the monitor processes send the request once; return each node's response, or an empty one."""
         responses = self._driver.link.request(
             "fetch",
             eye=True,
@@ -82,12 +83,17 @@ class AdminRequests:
         return {node: responses.get(node, {}) for node in nodes}
 
     def _entries(self, request: Request, nodes: Sequence[str], timeout_s: float) -> list[dict[str, Any]]:
-        ask, substitute, entries = query_of(request), node_substitutions(self._driver, ()), []
+        """Build a one-off ``fetch`` entry for each node."""
+        query_settings, substitutions, entries = query_of(request), node_substitutions(self._driver, ()), []
         addresses = {node.name: node.address for node in self._driver.nodes}
         for node in nodes:
-            observer = queries.observer_of(ask, with_node_ports(group_of(self._driver.network, node), node))
-            query = queries.NodeQuery(node, node, observer, ask=ask, timeout_s=timeout_s)
-            entry = queries.fetch_entry(query, query.every_s, self._folder, addresses[node], substitute[node])
+            observer = queries.observer_of(
+                query_settings, with_node_ports(group_of(self._driver.network, node), node)
+            )
+            query = queries.NodeQuery(node, node, observer, ask=query_settings, timeout_s=timeout_s)
+            entry = queries.fetch_entry(
+                query, query.every_s, self._folder, addresses[node], substitutions[node]
+            )
             entries.append({**entry, "once": True})
         return entries
 
@@ -110,11 +116,13 @@ def result_of(request: Request, responses: Mapping[str, Mapping[str, Any]]) -> R
 
 
 def _has_failed(request: Request, response: Mapping[str, Any]) -> bool:
+    """Return whether the response is a failure; with ``may_fail``, only a missing response is."""
     responded = response.get("status") or response.get("code", 0) > 0
     return bool(_error(request, response)) and not (request.may_fail and responded)
 
 
 def _error(request: Request, response: Mapping[str, Any]) -> str:
+    """Return why the response is an error, or an empty string if the request succeeded."""
     status = response.get("status", 0)
     if not 200 <= status < 300:
         return str(response.get("why") or (f"status {status}" if status else "no response"))

@@ -66,9 +66,9 @@ class AgentEvents:
         """When the last sample came."""
         self.sampled = self.risen = float("-inf")
         """When the last sample was taken, and when a node was last started or resumed."""
-        self._awaited: dict[str, float] = {}
+        self._restart_due_since: dict[str, float] = {}
         """Node → the time since which its supervisor or a host command has been due to restart it."""
-        self._late_s = 0.0
+        self._longest_restart_delay_s = 0.0
         self.drops_samples = False
         """Whether a backlog was discarded. Later samples are deltas against it, so they are discarded too."""
         self.gone = ""
@@ -82,41 +82,42 @@ class AgentEvents:
         self.codes: dict[int, int] = {}
         self._handlers: dict[str, Callable[[Mapping[str, Any]], None]] = {
             **dict.fromkeys(JOURNALLED_EVENTS, self._on_node_event),
-            "sample": self._sample,
+            "sample": self._on_sample,
             "beat": lambda event: live.reachability.on_heartbeat(event),
             "began": lambda event: live.scheduler.on_applied(event),
-            "line": self._line,
+            "line": self._on_log_line,
             **dict.fromkeys(("log_read", "log_gap"), lambda event: live.logs.handle_event(event)),
-            "lost": self._events_lost,
+            "lost": self._on_events_lost,
             **dict.fromkeys(
                 ("load", "found", "read", "load_control"), lambda event: live.loads.handle_event(event)
             ),
             "gone": self._on_agent_lost,
-            "link": self._link_changed,
+            "link": self._on_link_changed,
             "given_up": self._on_host_abandoned,
             "awaited": self._on_restart_pending,
             "driver_error": lambda event: live.fail(event["text"]),
-            "exec-exit": self._command_ended,
+            "exec-exit": self._on_command_exit,
             "moved": self._on_node_moved,
             "beside": lambda event: live.activities.handle_event(event),
         }
 
     def restart_delay_s(self, now: float) -> float:
         """Return the longest supervisor restart delay so far, by which later windows are shifted."""
-        since = [min(now - at, LONGEST_WAIT_S) for at in self._awaited.values()]
-        return max([self._late_s, *since])
+        pending_delays = [min(now - due_at, LONGEST_WAIT_S) for due_at in self._restart_due_since.values()]
+        return max([self._longest_restart_delay_s, *pending_delays])
 
     def dispatch(self, event: Mapping[str, Any]) -> None:
         """Dispatch one event, ignoring unknown kinds."""
-        known = self._handlers.get(event["event"])
-        if known is not None:
-            known(event)
+        handler = self._handlers.get(event["event"])
+        if handler is not None:
+            handler(event)
 
-    def _line(self, event: Mapping[str, Any]) -> None:
+    def _on_log_line(self, event: Mapping[str, Any]) -> None:
+        """Pass a log line to the observers, or else to the log follower."""
         if not self._live.observation.add_log_line(event, self._live.driver.link):
             self._live.logs.handle_event(event)
 
-    def _events_lost(self, event: Mapping[str, Any]) -> None:
+    def _on_events_lost(self, event: Mapping[str, Any]) -> None:
         """Journal that a host dropped events while it was unreachable."""
         self._live.logs.handle_event(event)
         self._journal(event)
@@ -128,27 +129,29 @@ class AgentEvents:
         self.lost.discard(event["host"])
         emit(self._live.write, ProgressEvent, text=str(event["why"]))
 
-    def _command_ended(self, event: Mapping[str, Any]) -> None:
+    def _on_command_exit(self, event: Mapping[str, Any]) -> None:
         self.codes[event["pid"]] = event["code"]
         for reply in self.waiting.pop(event["pid"], ()):
             reply({"code": event["code"]})
 
     def _on_restart_pending(self, event: Mapping[str, Any]) -> None:
+        """Record since when a node's restart has been due, or forget it if the restart failed."""
         if event.get("failed"):
-            self._awaited.pop(event["node"], None)
+            self._restart_due_since.pop(event["node"], None)
         else:
-            self._awaited.setdefault(event["node"], self._time(event["at"]))
+            self._restart_due_since.setdefault(event["node"], self._run_time(event["at"]))
 
     def _on_node_moved(self, event: Mapping[str, Any]) -> None:
+        """Reapply the active faults and the workload after a node has moved to another host."""
         self.moved = True
         self._live.scheduler.resend_state(partial(self._journal_move, event))
         self._live.if_reachable(lambda: self._live.loads.on_node_moved(event["node"]))
 
     def _journal_move(self, event: Mapping[str, Any], applied_at: float) -> None:
         """Journal that active faults now apply to a moved node, and for how long it escaped them."""
-        since = self._time(event["at"] if event["since"] is None else event["since"])
-        leaked_s = max(0.0, applied_at - since) if self._live.scheduler.affects(event["node"]) else 0.0
-        fields = {k: event[k] for k in ("node", "host", "addresses", "pids", "netns")}
+        moved_at = self._run_time(event["at"] if event["since"] is None else event["since"])
+        leaked_s = max(0.0, applied_at - moved_at) if self._live.scheduler.affects(event["node"]) else 0.0
+        fields = {key: event[key] for key in ("node", "host", "addresses", "pids", "netns")}
         emit(
             self._live.write,
             PlaceEvent,
@@ -165,13 +168,15 @@ class AgentEvents:
         if is_clean_exit and self._live.activities.has_left(event["node"]):
             event = {**event, "expected": True}
         if name in ("started", "resumed"):
-            self.risen = self._time(event["at"])
-            if (since := self._awaited.pop(event["node"], None)) is not None:
-                self._late_s = max(self._late_s, min(self.risen - since, LONGEST_WAIT_S))
+            self.risen = self._run_time(event["at"])
+            if (since := self._restart_due_since.pop(event["node"], None)) is not None:
+                self._longest_restart_delay_s = max(
+                    self._longest_restart_delay_s, min(self.risen - since, LONGEST_WAIT_S)
+                )
         if name in ("started", "exited", "place"):
             self._set_alive(event, bool(event["pids"]) if name == "place" else name == "started")
         elif name == "down":
-            self._awaited.pop(event["node"], None)  # another fault keeps the node down
+            self._restart_due_since.pop(event["node"], None)  # another fault keeps the node down
         elif name == "replace":
             self._on_restart_pending(event)
         elif name == "wiped":
@@ -194,13 +199,13 @@ class AgentEvents:
     def _journal(self, event: Mapping[str, Any]) -> None:
         """Journal an event with its timestamps converted to the run clock."""
         fields = {
-            k: self._time(v) if k in TIMESTAMP_FIELDS and v is not None else v
-            for k, v in event.items()
-            if k not in ("event", "seq")
+            key: self._run_time(value) if key in TIMESTAMP_FIELDS and value is not None else value
+            for key, value in event.items()
+            if key not in ("event", "seq")
         }
         relay(self._live.write, event["event"], t=fields.pop("at", None), **fields)
 
-    def _link_changed(self, event: Mapping[str, Any]) -> None:
+    def _on_link_changed(self, event: Mapping[str, Any]) -> None:
         """Handle the loss or recovery of the connection to a host's agent."""
         live = self._live
         if event["back"] is None:
@@ -211,23 +216,28 @@ class AgentEvents:
             live.scheduler.on_reconnect(event["generation"])
             self.seen = live.clock.now()
             live.if_reachable(lambda: live.reachability.watch(live.scheduler.plan))
-        self._journal({k: v for k, v in event.items() if k != "generation"})
+        self._journal({key: value for key, value in event.items() if key != "generation"})
 
-    def _sample(self, event: Mapping[str, Any]) -> None:
+    def _on_sample(self, event: Mapping[str, Any]) -> None:
+        """Journal a sample, pass it to the workloads, update the queries, and evaluate the triggers."""
         live, reachability = self._live, self._live.reachability
-        self.drops_samples |= live.is_abandoned and live.clock.now() - self._time(event["at"]) > MAX_BACKLOG_S
+        self.drops_samples |= (
+            live.is_abandoned and live.clock.now() - self._run_time(event["at"]) > MAX_BACKLOG_S
+        )
         if self.drops_samples:
             return
         is_stale = event["at"] < reachability.changed_at  # the heartbeat state is newer than this sample
-        reach = (
+        inferred_reachability = (
             None
             if reachability.scans_every_sample or is_stale
             else infer_reachability(live.scheduler.model, reachability.beats)
         )
         self.seen = live.clock.now()
-        self.sampled = at = self._time(event["at"])
-        fields = live.observation.convert_sample(event, at, live.driver.link, reach, self.runs)
-        fields["t"] = at
+        self.sampled = sampled_at = self._run_time(event["at"])
+        fields = live.observation.convert_sample(
+            event, sampled_at, live.driver.link, inferred_reachability, self.runs
+        )
+        fields["t"] = sampled_at
         emit(live.write, SampleEvent, **fields)
         live.loads.on_sample(fields["nodes"])
         live.if_reachable(
@@ -235,5 +245,5 @@ class AgentEvents:
         )
         live.after_sample()
 
-    def _time(self, at: float) -> float:
+    def _run_time(self, at: float) -> float:
         return self._live.clock.from_monotonic(at)

@@ -35,11 +35,11 @@ class BackgroundRequests:
 
     def deliver_results(self) -> None:
         """Run the callbacks of completed requests."""
-        done = [w for w in self._waiting if w[0].done()]
-        self._waiting = [w for w in self._waiting if w not in done]
-        for answer, callback, otherwise in done:
+        completed = [pending for pending in self._waiting if pending[0].done()]
+        self._waiting = [pending for pending in self._waiting if pending not in completed]
+        for future, callback, otherwise in completed:
             try:
-                result = answer.result()
+                result = future.result()
             except LinkError as error:
                 otherwise()
                 self._failed(error)

@@ -30,10 +30,12 @@ def missing_variables(asks: Iterable[Observe], what: str = "observe") -> list[st
 
     ``what`` names the scenario section that contains the queries.
     """
-    written = [
-        one for ask in asks for one in (*ask.headers.values(), *ask.env.values(), ask.login, ask.token)
+    sources = [
+        source
+        for query in asks
+        for source in (*query.headers.values(), *query.env.values(), query.login, query.token)
     ]
-    names = {one["env"] for one in written if isinstance(one, Mapping) and "env" in one}
+    names = {source["env"] for source in sources if isinstance(source, Mapping) and "env" in source}
     return [
         f"'{what}' needs the environment variable {name}, which is not set"
         for name in sorted(names - os.environ.keys())
@@ -47,10 +49,10 @@ def preload(scenario: Scenario) -> list[str]:
     node may write it.
     """
     queries = [query for group in scenario.network.groups for query in queries_of(scenario.network, group)]
-    queries += [r.ask for load in scenario.workload for r in load.requests]
-    requests = step_queries(scenario)
-    problems = missing_variables(requests, "request")
-    queries += requests
+    queries += [request.ask for workload in scenario.workload for request in workload.requests]
+    step_requests = step_queries(scenario)
+    problems = missing_variables(step_requests, "request")
+    queries += step_requests
     ready_checks = [group.ready for group in scenario.network.groups if group.ready]
     for tls in dict.fromkeys([*(query.tls for query in queries), *(ready.tls for ready in ready_checks)]):
         try:
@@ -61,6 +63,7 @@ def preload(scenario: Scenario) -> list[str]:
     for query in queries:
         header_sources = (*query.headers.values(), query.token)
         for source in (*header_sources, *query.env.values(), query.login):
+            # A path with a node variable can be resolved only once the nodes exist.
             if not isinstance(source, Mapping) or "$" in source.get("file", ""):
                 continue
             try:
@@ -75,7 +78,11 @@ def preload(scenario: Scenario) -> list[str]:
 
 
 def resolve_credential(written: Any, folder: Path, put: Substitute) -> str:
-    """Resolve a literal text, ``{"env": NAME}`` or ``{"file": PATH}``. Raises CredentialUnavailable."""
+    """Return the value of a credential: a literal text, ``{"env": NAME}`` or ``{"file": PATH}``.
+
+    ``written`` is the credential as the scenario gives it, and ``put`` substitutes a node's variables. Values
+    from the environment or a file are registered for redaction. Raises CredentialUnavailable.
+    """
     if isinstance(written, str):
         return put(written)
     if "env" in written:
@@ -88,7 +95,10 @@ def resolve_credential(written: Any, folder: Path, put: Substitute) -> str:
 
 
 def credential_fields(ask: Observe, folder: Path, put: Substitute) -> dict[str, Any]:
-    """Return the ``headers`` and ``tls`` fields of a request, if any. Raises CredentialUnavailable."""
+    """Return a query's ``headers`` and ``tls`` request fields, if any.
+
+    ``ask`` is the query, and ``put`` substitutes a node's variables. Raises CredentialUnavailable.
+    """
     headers = headers_of(ask, folder, put)
     try:
         tls = resolve_tls(ask.tls, folder, put) if ask.tls else None
@@ -98,7 +108,10 @@ def credential_fields(ask: Observe, folder: Path, put: Substitute) -> dict[str, 
 
 
 def headers_of(ask: Observe, folder: Path, put: Substitute) -> dict[str, str]:
-    """Return a query's HTTP headers, including authorization. Raises CredentialUnavailable."""
+    """Return the HTTP headers of the query ``ask``, including authorization.
+
+    ``put`` substitutes a node's variables. Raises CredentialUnavailable.
+    """
     headers = {name: resolve_credential(value, folder, put) for name, value in ask.headers.items()}
     if ask.login is not None:
         encoded = base64.b64encode(resolve_credential(ask.login, folder, put).encode()).decode()

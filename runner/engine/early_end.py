@@ -47,42 +47,63 @@ class EarlyEnd:
             return ""
         self._next = now + self._every_s
         pending = self._watch.pending(now)
-        lost = [
-            p for p in pending if p.answer is Answer.VIOLATED and (p.phase == "always" or p.state == "closed")
+        violated = [
+            status
+            for status in pending
+            if status.answer is Answer.VIOLATED and (status.phase == "always" or status.state == "closed")
         ]
         closes_s = closes_at(plan, ())
-        windows = [p for p in pending if p.phase == "after"]
-        awaited = {e.name for e in self._scenario.expect if e.phase == "after"} - {p.name for p in windows}
-        is_finished = not awaited and all(p.state in ("held", "closed") for p in windows)
-        is_over = self._early == "decided" and closes_s is not None and at > closes_s + AFTER_S
-        if not lost and not (is_finished and is_over):
+        recovery_windows = [status for status in pending if status.phase == "after"]
+        unopened_windows = {
+            expectation.name for expectation in self._scenario.expect if expectation.phase == "after"
+        } - {status.name for status in recovery_windows}
+        are_windows_finished = not unopened_windows and all(
+            status.state in ("held", "closed") for status in recovery_windows
+        )
+        are_faults_over = self._early == "decided" and closes_s is not None and at > closes_s + AFTER_S
+        if not violated and not (are_windows_finished and are_faults_over):
             return ""
         # Confirm with the full judge: unlike the live watch, it shifts windows for late restarts.
-        verdict = judge(self._scenario, events, unreported_s=UNREPORTED_S if lost else 0.0, stages=False)
-        if any(e.verdict == "violated" for e in verdict.expectations):
+        verdict = judge(self._scenario, events, unreported_s=UNREPORTED_S if violated else 0.0, stages=False)
+        if any(expectation.verdict == "violated" for expectation in verdict.expectations):
             return "violated"
-        may_fail = any(p.phase == "always" for p in lost)
-        if is_finished and is_over and not may_fail and _is_certain(verdict, at, at - (closes_s or 0.0)):
+        may_fail = any(status.phase == "always" for status in violated)
+        if (
+            are_windows_finished
+            and are_faults_over
+            and not may_fail
+            and _is_certain(verdict, at, at - (closes_s or 0.0))
+        ):
             return "decided"
         self._every_s = min(2 * self._every_s, MAX_INTERVAL_S)  # judging a large network is slow
         return ""
 
 
-def _is_certain(found: Verdict, at: float, quiet_s: float) -> bool:
+def _is_certain(verdict: Verdict, timeline_s: float, quiet_s: float) -> bool:
     """Return whether waiting cannot change the verdict, ``quiet_s`` after the last fault has ended.
 
     A missed deadline that an unverified fault made unknown is as final as a recovery.
     """
-    after = (e for e in found.expectations if e.phase == "after")
-    if not all(e.verdict == "held" or e.remedy == UNVERIFIED for e in after):
+    recovery_expectations = (
+        expectation for expectation in verdict.expectations if expectation.phase == "after"
+    )
+    if not all(
+        expectation.verdict == "held" or expectation.remedy == UNVERIFIED
+        for expectation in recovery_expectations
+    ):
         return False
-    unverified = [fault for fault in found.faults if not is_proved(fault)]
+    unverified = [fault for fault in verdict.faults if not is_proved(fault)]
     no_effect = [fault for fault in unverified if not fault.effective]
-    if any(fault.healed is False for fault in found.faults) or not all(_is_past(f, at) for f in no_effect):
+    if any(fault.healed is False for fault in verdict.faults) or not all(
+        _is_past(fault, timeline_s) for fault in no_effect
+    ):
         return False
     return not unverified or bool(no_effect) or quiet_s > HEAL_EVIDENCE_S
 
 
-def _is_past(fault: FaultVerdict, at: float) -> bool:
+def _is_past(fault: FaultVerdict, timeline_s: float) -> bool:
     """Return whether no more evidence of a fault's effect can arrive."""
-    return all(one.ended_s is not None and one.ended_s + EVIDENCE_S < at for one in fault.intervals)
+    return all(
+        interval.ended_s is not None and interval.ended_s + EVIDENCE_S < timeline_s
+        for interval in fault.intervals
+    )

@@ -20,13 +20,13 @@ def closes_at(plan: Plan, expectations: Iterable[Expectation]) -> float | None:
     A fault without an end (``for: rest``) lasts until all other windows close. An unfinished activity is
     awaited until its timeout.
     """
-    if plan.open_steps or any(t.pending for t in plan.occurrences):
+    if plan.open_steps or any(occurrence.pending for occurrence in plan.occurrences):
         return None
-    last = max(map(_occurrence_end, plan.occurrences), default=0.0)
+    latest_s = max(map(_occurrence_end, plan.occurrences), default=0.0)
     for expectation in expectations:
         for window in occurrence_windows(plan, expectation):
-            last = max(last, window.opens_s, window.closes_s or 0.0)
-    return last + AFTER_LAST_S
+            latest_s = max(latest_s, window.opens_s, window.closes_s or 0.0)
+    return latest_s + AFTER_LAST_S
 
 
 def _occurrence_end(occurrence: PlannedOccurrence) -> float:
@@ -42,23 +42,26 @@ def judged_at(plan: Plan, expectations: Iterable[Expectation], others: Iterable[
     Without expectations, return when the faults can be judged. Anything that lasts to the end of the run must
     also wait for the windows of ``others``.
     """
-    last = 0.0
+    latest_s = 0.0
     all_close_s = closes_at(plan, others)
     selected = tuple(expectations)
     if not selected:
-        stays = any(t.permanent or any(s.end_s is None for s in t.spans) for t in plan.occurrences)
-        return all_close_s if stays else closes_at(plan, ())
+        has_endless_fault = any(
+            occurrence.permanent or any(span.end_s is None for span in occurrence.spans)
+            for occurrence in plan.occurrences
+        )
+        return all_close_s if has_endless_fault else closes_at(plan, ())
     for expectation in selected:
         windows = occurrence_windows(plan, expectation)
         if not windows and expectation.phase != "before":
             return all_close_s
         for window in windows:
-            closes = (
+            closes_s = (
                 all_close_s
                 if window.closes_s is None
                 else max(window.opens_s, window.closes_s) + AFTER_LAST_S
             )
-            if closes is None:
+            if closes_s is None:
                 return None
-            last = max(last, closes)
-    return last
+            latest_s = max(latest_s, closes_s)
+    return latest_s

@@ -30,7 +30,8 @@ class FifoRelay:
 
     def __init__(self, paths: Mapping[str, Path]) -> None:
         self._paths = paths
-        self._held = os.open(paths["stdin"], os.O_RDWR)
+        # Opening a FIFO for both reading and writing never blocks, and lets the command open its end.
+        self._stdin_placeholder_fd = os.open(paths["stdin"], os.O_RDWR)
         self._readers = {
             name: os.open(paths[name], os.O_RDONLY | os.O_NONBLOCK) for name in ("stdout", "stderr")
         }
@@ -39,7 +40,7 @@ class FifoRelay:
     def relay(self) -> None:
         """Start copying data; the command must have opened its ends."""
         writer = os.open(self._paths["stdin"], os.O_WRONLY)
-        os.close(self._held)
+        os.close(self._stdin_placeholder_fd)
         for name, fd in self._readers.items():
             os.set_blocking(fd, True)
             thread = threading.Thread(target=_copy, args=(fd, 1 if name == "stdout" else 2), daemon=True)
@@ -54,15 +55,17 @@ class FifoRelay:
             thread.join(1.0)
 
 
-def _copy(fd: int, to: int) -> None:
+def _copy(fifo_fd: int, output_fd: int) -> None:
+    """Copy a FIFO to an output descriptor until EOF, then close the FIFO."""
     with suppress(OSError):
-        while data := os.read(fd, 1 << 16):
-            os.write(to, data)
-    os.close(fd)
+        while data := os.read(fifo_fd, 1 << 16):
+            os.write(output_fd, data)
+    os.close(fifo_fd)
 
 
-def _feed(fd: int, writer: int) -> None:
+def _feed(input_fd: int, fifo_fd: int) -> None:
+    """Copy input to the stdin FIFO, then close it to signal EOF. A negative descriptor means no input."""
     with suppress(OSError):
-        while fd >= 0 and (data := os.read(fd, 1 << 16)):
-            os.write(writer, data)
-    os.close(writer)
+        while input_fd >= 0 and (data := os.read(input_fd, 1 << 16)):
+            os.write(fifo_fd, data)
+    os.close(fifo_fd)

@@ -10,10 +10,11 @@ def exec_problems(scenario: Scenario) -> list[Problem]:
     """Return a problem for each external program that needs ``--allow-exec``."""
     return [
         Problem(
-            p.at.file,
-            p.at.line,
-            p.at.column,
-            f"{p.kind} '{p.name}' runs external code ({p.runs}): allow it with --allow-exec",
+            program.at.file,
+            program.at.line,
+            program.at.column,
+            f"{program.kind} '{program.name}' runs external code ({program.runs}): "
+            "allow it with --allow-exec",
         )
-        for p in scenario.programs
+        for program in scenario.programs
     ]

@@ -31,7 +31,9 @@ class Genesis:
         if self._source is None:
             at = self._driver.genesis_at
             return None if at is None else self._clock.from_monotonic(at)
-        if self._at is None and (times := [t for t in map(unix_time, self._values(self._source)) if t]):
+        if self._at is None and (
+            times := [timestamp for timestamp in map(unix_time, self._values(self._source)) if timestamp]
+        ):
             self._at = median_low(times) - datetime.fromisoformat(self._clock.wall(0.0)).timestamp()
         return self._at
 
@@ -44,6 +46,7 @@ class Genesis:
         return f"network.genesis '{self._source}' {problem}"
 
     def _values(self, source: str) -> list[Any]:
+        """Return the candidate genesis times: a literal timestamp, or each node's variable or fact."""
         if unix_time(source) is not None:
             return [source]
         if source.startswith("$"):

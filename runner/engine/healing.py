@@ -30,19 +30,19 @@ class HealContext(EventLoop, Protocol):
 
 def heal(live: HealContext) -> list[str]:
     """Heal the network as soon as its agents are reachable; describe anything left unhealed."""
-    link, left = live.driver.link, list[str]()
+    link, unhealed = live.driver.link, list[str]()
     while _can_continue(live):
         try:
             if link.reachable:
-                left = _heal_and_watch(live)
+                unhealed = _heal_and_watch(live)
             if not link.awaited:
-                return left
+                return unhealed
         except LinkError as error:
             live.process_events()  # if the agent has exited, an event gives the reason
             if error.kind != "away":
                 return [] if live.agent_events.gone else [str(error)]
         _await_hosts(live, link.awaited)
-    return left
+    return unhealed
 
 
 def _can_continue(live: HealContext) -> bool:
@@ -57,19 +57,20 @@ def _await_hosts(live: HealContext, hosts: frozenset[str]) -> None:
 
 
 def _heal_and_watch(live: HealContext) -> list[str]:
+    """Heal all faults, wait for the agents' confirmation, and observe the result; return any problems."""
     live.reachability.end()
-    key = live.scheduler.heal()
-    until = live.clock.now() + HEAL_WITHIN_S
-    while not live.scheduler.has_begun(key):
+    heal_key = live.scheduler.heal()
+    deadline = live.clock.now() + HEAL_WITHIN_S
+    while not live.scheduler.has_begun(heal_key):
         if not _can_continue(live):
             return []
-        is_late = live.clock.now() > until
+        is_late = live.clock.now() > deadline
         live.process_events()  # the report may be waiting behind a backlog
-        if is_late and not live.scheduler.has_begun(key):
+        if is_late and not live.scheduler.has_begun(heal_key):
             return [f"the agent did not report a healthy network within {HEAL_WITHIN_S:g} s"]
         live.lease.renew_if_due()
-    healed = live.clock.now()
-    while _can_continue(live) and _keep_observing(live, live.clock.now() - healed):
+    healed_at = live.clock.now()
+    while _can_continue(live) and _keep_observing(live, live.clock.now() - healed_at):
         live.process_events()
         live.activities.poll_probes()
         live.lease.renew_if_due()
@@ -81,5 +82,7 @@ def _keep_observing(live: HealContext, since_s: float) -> bool:
     """Return whether to keep observing, ``since_s`` seconds after the heal."""
     events = live.agent_events
     is_sampling = live.clock.zero is not None and not events.drops_samples
-    unseen = is_sampling and events.sampled < events.risen + SEEN_AFTER_S
-    return since_s < MIN_OBSERVATION_S or ((live.reachability.busy or unseen) and since_s < MEASURED_WITHIN_S)
+    awaits_sample_of_started_node = is_sampling and events.sampled < events.risen + SEEN_AFTER_S
+    return since_s < MIN_OBSERVATION_S or (
+        (live.reachability.busy or awaits_sample_of_started_node) and since_s < MEASURED_WITHIN_S
+    )

@@ -65,7 +65,10 @@ class InputFile:
 
 
 def digest(path: str, *, folder_bytes: float = math.inf) -> str:
-    """Return the hash of a file or folder, or an empty string if it cannot be read."""
+    """Return the hash of a file or folder, or an empty string if it cannot be read.
+
+    At most ``folder_bytes`` of a folder are read; further files are identified by size and modification time.
+    """
     try:
         if os.path.isdir(path):
             rows = []
@@ -81,6 +84,7 @@ def digest(path: str, *, folder_bytes: float = math.inf) -> str:
 
 
 def _sha256(path: str, *, read: bool = True) -> str:
+    """Hash a file's content, or only its size and modification time if it is not to be read."""
     stat = os.stat(path)
     if not read or stat.st_size > MAX_BYTES or not os.path.isfile(path):
         return hashlib.sha256(f"{stat.st_size} {stat.st_mtime_ns}".encode()).hexdigest()
@@ -89,10 +93,12 @@ def _sha256(path: str, *, read: bool = True) -> str:
 
 
 def _stretched(text: str) -> str:
+    """Hash a text with scrypt, so that a short secret cannot be guessed quickly from its hash."""
     return hashlib.scrypt(text.encode(), salt=b"seatrial input", n=1 << 13, r=8, p=1, dklen=32).hex()
 
 
 def _stamp(path: str) -> _Stamp:
+    """Return the path, size and ctime of a file or of each file in a folder, to detect writes."""
     try:
         return tuple((file, (stat := os.stat(file)).st_size, stat.st_ctime_ns) for file in members(path))
     except OSError:
@@ -130,18 +136,19 @@ class InputHashes:
 
     def record_end(self, directory: RunDirectory) -> None:
         """Add to ``inputs.json`` which files changed during the run."""
-        now = self._read()
-        for path, file in (now | self.files).items():
-            if path in now and now[path].kind == "program":
-                self.files[path] = replace(file, replaced=now[path].digest != file.digest)
+        current_files = self._read()
+        for path, file in (current_files | self.files).items():
+            if path in current_files and current_files[path].kind == "program":
+                self.files[path] = replace(file, replaced=current_files[path].digest != file.digest)
             else:
                 written = _stamp(path) != self._stamps.get(path)
-                same = self._initial.get(path) == file == now.get(path)
-                self.files[path] = replace(file, written=written, rewritten=written and same)
+                is_unchanged = self._initial.get(path) == file == current_files.get(path)
+                self.files[path] = replace(file, written=written, rewritten=written and is_unchanged)
         with suppress(DirectoryError):  # the run reports a lost directory when it writes its verdict
             self.record_start(directory)
 
     def _read(self) -> dict[str, InputFile]:
+        """Hash the scenario's input files, reusing the hashes of files that were not written since."""
         files = {}
         for reference in references(self._scenario):
             key = reference.path, _stamp(reference.path)

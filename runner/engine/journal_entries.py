@@ -33,7 +33,7 @@ def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
         "seed": plan.seed,
         "audits": True,
         "records_effects": True,
-        "nodes": [_node(n, grace_s=graces.get(n.name), waits=n.name in waiting) for n in nodes],
+        "nodes": [_node(node, grace_s=graces.get(node.name), waits=node.name in waiting) for node in nodes],
         "quorum": scenario.network.quorum,
         "units": dict(scenario.network.units),
         "versions": {"seatrial": runner.__version__},
@@ -49,17 +49,19 @@ def startup_graces(network: Network) -> dict[str, float]:
     Only a ``within`` that the scenario sets extends the grace; its default is just a timeout.
     """
     return {
-        name: max(STARTUP_GRACE_S, g.ready.within.seconds() if "within" in g.ready.model_fields_set else 0.0)
-        for g in network.groups
-        if g.ready is not None
-        for name in g.members
+        name: max(
+            STARTUP_GRACE_S, group.ready.within.seconds() if "within" in group.ready.model_fields_set else 0.0
+        )
+        for group in network.groups
+        if group.ready is not None
+        for name in group.members
     }
 
 
 def step(occurrence: PlannedOccurrence, zero: float) -> StepEvent:
     """Return the fields of ``step``; ``zero`` is the timeline's origin on the run clock."""
 
-    def moved(at_s: float | None) -> float | None:
+    def to_run_clock(at_s: float | None) -> float | None:
         return None if at_s is None else at_s + zero
 
     return {
@@ -67,12 +69,15 @@ def step(occurrence: PlannedOccurrence, zero: float) -> StepEvent:
         "trial": occurrence.name,
         "kind": occurrence.kind,
         "targets": list(occurrence.chosen.targets),
-        "sides": {k: list(v) for k, v in occurrence.chosen.sides.items()},
-        "draws": {k: dict(v) for k, v in occurrence.chosen.draws.items()},
+        "sides": {name: list(members) for name, members in occurrence.chosen.sides.items()},
+        "draws": {name: dict(draw) for name, draw in occurrence.chosen.draws.items()},
         "claims": sorted(occurrence.fault.claims()),
         "start": occurrence.start_s + zero,
-        "end": moved(occurrence.end_s),
-        "spans": [[moved(s.start_s), moved(s.end_s), _units(s.units)] for s in occurrence.spans],
+        "end": to_run_clock(occurrence.end_s),
+        "spans": [
+            [to_run_clock(span.start_s), to_run_clock(span.end_s), _units(span.units)]
+            for span in occurrence.spans
+        ],
         "permanent": occurrence.permanent,
     }
 
@@ -84,9 +89,12 @@ def fault_started_reply(occurrence: Hit, change: AppliedState, clock: RunClock) 
         "trial": occurrence.name,
         "kind": occurrence.kind,
         "targets": list(occurrence.targets),
-        "sides": {k: list(v) for k, v in occurrence.sides.items()},
+        "sides": {name: list(members) for name, members in occurrence.sides.items()},
         "began": clock.wall(change.done),
-        **{k: None if t is None else round(clock.timeline(t), 3) for k, t in times.items()},
+        **{
+            name: None if run_time is None else round(clock.timeline(run_time), 3)
+            for name, run_time in times.items()
+        },
         "problems": list(change.problems),
     }
 
@@ -125,4 +133,7 @@ def _node(node: NodeInfo, *, grace_s: float | None, waits: bool) -> Node:
 
 
 def _units(units: Any) -> Any:
-    return None if units is None else sorted(list(u) if isinstance(u, tuple) else u for u in units)
+    """Convert a span's units (nodes or node pairs) to a sorted JSON list; None stays None."""
+    return (
+        None if units is None else sorted(list(unit) if isinstance(unit, tuple) else unit for unit in units)
+    )

@@ -45,12 +45,13 @@ class JournalRecorder:
         return self.lost
 
     def _check_directory(self) -> str:
+        """Return an error if the journal was deleted or replaced, or its directory is not writable."""
         path = self._directory.path
         try:
-            same = os.path.samestat(os.stat(self._directory.journal), os.fstat(self._file))
+            is_same_file = os.path.samestat(os.stat(self._directory.journal), os.fstat(self._file))
         except OSError:
-            same = False
-        if not same:
+            is_same_file = False
+        if not is_same_file:
             return f"the run directory {path} has been deleted or replaced"
         return "" if os.access(path, os.W_OK) else f"the run directory {path} is no longer writable"
 

@@ -16,7 +16,7 @@ def keep_running(
     stop_requests = live.stop.asked
     scheduler.set_plan(edits.clear_faults(scheduler.plan, live.clock.timeline()))
 
-    def go_on() -> None:
+    def run_periodic_work() -> None:
         live.lease.renew_if_due()
         readiness.poll()
         scheduler.send_ahead()
@@ -24,4 +24,4 @@ def keep_running(
 
     while live.stop.asked == stop_requests and not live.agent_lost:
         live.process_events()
-        live.if_reachable(go_on)
+        live.if_reachable(run_periodic_work)

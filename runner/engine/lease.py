@@ -15,20 +15,20 @@ class LeaseRenewal:
 
     def __init__(self, lasts_s: float, clock: RunClock, renew: Callable[[float], object]) -> None:
         self.lasts_s = lasts_s
-        self._clock, self._ask = clock, renew
-        self._renewed: float | None = None
+        self._clock, self._send_renewal = clock, renew
+        self._renewed_at: float | None = None
 
     @property
     def is_active(self) -> bool:
         """Whether the agents have been given a lease."""
-        return self._renewed is not None
+        return self._renewed_at is not None
 
     @property
     def due_in_s(self) -> float:
         """The seconds until the next renewal; negative if it is overdue."""
-        if self._renewed is None:
+        if self._renewed_at is None:
             return float("inf")
-        return self._renewed + self.lasts_s / RENEWALS_PER_LEASE - self._clock.now()
+        return self._renewed_at + self.lasts_s / RENEWALS_PER_LEASE - self._clock.now()
 
     def renew_if_due(self) -> None:
         """Renew the lease if a renewal is due. Raises LinkError."""
@@ -37,9 +37,9 @@ class LeaseRenewal:
 
     def renew(self) -> None:
         """Renew the lease now. Raises LinkError."""
-        self._renewed = self._clock.now()
-        self._ask(self.lasts_s)
+        self._renewed_at = self._clock.now()
+        self._send_renewal(self.lasts_s)
 
     def renew_soon(self) -> None:
         """Force a renewal at the next ``renew_if_due``, because an agent may have missed the last one."""
-        self._renewed = float("-inf")
+        self._renewed_at = float("-inf")

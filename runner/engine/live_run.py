@@ -104,18 +104,18 @@ class LiveRun:
         self.stop = stop
         self.run_control = RunControl(led=led)
         self._plan = plan
-        self._for_hand = stays and not led and not plan.scenario.timeline
+        self._is_interactive_only = stays and not led and not plan.scenario.timeline
         """Whether the network is only for interactive use, so the run ends after the steady state."""
-        self._names = tuple(n.name for n in plan.nodes)
+        self._names = tuple(node.name for node in plan.nodes)
         self._events: Events = queue.SimpleQueue()
         self.clock = clock or RunClock()
         self.record = JournalRecorder(directory)
-        until_s = None if led else last_fault_end_s(plan)
+        faults_end_s = None if led else last_fault_end_s(plan)
         network = replace(
             self._scenario.network,
             disks=faulted_disks(plan),
             intercepted=intercepted_nodes(plan),
-            lasts_s=until_s,
+            lasts_s=faults_end_s,
             seed=plan.seed,
         )
         self.driver = driver_of(network, folder=self._scenario.folder)
@@ -154,11 +154,11 @@ class LiveRun:
         self._quiet_periods = QuietPeriods()
         self._is_quiet = False
         self._timeout_s = inf
-        self._opened = self._ended = self.is_down = False
+        self._is_driver_opened = self._ended = self.is_down = False
         self.stalled = False
         """Whether a step gave up waiting after all faults had healed. The final reads can show why."""
         self._control: ControlServer | None = None
-        self._closes: tuple[Plan | None, float | None] = None, None
+        self._closes_cache: tuple[Plan | None, float | None] = None, None
         """Cache of a plan and the close of its last window, which every loop iteration needs."""
         self.judged = plan.scenario
         """The scenario to judge, including additions by an external controller."""
@@ -195,14 +195,19 @@ class LiveRun:
 
     def bring_up(self) -> None:
         """Start the network and the observation. Raises NetworkError, LinkError, PreflightError."""
-        unusable = credentials.preload(self._scenario)
-        if problems := [*unusable, *self.activities.check(), *self.observation.check(), *self.loads.check()]:
+        credential_problems = credentials.preload(self._scenario)
+        if problems := [
+            *credential_problems,
+            *self.activities.check(),
+            *self.observation.check(),
+            *self.loads.check(),
+        ]:
             raise PreflightError(problems)
         if self.stop.asked:
             self._write_header()
             self.end("interrupt", self.stop.why)
             return
-        self._opened = True
+        self._is_driver_opened = True
         try:
             if self.deployment:
                 self.deployment.deploy(self._directory.path, self.announce, self._raise_if_stopped)
@@ -218,9 +223,8 @@ class LiveRun:
         finally:
             self._write_header()
             self.journal_containers()
-        self._plan = replace(
-            self._plan, nodes=tuple(self.driver.nodes)
-        )  # now with addresses, which facts may refer to
+        # The driver's nodes have addresses, which facts may refer to.
+        self._plan = replace(self._plan, nodes=tuple(self.driver.nodes))
         link = self.driver.link
         self.scheduler = Scheduler(self._plan, link, self.clock, lease_s=self.lease.lasts_s, write=self.write)
         self.reachability = ReachabilityMonitor(link, self.clock, self._names, self._plan.seed, self.write)
@@ -240,7 +244,7 @@ class LiveRun:
         except _Interrupted:
             self.end("interrupt", self.stop.why)
             return
-        self._observe()
+        self._start_observing()
         self.reachability.watch(self._plan)
         self._control = ControlServer(self._directory.path, self._events.put)
 
@@ -287,7 +291,7 @@ class LiveRun:
         self.process_events(0)
         self.if_reachable(self.lease.renew_if_due)
 
-    def _observe(self) -> None:
+    def _start_observing(self) -> None:
         self.observation.begin(self.driver, swept=self.reachability.scans_every_sample)
         self.logs.follow(restart=True)
 
@@ -295,8 +299,8 @@ class LiveRun:
 
     def follow_timeline(self, timeout_s: float | None) -> None:
         """Wait for the steady state, run the plan until its last window closes, and record why it ended."""
-        limit = self._timeout_s = timeout_s or self._limit("time") or inf
-        blind = self._limit("blind") or NO_SAMPLES_TIMEOUT_S
+        time_limit_s = self._timeout_s = timeout_s or self._limit("time") or inf
+        max_sample_gap_s = self._limit("blind") or NO_SAMPLES_TIMEOUT_S
         self.agent_events.seen = self.clock.now()
         while not self._ended:
             wait_s = max(TICK_S, min(QUIET_TICK_S, self.lease.due_in_s)) if self._is_quiet else TICK_S
@@ -308,13 +312,13 @@ class LiveRun:
                 self.end("interrupt", self.stop.why)
             elif self.agent_events.gone:
                 self.end("error", self.agent_events.gone)
-            elif lost := self.record.directory_problem():
-                emit(self.write, ProblemEvent, text=lost)
-                self.end("error", lost)
-            elif now > limit:
-                self.end("timeout", f"the run took longer than {limit:g} s")
-            elif now - self.agent_events.seen > blind:
-                self.end("abort", f"no samples arrived from the agents for {blind:g} s")
+            elif directory_problem := self.record.directory_problem():
+                emit(self.write, ProblemEvent, text=directory_problem)
+                self.end("error", directory_problem)
+            elif now > time_limit_s:
+                self.end("timeout", f"the run took longer than {time_limit_s:g} s")
+            elif now - self.agent_events.seen > max_sample_gap_s:
+                self.end("abort", f"no samples arrived from the agents for {max_sample_gap_s:g} s")
             else:
                 self.if_reachable(self._tick)
         self._timeout_s = inf
@@ -323,11 +327,12 @@ class LiveRun:
             run_audit(self)
 
     def _tick(self) -> None:
+        """Do the periodic work: renew the lease, poll readiness, follow moved nodes, and advance the run."""
         self.lease.renew_if_due()
         self.readiness.poll()
         if self.agent_events.moved:
             self.lease.renew()
-            self._observe()
+            self._start_observing()
             self.reachability.watch(self.scheduler.plan, restart=True)
             self.agent_events.moved = False
         if self.clock.zero is None:
@@ -362,15 +367,17 @@ class LiveRun:
             self._write_step(occurrence)
 
     def _advance_timeline(self) -> None:
+        """Send the upcoming changes, and end the run once its last window has closed or it is decided."""
         self.reachability.run_due()
         self.scheduler.send_ahead()
-        if self._closes[0] is not self.scheduler.plan:
-            self._closes = self.scheduler.plan, closes_at(self.scheduler.plan, self._scenario.expect)
-        closes, late_s = self._closes[1], self.agent_events.restart_delay_s(self.clock.now())
+        if self._closes_cache[0] is not self.scheduler.plan:
+            self._closes_cache = self.scheduler.plan, closes_at(self.scheduler.plan, self._scenario.expect)
+        closes_s, restart_delay_s = self._closes_cache[1], self.agent_events.restart_delay_s(self.clock.now())
         is_waiting = self.reachability.busy or self.readiness.is_waiting or self.activities.has_probes
-        is_quiet = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes)
+        is_quiet = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes_s)
         self._set_quiet(is_quiet and not is_waiting)
-        overdue_s = -1.0 if closes is None else self.clock.timeline() - closes - late_s
+        # Negative while the last window is still open, or its end is unknown.
+        overdue_s = -1.0 if closes_s is None else self.clock.timeline() - closes_s - restart_delay_s
         if overdue_s >= 0:
             self.process_events(0)  # whether the run must continue depends on the backlog
             if self.is_abandoned:
@@ -380,12 +387,13 @@ class LiveRun:
         if is_over and not self.run_control.led and not self.watch.awaits_progress:
             self.process_events()
             self.end("plan", "")
-        elif why := self._early_end.check(
+        elif early_end_reason := self._early_end.check(
             self.scheduler.plan, self.clock.now(), self.clock.timeline(), self.record
         ):
-            self.end(why, "")
+            self.end(early_end_reason, "")
 
     def _set_quiet(self, quiet: bool) -> None:
+        """Enter or leave a quiet period, in which the heartbeats and the event loop slow down."""
         if quiet or self._is_quiet:
             self._is_quiet = quiet
             self.if_reachable(lambda: self.reachability.set_quiet(quiet))
@@ -396,8 +404,8 @@ class LiveRun:
             return
         result = self.triggers.evaluate(self.scheduler.plan)
         if result.step and self.followed is not None:  # a kept network has no run to abort
-            soon = self.clock.timeline() + INTERACTIVE_LEAD_S
-            self.switch_plan(edits.cancel_steps(self.scheduler.plan, {result.step}, soon))
+            cancel_at_s = self.clock.timeline() + INTERACTIVE_LEAD_S
+            self.switch_plan(edits.cancel_steps(self.scheduler.plan, {result.step}, cancel_at_s))
         elif result.abort or result.unmet:
             ends = [occurrence.last_s for occurrence in self.scheduler.plan.occurrences]
             if result.step and ends and not self._ended:
@@ -409,10 +417,10 @@ class LiveRun:
     def switch_plan(self, plan: Plan) -> None:
         """Switch to a new plan, and journal its new or changed fault occurrences."""
         self._set_quiet(False)
-        before = {t.name: t for t in self.scheduler.plan.occurrences}
+        old_occurrences = {occurrence.name: occurrence for occurrence in self.scheduler.plan.occurrences}
         self.scheduler.set_plan(plan)
         for occurrence in plan.occurrences:
-            if before.get(occurrence.name) != occurrence:
+            if old_occurrences.get(occurrence.name) != occurrence:
                 self._write_step(occurrence)
         self.if_reachable(lambda: self.reachability.watch(plan))
 
@@ -430,7 +438,7 @@ class LiveRun:
 
         The lease is renewed between events, so a backlog cannot make it expire.
         """
-        until = self.clock.now() + wait_s + SLICE_S
+        slice_end = self.clock.now() + wait_s + SLICE_S
         while (event := self.clock.next_event(self._events, wait_s)) is not None:
             if event["event"] == "control":
                 ControlRequests(self).handle(event["message"], event["reply"])
@@ -439,7 +447,7 @@ class LiveRun:
             if self.lease.is_active:
                 self.if_reachable(self.lease.renew_if_due)
             wait_s, at_least = 0.0, at_least - 1
-            if at_least <= 0 and self.clock.now() > until:
+            if at_least <= 0 and self.clock.now() > slice_end:
                 break
         self._log_archive.poll_if_due()
         self.run_control.retry_replies()
@@ -493,8 +501,8 @@ class LiveRun:
     @property
     def is_ending(self) -> bool:
         """Whether the run is ending and its network may be kept; injections are deferred meanwhile."""
-        soon = self._ended or (self._for_hand and self.clock.zero is not None)
-        return soon and self.followed is None
+        is_ended_or_about_to = self._ended or (self._is_interactive_only and self.clock.zero is not None)
+        return is_ended_or_about_to and self.followed is None
 
     @property
     def is_up(self) -> bool:
@@ -515,12 +523,12 @@ class LiveRun:
         """Heal the network; describe anything left unhealed."""
         try:
             emit(self.write, HealEvent, why=self._end_reason[0])
-            left = heal(self) if self.is_up else []
+            unhealed = heal(self) if self.is_up else []
         finally:
             self._observed_until = self.clock.now()
         confirm_coverage(self, self.logs, self._observed_until)
         self.journal_containers(final=True)
-        return left
+        return unhealed
 
     def tear_down(self) -> list[str]:
         """Tear down the network and its resources; describe anything left behind."""
@@ -531,19 +539,19 @@ class LiveRun:
             self._control = None
         self.activities.close()
         self.readiness.close()
-        left = self.driver.close() if self._opened else []
+        leftovers = self.driver.close() if self._is_driver_opened else []
         self._log_archive.close()
-        return left
+        return leftovers
 
     def finish(self, left: list[str], *, kept: bool) -> None:
         """Journal what the teardown revealed, and how the run ended."""
         self.journal_containers()
         emit(self.write, HealedEvent, left=left)
-        why, detail = self._end_reason
+        end_reason, detail = self._end_reason
         emit(
             self.write,
             EndEvent,
-            why=why,
+            why=end_reason,
             detail=detail,
             cause=self._cause,
             kept=kept,

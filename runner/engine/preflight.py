@@ -30,17 +30,24 @@ class PreflightError(Exception):
 def check_hosts(plan: Plan, scheduler: Scheduler, fleet: Fleet) -> None:
     """Check the plan against the hosts' capabilities and firewalls. Raises PreflightError, LinkError."""
     required, hosts = required_capabilities(plan), fleet.capabilities
-    named = hosts if len(hosts) > 1 else {"this machine": next(iter(hosts.values()))}
-    missing = [p for name, can in named.items() for p in missing_capabilities(required, can, name)]
-    if missing := missing or shaping_mismatch(required, named):
-        raise PreflightError([str(p) for p in missing], {p.step: p.text for p in reversed(missing)})
-    refused = scheduler.dry_run()
-    problems = [refused] if refused else []
+    hosts_by_label = hosts if len(hosts) > 1 else {"this machine": next(iter(hosts.values()))}
+    missing = [
+        problem
+        for name, capabilities in hosts_by_label.items()
+        for problem in missing_capabilities(required, capabilities, name)
+    ]
+    if missing := missing or shaping_mismatch(required, hosts_by_label):
+        raise PreflightError(
+            [str(problem) for problem in missing],
+            {problem.step: problem.text for problem in reversed(missing)},
+        )
+    refusal = scheduler.dry_run()
+    problems = [refusal] if refusal else []
     if not problems and fleet.several:
         reasons = (
             unverifiable(plan, occurrence, fleet.probe_routes, fleet.host_of)
             for occurrence in plan.occurrences
         )
-        problems = list(dict.fromkeys(one.text for one in reasons if one and one.fixable))
+        problems = list(dict.fromkeys(reason.text for reason in reasons if reason and reason.fixable))
     if problems:
         raise PreflightError(problems)

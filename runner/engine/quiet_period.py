@@ -27,10 +27,12 @@ class QuietPeriods:
         """Return whether no fault is near ``at_s``. Times are on the timeline, and never decrease."""
         if plan is not self._plan or at_s >= self._valid_until_s:
             self._plan = plan
-            busy = [(0.0, AFTER_S)]
+            busy_periods = [(0.0, AFTER_S)]
             for occurrence in plan.occurrences:
                 ends_s = inf if occurrence.awaited else occurrence.last_s + AFTER_S
-                busy.append((occurrence.start_s - BEFORE_S, ends_s))
-            self._cached_result = not any(start <= at_s < end for start, end in busy)
-            self._valid_until_s = min((t for span in busy for t in span if t > at_s), default=inf)
+                busy_periods.append((occurrence.start_s - BEFORE_S, ends_s))
+            self._cached_result = not any(start <= at_s < end for start, end in busy_periods)
+            self._valid_until_s = min(
+                (edge_s for period in busy_periods for edge_s in period if edge_s > at_s), default=inf
+            )
         return self._cached_result and (closes_s is None or at_s < closes_s - BEFORE_S)

@@ -57,58 +57,62 @@ class Readiness:
         self._folder = folder
         self._driver, self._clock, self._write, self._failed = driver, clock, write, failed
         groups = driver.network.groups
-        self._checks = {name: g.ready for g in groups if g.ready is not None for name in g.members}
-        self._bare = {name for g in groups if g.waits for name in g.members}
+        self._checks = {
+            name: group.ready for group in groups if group.ready is not None for name in group.members
+        }
+        self._needs_set_up = {name for group in groups if group.waits for name in group.members}
         """Nodes that need their post-start set-up."""
-        self._lives: dict[str, _Incarnation] = {}
-        self._ends: dict[str, int] = {}
+        self._incarnations: dict[str, _Incarnation] = {}
+        self._log_size_at_exit: dict[str, int] = {}
         self._pool: ThreadPoolExecutor | None = None
         self._pending_checks: dict[
             Ready, tuple[Future[tuple[float, Sequence[str]]], dict[str, _Incarnation]]
         ] = {}
-        self._next: dict[Ready, float] = {}
-        self._set_up: list[tuple[str, _Incarnation, Future[None]]] = []
+        self._next_check_at: dict[Ready, float] = {}
+        self._running_setups: list[tuple[str, _Incarnation, Future[None]]] = []
 
     # -- agent events
 
     def started(self, node: str, at: float, logged: int | None) -> None:
         """Record a node's start at ``at``; ``logged`` is its log size in bytes at that time."""
-        if node in self._checks or node in self._bare:
-            before = self._ends.get(node, 0) if logged is None else logged
-            self._lives[node] = _Incarnation(at, before, passed=node not in self._checks)
+        if node in self._checks or node in self._needs_set_up:
+            log_offset = self._log_size_at_exit.get(node, 0) if logged is None else logged
+            self._incarnations[node] = _Incarnation(at, log_offset, passed=node not in self._checks)
 
     def ended(self, node: str, logged: int | None) -> None:
         """Discard an exited node's readiness; ``logged`` is its log size in bytes at the exit."""
-        if self._lives.pop(node, None) is not None and logged is not None:
-            self._ends[node] = logged
+        if self._incarnations.pop(node, None) is not None and logged is not None:
+            self._log_size_at_exit[node] = logged
 
     def wiped(self, node: str) -> None:
         """Mark a wiped node as needing set-up again."""
-        self._bare.add(node)
+        self._needs_set_up.add(node)
 
     # -- polling
 
     @property
     def is_waiting(self) -> bool:
         """Whether a node is not ready or is being set up."""
-        return bool(self._set_up) or not all(life.done for life in self._lives.values())
+        return bool(self._running_setups) or not all(
+            incarnation.done for incarnation in self._incarnations.values()
+        )
 
     def poll(self) -> None:
         """Collect finished checks, and poll the nodes that are not ready yet."""
         for ready, (future, checked) in list(self._pending_checks.items()):
             if future.done():
                 del self._pending_checks[ready]
-                self._next[ready] = time.monotonic() + RETRY_S
+                self._next_check_at[ready] = time.monotonic() + RETRY_S
                 self._on_check_result(ready, future, checked)
         waiting: dict[Ready, dict[str, _Incarnation]] = {}
-        for node, incarnation in self._lives.items():
+        for node, incarnation in self._incarnations.items():
             if not incarnation.passed:
                 waiting.setdefault(self._checks[node], {})[node] = incarnation
             elif not incarnation.done:
                 self._set_up_or_report(node, incarnation)
         now = time.monotonic()
         for ready, incarnations in waiting.items():
-            if ready not in self._pending_checks and self._next.get(ready, now) <= now:
+            if ready not in self._pending_checks and self._next_check_at.get(ready, now) <= now:
                 self._pending_checks[ready] = (
                     self._submit(partial(self._run_check, ready, incarnations)),
                     incarnations,
@@ -127,48 +131,56 @@ class Readiness:
 
     def _run_check(self, ready: Ready, incarnations: dict[str, _Incarnation]) -> tuple[float, Sequence[str]]:
         """Run a check in a worker thread; return its completion time and the unready nodes."""
-        logged = {n: incarnation.logged for n, incarnation in incarnations.items()}
+        logged = {node: incarnation.logged for node, incarnation in incarnations.items()}
         not_ready = unready(self._driver, ready, list(incarnations), logged, self._folder)
         for node, incarnation in incarnations.items():
             incarnation.logged = logged[node]
         return time.monotonic(), not_ready
 
     def _on_check_result(
-        self, ready: Ready, answer: Future[tuple[float, Sequence[str]]], checked: dict[str, _Incarnation]
+        self, ready: Ready, future: Future[tuple[float, Sequence[str]]], checked: dict[str, _Incarnation]
     ) -> None:
+        """Mark the nodes that passed a finished check as ready, and report those that timed out."""
         try:
-            at, not_ready = answer.result()
+            finished_at, not_ready = future.result()
         except LinkError:
             return  # the next poll retries
         for node, incarnation in checked.items():
-            if self._lives.get(node) is not incarnation:
+            if self._incarnations.get(node) is not incarnation:
                 continue  # the process has exited meanwhile
             if node not in not_ready:
                 incarnation.passed = True
-                self._set_up_or_report(node, incarnation, at)
-            elif not incarnation.timeout_reported and at - incarnation.since > ready.within.seconds():
+                self._set_up_or_report(node, incarnation, finished_at)
+            elif (
+                not incarnation.timeout_reported and finished_at - incarnation.since > ready.within.seconds()
+            ):
                 incarnation.timeout_reported = True
-                self._report(node, at, False, f"not ready within {ready.within}: {describe_failure(ready)}")
+                self._report(
+                    node, finished_at, False, f"not ready within {ready.within}: {describe_failure(ready)}"
+                )
 
     def _set_up_or_report(self, node: str, incarnation: _Incarnation, at: float | None = None) -> None:
         """Set up a node whose check passed or is absent; if it needs no set-up, report it as ready."""
         incarnation.done = True
         # Drivers written for the first release have no set_up_again.
-        if node in self._bare and hasattr(self._driver, "set_up_again"):
-            self._bare.discard(node)
-            self._set_up.append((node, incarnation, self._submit(partial(self._driver.set_up_again, node))))
+        if node in self._needs_set_up and hasattr(self._driver, "set_up_again"):
+            self._needs_set_up.discard(node)
+            self._running_setups.append(
+                (node, incarnation, self._submit(partial(self._driver.set_up_again, node)))
+            )
         elif node in self._checks:
             self._report(
                 node, time.monotonic() if at is None else at, True, describe_success(self._checks[node])
             )
 
     def _collect_setups(self) -> None:
-        finished = [entry for entry in self._set_up if entry[2].done()]
-        self._set_up = [entry for entry in self._set_up if entry not in finished]
+        """Handle finished post-start set-ups: report the node as ready, fail the run, or retry later."""
+        finished = [entry for entry in self._running_setups if entry[2].done()]
+        self._running_setups = [entry for entry in self._running_setups if entry not in finished]
         for node, incarnation, future in finished:
             error = future.exception()
-            if self._lives.get(node) is not incarnation:
-                self._bare.add(node)  # the process exited meanwhile: retry at its next start
+            if self._incarnations.get(node) is not incarnation:
+                self._needs_set_up.add(node)  # the process exited meanwhile: retry at its next start
             elif isinstance(error, NetworkError | LinkError):
                 self._failed(f"{node} could not be set up after its start: {error}")
             elif error is not None:

@@ -13,12 +13,16 @@ LATE_WINDOW_S = 5.0
 
 def earlier_faults(plan: Plan, step: str) -> tuple[float, float] | None:
     """Return the first start and last end of the steps listed before ``step``; None if not all known."""
-    above = set(takewhile(lambda name: name != step, plan.steps))
-    occurrences = [t for t in plan.occurrences if t.step in above]
-    if above.intersection(plan.open_steps) or any(t.pending or t.awaited for t in occurrences):
+    earlier_steps = set(takewhile(lambda name: name != step, plan.steps))
+    occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps]
+    if earlier_steps.intersection(plan.open_steps) or any(
+        occurrence.pending or occurrence.awaited for occurrence in occurrences
+    ):
         return None
-    ends = (t.start_s if t.end_s is None else t.end_s for t in occurrences)
-    return min((t.start_s for t in occurrences), default=0.0), max(ends, default=0.0)
+    ends = (
+        occurrence.start_s if occurrence.end_s is None else occurrence.end_s for occurrence in occurrences
+    )
+    return min((occurrence.start_s for occurrence in occurrences), default=0.0), max(ends, default=0.0)
 
 
 class RecoveryWait:
@@ -36,12 +40,12 @@ class RecoveryWait:
 
     def check(self, now: float) -> tuple[bool, str]:
         """Return whether the network has recovered, and why it no longer can."""
-        waiting = [one for one in self._recoveries if not one.has_recovered]
-        self.unmet = next((one.last.reason for one in waiting if one.hold.start is None), "")
-        for one in waiting:
-            if one.is_closed(self._zero + now - LATE_WINDOW_S):
-                if one.hold.complete:
-                    self._recoveries.remove(one)  # A brief failure ended the window, but was no relapse.
+        waiting = [recovery for recovery in self._recoveries if not recovery.has_recovered]
+        self.unmet = next((recovery.last.reason for recovery in waiting if recovery.hold.start is None), "")
+        for recovery in waiting:
+            if recovery.is_closed(self._zero + now - LATE_WINDOW_S):
+                if recovery.hold.complete:
+                    self._recoveries.remove(recovery)  # A brief failure ended the window, but was no relapse.
                     continue
-                return False, f"'{one.expectation.name}' was not met in time ({one.last.reason})"
+                return False, f"'{recovery.expectation.name}' was not met in time ({recovery.last.reason})"
         return not waiting, ""

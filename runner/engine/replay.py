@@ -16,19 +16,19 @@ def recorded_discovery(stored: Scenario) -> Discovery:
 
     def survey(network: Network, /, *, folder: str) -> Mapping[str, Sequence[NodeInfo]]:
         nodes = nodes_of(stored.network)
-        return {group.name: [n for n in nodes if n.group == group.name] for group in network.groups}
+        return {group.name: [node for node in nodes if node.group == group.name] for group in network.groups}
 
     return survey
 
 
 def recorded_choices(events: list[dict[str, Any]]) -> dict[str, Any]:
-    """Read each fault's targets from the journal: trial name → ``faults.fault.Chosen``."""
+    """Read each fault's targets from the journal: occurrence name → ``faults.fault.Chosen``."""
     return {
-        str(e["trial"]): Chosen(
-            tuple(e["targets"]),
-            sides={k: tuple(v) for k, v in (e.get("sides") or {}).items()},
-            draws=e.get("draws") or {},
+        str(event["trial"]): Chosen(
+            tuple(event["targets"]),
+            sides={side: tuple(members) for side, members in (event.get("sides") or {}).items()},
+            draws=event.get("draws") or {},
         )
-        for e in events
-        if e["event"] == "step"
+        for event in events
+        if event["event"] == "step"
     }

@@ -37,9 +37,9 @@ class RequestSteps:
 
     def __init__(self, live: EventLoop, requests: AdminRequests) -> None:
         self._live, self._requests = live, requests
-        self._changes = count(1)
-        self._open: list[_Undo] = []
-        self._failed: list[_Undo] = []
+        self._change_numbers = count(1)
+        self._pending_undos: list[_Undo] = []
+        self._failed_undos: list[_Undo] = []
         self._is_ending = False
         self.left: set[str] = set()
         """The targets of requests with ``leaves``, until another membership change succeeds there."""
@@ -47,13 +47,13 @@ class RequestSteps:
     @property
     def busy(self) -> bool:
         """Whether a step is waiting for its undo."""
-        return bool(self._open)
+        return bool(self._pending_undos)
 
     def start(self, trial: str, request: Request, nodes: tuple[str, ...], then: Callback) -> None:
-        """Begin a step. ``then`` receives its result, after the undo if it has one."""
+        """Begin the occurrence named ``trial``. ``then`` receives its result, after any undo."""
         if request.reversal:
             undo = _Undo(trial, request.reversal.request, nodes, request.reversal.after_s, then)
-            self._open.append(undo)
+            self._pending_undos.append(undo)
             then = partial(self._on_first_result, undo)
         self._send(trial, request, nodes, then)
 
@@ -61,7 +61,7 @@ class RequestSteps:
         """Collect the results, and send each undo that is due."""
         self._requests.deliver_results()
         now = self._live.clock.now()
-        for undo in self._open:
+        for undo in self._pending_undos:
             if undo.due <= now or (self._is_ending and undo.due < inf):
                 undo.due, undo.attempts = inf, undo.attempts + 1
                 self._send(undo.occurrence, undo.request, undo.nodes, partial(self._on_undo_result, undo))
@@ -75,24 +75,24 @@ class RequestSteps:
         return [
             f"request '{undo.occurrence}' was not undone at {', '.join(undo.nodes)}: send "
             f"{undo.request.summary}"
-            for undo in (*self._failed, *self._open)
+            for undo in (*self._failed_undos, *self._pending_undos)
         ]
 
     def close(self) -> None:
         """Stop repeating failed requests."""
         self._requests.close()
 
-    def _send(self, trial: str, request: Request, nodes: tuple[str, ...], then: Callback) -> None:
+    def _send(self, occurrence: str, request: Request, nodes: tuple[str, ...], callback: Callback) -> None:
         """Send a request. A membership change is journaled first, because its response may never come."""
-        stake, change = request.new_stake, next(self._changes)
+        stake, change_number = request.new_stake, next(self._change_numbers)
 
-        def record(*, done: bool) -> None:
+        def journal_membership(*, done: bool) -> None:
             if stake is not None:
                 emit(
                     self._live.write,
                     MembershipEvent,
-                    change=change,
-                    trial=trial,
+                    change=change_number,
+                    trial=occurrence,
                     nodes=list(nodes),
                     stake=stake,
                     leaves=request.leaves,
@@ -101,25 +101,27 @@ class RequestSteps:
 
         def on_result(reply: Reply) -> None:
             if reply["status"] == "succeeded":
-                record(done=True)
+                journal_membership(done=True)
                 self.left.difference_update(nodes if request.stake is not None and not request.leaves else ())
-            then(reply)
+            callback(reply)
 
-        record(done=False)
+        journal_membership(done=False)
         self.left.update(nodes if request.leaves else ())
         self._requests.send(request, nodes, on_result)
 
     def _on_first_result(self, undo: _Undo, reply: Reply) -> None:
+        """Keep the result of a step's request, and schedule its undo."""
         undo.first, undo.due = reply, self._live.clock.now() + undo.after_s
 
     def _on_undo_result(self, undo: _Undo, reply: Reply) -> None:
+        """Retry a failed undo after a second, or finish the step and pass on its result."""
         is_undone = reply["status"] == "succeeded"
         if not is_undone and undo.attempts < UNDO_ATTEMPTS:
             undo.due = self._live.clock.now() + 1.0
             return
-        self._open.remove(undo)
+        self._pending_undos.remove(undo)
         if is_undone:
             undo.then(undo.first or reply)
         else:
-            self._failed.append(undo)
+            self._failed_undos.append(undo)
             undo.then({"status": "failed", "why": f"its undo failed: {reply['why']}"})

@@ -149,34 +149,36 @@ def run_scenario(
         except BaseException as error:
             live.end("error", f"internal error: {error!r}")
             live.heal()
-            failed = live.activities.roll_back()
-            live.finish(live.tear_down() + failed, kept=False)
+            rollback_failures = live.activities.roll_back()
+            live.finish(live.tear_down() + rollback_failures, kept=False)
             raise
-        left = live.heal()  # provisional: teardown reports leftovers more reliably
+        leftovers = live.heal()  # provisional: teardown reports leftovers more reliably
         live.loads.finish()
-        failed = live.activities.roll_back()
-        kept = live.is_listening and not stopping.asked and _is_kept(options.keep, scenario, live)
-        if not kept:
-            left = live.tear_down()
+        rollback_failures = live.activities.roll_back()
+        keeps_network = live.is_listening and not stopping.asked and _is_kept(options.keep, scenario, live)
+        if not keeps_network:
+            leftovers = live.tear_down()
         inputs.record_end(directory)
-        live.finish(left + failed, kept=kept)
+        live.finish(leftovers + rollback_failures, kept=keeps_network)
         verdict = judge(live.judged, live.record)
-        if live.deployment and options.keep_failed and not kept and verdict.verdict == "held":
-            left += live.deployment.remove()  # its teardown can still fail
+        if live.deployment and options.keep_failed and not keeps_network and verdict.verdict == "held":
+            leftovers += live.deployment.remove()  # its teardown can still fail
             if live.journal_containers():
                 verdict = judge(live.judged, live.record)
-        _write(live, scenario, directory, verdict)  # Being killed during the analysis must not lose it.
+        _write_results(
+            live, scenario, directory, verdict
+        )  # Being killed during the analysis must not lose it.
         if verdict.verdict == "held" and not options.skip_blind_spots:
             verdict = with_blind_spots(verdict, live.judged, live.record, requested=options.blind_spots)
-            _write(live, live.judged, directory, verdict)
-        if kept:
+            _write_results(live, live.judged, directory, verdict)
+        if keeps_network:
             emit(live.write, KeptEvent, verdict=verdict.verdict, reasons=list(verdict.reasons))
             live.keep_network()
-            left = live.tear_down()
-        left += _release_deployment(live, verdict)
-    left += failed
-    code = NOT_HEALED if left else verdict.exit_code
-    return Outcome(code, live.why or "; ".join(left), directory.path, verdict)
+            leftovers = live.tear_down()
+        leftovers += _release_deployment(live, verdict)
+    leftovers += rollback_failures
+    exit_code = NOT_HEALED if leftovers else verdict.exit_code
+    return Outcome(exit_code, live.why or "; ".join(leftovers), directory.path, verdict)
 
 
 def _release_deployment(live: LiveRun, verdict: Verdict) -> list[str]:
@@ -188,18 +190,18 @@ def _release_deployment(live: LiveRun, verdict: Verdict) -> list[str]:
     return live.deployment.remove()
 
 
-def _refused(error: PreflightError | Missing, left: list[str], directory: RunDirectory) -> Outcome:
+def _refused(error: PreflightError | Missing, leftovers: list[str], directory: RunDirectory) -> Outcome:
     """Report an unsupported plan as bad input, and remove its run directory."""
     shutil.rmtree(directory.path, ignore_errors=True)
     problems = error.problems if isinstance(error, PreflightError) else (str(error),)
-    if left:
-        return Outcome(NOT_HEALED, "; ".join(left), problems=problems)
+    if leftovers:
+        return Outcome(NOT_HEALED, "; ".join(leftovers), problems=problems)
     unsupported = error.unsupported if isinstance(error, PreflightError) else {}
     text = "the scenario cannot be run here; nothing was changed"
     return Outcome(BAD_INPUT, text, problems=problems, unsupported=unsupported)
 
 
-def _write(live: LiveRun, scenario: Scenario, directory: RunDirectory, verdict: Verdict) -> None:
+def _write_results(live: LiveRun, scenario: Scenario, directory: RunDirectory, verdict: Verdict) -> None:
     """Write the verdict and the judged scenario, unless the run directory has become unusable."""
     try:
         if live.judged is not scenario:
@@ -212,6 +214,7 @@ def _write(live: LiveRun, scenario: Scenario, directory: RunDirectory, verdict: 
 
 
 def _is_kept(keep: Keep, scenario: Scenario, live: LiveRun) -> bool:
+    """Return whether the network stays up after the run, judging the run if ``keep`` depends on that."""
     if keep == "on_violation":
         return judge(scenario, live.record).verdict == "violated"
     return keep == "always"

@@ -49,26 +49,26 @@ class Scheduler:
         self._write = write
         self._generation = 0
         self._sent: dict[str, PlannedChange] = {}
-        self._right: tuple[float, ...] = ()
+        self._correction_times: tuple[float, ...] = ()
         """Times of corrective changes, needed when a just-cancelled change was applied anyway."""
-        self._newest: frozenset[str] = frozenset()
+        self._latest_keys: frozenset[str] = frozenset()
         """Keys of the latest generation's changes, which supersede all earlier pending ones."""
-        self._arrived: frozenset[str] = frozenset()
+        self._received_keys: frozenset[str] = frozenset()
         """Keys that the agents are known to have received; an interrupted request may be lost."""
         self._started: set[str] = set()
         self._started_until = float("-inf")
         self._latest: tuple[PlannedChange, float] | None = None
         """The change that started last, and its start. An earlier, slower change may be reported after it."""
         self._last_message: list[Any] = []
-        self.model = NetworkModel(tuple(n.name for n in plan.nodes))
+        self.model = NetworkModel(tuple(node.name for node in plan.nodes))
         self.on_begun: list[Callable[[PlannedChange, float], None]] = []
         self._pending_callbacks: list[Callable[[float], None]] = []
-        self._again: dict[str, list[Callable[[float], None]]] = {}
+        self._resend_callbacks: dict[str, list[Callable[[float], None]]] = {}
 
     def set_plan(self, plan: Plan) -> None:
         """Switch to a new plan; changes already applied are unaffected."""
         self.plan = plan
-        self._instants = change_times(plan)
+        self._change_times = change_times(plan)
         self._change_cache: dict[float, tuple[PlannedChange, tuple[Any, ...]]] = {}
         """Cache of time → change and its message content, which every loop iteration needs."""
 
@@ -79,7 +79,8 @@ class Scheduler:
         """
         start = self._clock.now() + DRY_RUN_LEAD_S
         messages = [
-            {**self._message(c, 0.0), "at": self._clock.to_monotonic(start)} for c in changes(self.plan)
+            {**self._message(change, 0.0), "at": self._clock.to_monotonic(start)}
+            for change in changes(self.plan)
         ]
         try:
             self._reconcile(messages)
@@ -92,9 +93,9 @@ class Scheduler:
 
     def apply_baseline(self) -> None:
         """Apply the network's baseline conditions, if any, before the nodes start."""
-        normal = healthy_model(self.plan, float("-inf"))
-        if normal.describe():
-            self._send([PlannedChange(float("-inf"), BASELINE_KEY, normal)])
+        baseline = healthy_model(self.plan, float("-inf"))
+        if baseline.describe():
+            self._send([PlannedChange(float("-inf"), BASELINE_KEY, baseline)])
 
     def send_ahead(self) -> None:
         """Send the changes due within half a lease, unless already sent or a change is imminent."""
@@ -104,28 +105,27 @@ class Scheduler:
         upcoming, message = [change for change, _ in prepared], [entry for _, entry in prepared]
         if message == self._last_message and not self._pending_callbacks:
             return
-        pending = [self._sent[k] for k in self._arrived - self._started]
-        if any(c.at_s <= now + GUARD_S for c in pending):
+        pending = [self._sent[key] for key in self._received_keys - self._started]
+        if any(change.at_s <= now + GUARD_S for change in pending):
             return
-        if self._pending_callbacks and not any(
-            c.at_s <= now for c in upcoming
-        ):  # a due change carries the full state
+        # A change that is due carries the full state, so no resend is needed then.
+        if self._pending_callbacks and not any(change.at_s <= now for change in upcoming):
             resends = [PlannedChange(float("-inf"), f"again-{self._generation + 1}", self.model)]
         self._send(upcoming, resends)
         self._last_message = message
         if resends:
-            self._again[resends[0].key], self._pending_callbacks = self._pending_callbacks, []
+            self._resend_callbacks[resends[0].key], self._pending_callbacks = self._pending_callbacks, []
 
     def _upcoming(self, until_s: float) -> list[tuple[PlannedChange, tuple[Any, ...]]]:
-        """Return the pending changes that start by ``until_s``."""
-        first, last = (bisect_right(self._instants, t) for t in (self._started_until, until_s))
-        right = (t for t in self._right if self._started_until < t <= until_s)
-        ahead = sorted({*self._instants[first:last], *right})
-        for at in ahead:
-            if at not in self._change_cache:
-                change = change_at(self.plan, at)
-                self._change_cache[at] = change, (change.key, at, change.model.describe(), change.events)
-        return [self._change_cache[at] for at in ahead]
+        """Return the pending changes that start by ``until_s``, each with its (key, time, state, events)."""
+        first, last = (bisect_right(self._change_times, time_s) for time_s in (self._started_until, until_s))
+        corrections = (time_s for time_s in self._correction_times if self._started_until < time_s <= until_s)
+        times = sorted({*self._change_times[first:last], *corrections})
+        for at_s in times:
+            if at_s not in self._change_cache:
+                change = change_at(self.plan, at_s)
+                self._change_cache[at_s] = change, (change.key, at_s, change.model.describe(), change.events)
+        return [self._change_cache[at_s] for at_s in times]
 
     def resend_state(self, then: Callable[[float], None]) -> None:
         """Resend the current state with the next changes, for a host that may lack it.
@@ -137,9 +137,9 @@ class Scheduler:
     def affects(self, node: str) -> bool:
         """Return whether any active condition affects a node."""
         state = self.model.describe()
-        links = [state.pop(part, None) or {} for part in link_condition_kinds()]
+        link_conditions = [state.pop(part, None) or {} for part in link_condition_kinds()]
         return any(node in part for part in state.values()) or any(
-            node in block for part in links for block in part.get("blocks", ())
+            node in block for part in link_conditions for block in part.get("blocks", ())
         )
 
     @property
@@ -149,24 +149,25 @@ class Scheduler:
 
     def next_at(self) -> float | None:
         """Return the timeline time of the next change, if any."""
-        return next(iter(self._instants[bisect_right(self._instants, self._started_until) :]), None)
+        return next(iter(self._change_times[bisect_right(self._change_times, self._started_until) :]), None)
 
     def earliest_start(self) -> float:
         """Return the timeline time at which an interactive change should start.
 
         A single host allows a shorter lead, unless an imminent change could be reordered with this one.
         """
-        now, follows = self._clock.timeline(), self.next_at()
-        alone = not self._fleet.several and (follows is None or follows > now + INTERACTIVE_LEAD_S)
-        return now + (SINGLE_HOST_LEAD_S if alone else INTERACTIVE_LEAD_S)
+        now, next_change_s = self._clock.timeline(), self.next_at()
+        can_start_sooner = not self._fleet.several and (
+            next_change_s is None or next_change_s > now + INTERACTIVE_LEAD_S
+        )
+        return now + (SINGLE_HOST_LEAD_S if can_start_sooner else INTERACTIVE_LEAD_S)
 
     def heal(self) -> str:
         """Replace all pending changes with an immediate heal; return its key. Raises LinkError."""
         key = f"heal-{self._generation + 1}"
         healed = NetworkModel(self.model.nodes)
-        if (
-            self.plan.scenario.network.replaces_nodes
-        ):  # a rollback would stop the nodes during the final reads
+        # Keep the nodes' versions: a rollback would stop the nodes during the final reads.
+        if self.plan.scenario.network.replaces_nodes:
             for node, version in self.model.on_nodes(Version).items():
                 healed = healed.with_version([node], version.name)
         self._send([PlannedChange(self._clock.timeline(), key, healed)])
@@ -179,24 +180,25 @@ class Scheduler:
     def on_reconnect(self, generation: int | None) -> None:
         """Handle an agent's reconnection; ``generation`` is the last one that it received."""
         if generation == self._generation:
-            self._arrived = self._newest
+            self._received_keys = self._latest_keys
         else:  # the agent may have missed the current state
             self._last_message = []
             self.resend_state(lambda done: None)
 
     def on_applied(self, event: Mapping[str, Any]) -> None:
         """Journal the model that is active after a change that the agents report as applied."""
-        for callback in self._again.pop(event["key"], ()):
+        for callback in self._resend_callbacks.pop(event["key"], ()):
             callback(self._clock.from_monotonic(event["done"]))
         change = self._sent.get(event["key"])
         if change is None or event["key"] in self._started:
             return
         self._started.add(event["key"])
         self._started_until = max(self._started_until, change.at_s)
-        self._last_message = [m for m in self._last_message if m[0] != event["key"]]
+        self._last_message = [entry for entry in self._last_message if entry[0] != event["key"]]
+        # A change from a superseded plan was applied anyway: schedule a correction.
         if change.key.startswith(PLANNED_KEY_PREFIX) and change.model != model_at(self.plan, change.at_s):
-            self._right = (round_time(self._clock.timeline() + INTERACTIVE_LEAD_S),)
-        due, at, done = (self._clock.from_monotonic(event[k]) for k in ("asked", "at", "done"))
+            self._correction_times = (round_time(self._clock.timeline() + INTERACTIVE_LEAD_S),)
+        due, at, done = (self._clock.from_monotonic(event[key]) for key in ("asked", "at", "done"))
         if self._latest is None or at >= self._latest[1]:
             self._latest, self.model = (change, at), change.model
         zero = self._clock.zero or 0.0
@@ -211,11 +213,11 @@ class Scheduler:
             at=at,
             done=done,
             key=change.key,
-            events=[dict(e) for e in change.events],
+            events=[dict(node_event) for node_event in change.events],
             problems=list(event.get("problems", ())),
             hosts={
                 name: {
-                    **{k: self._clock.from_monotonic(report[k]) for k in ("at", "done")},
+                    **{key: self._clock.from_monotonic(report[key]) for key in ("at", "done")},
                     "raw": report["raw"],
                 }
                 for name, report in event.get("hosts", {}).items()
@@ -226,14 +228,14 @@ class Scheduler:
             if self._latest[0] is not change:  # listeners must end on the state that is active
                 listener(*self._latest)
 
-    def _send(self, coming: list[PlannedChange], repeated: Sequence[PlannedChange] = ()) -> None:
+    def _send(self, upcoming: list[PlannedChange], repeated: Sequence[PlannedChange] = ()) -> None:
         """Replace the pending changes; ``repeated`` only repeats the current state. Raises LinkError."""
         zero = self._clock.zero or 0.0
-        for change in coming:
+        for change in upcoming:
             self._sent[change.key] = change
-        self._newest = frozenset(c.key for c in coming)
-        self._reconcile([self._message(c, zero) for c in (*repeated, *coming)])
-        self._arrived = self._newest
+        self._latest_keys = frozenset(change.key for change in upcoming)
+        self._reconcile([self._message(change, zero) for change in (*repeated, *upcoming)])
+        self._received_keys = self._latest_keys
 
     def _message(self, change: PlannedChange, zero: float) -> dict[str, Any]:
         """Serialize a change for the agents, with times on the runner's monotonic clock."""
@@ -242,7 +244,7 @@ class Scheduler:
             "at": self._clock.to_monotonic(at),
             "key": change.key,
             "state": moved_state(self._desired_state(change), lambda t: self._clock.to_monotonic(zero + t)),
-            "events": [dict(e) for e in change.events],
+            "events": [dict(event) for event in change.events],
         }
 
     def _desired_state(self, change: PlannedChange) -> dict[str, Any]:

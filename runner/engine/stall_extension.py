@@ -34,6 +34,6 @@ class StallExtension:
                 for status in self._watch.pending(now)
                 if status.phase in ("after", "always")
             )
-            wanted_s = self._lost_s + aftermath_s(self._lost_s) + RESOLUTION_S
-            self._seconds = min(MAX_EXTENSION_S, wanted_s) if is_failing else 0.0
+            needed_s = self._lost_s + aftermath_s(self._lost_s) + RESOLUTION_S
+            self._seconds = min(MAX_EXTENSION_S, needed_s) if is_failing else 0.0
         return self._seconds or 0.0

@@ -65,21 +65,22 @@ class SteadyStateWait:
             return
         if live.loads.unstarted and (state.reached or live.watch.all_respond):
             live.loads.begin(now)
-        workload = live.loads.pending_reason(now, state.learnt.get("hold_s", 0.0))
-        self._warming_since = now if workload else None
-        if state.reached and not workload:
+        workload_reason = live.loads.pending_reason(now, state.learnt.get("hold_s", 0.0))
+        self._warming_since = now if workload_reason else None
+        if state.reached and not workload_reason:
             if live.run_control.may_begin():
                 live.begin_timeline(now, state.learnt)
         elif state.failed and not live.run_control.tolerates_unsteady(now):
             live.end("abort", f"the steady state was not reached: {state.reason}")
         else:
-            self._announce(now, workload or state.reason)
+            self._announce(now, workload_reason or state.reason)
 
     def _announce(self, now: float, reason: str) -> None:
+        """Report what the steady state is waiting for, and its requirements the first time."""
         if not self._notices.is_due("steady state", reason, now):
             return
-        if not self._has_announced and (needs := _requirements(self._live.scheduler.plan.scenario)):
-            emit(self._live.write, ProgressEvent, text=f"the steady state needs {needs}")
+        if not self._has_announced and (requirements := _requirements(self._live.scheduler.plan.scenario)):
+            emit(self._live.write, ProgressEvent, text=f"the steady state needs {requirements}")
         self._has_announced = True
         emit(self._live.write, ProgressEvent, text=f"waiting for the steady state: {reason}", awaited=reason)
 
@@ -87,29 +88,31 @@ class SteadyStateWait:
 def _requirements(scenario: Scenario) -> str:
     """Describe the conditions of the ``before`` expectations, with their deadlines."""
     return "; and ".join(
-        f"{_condition(one.that)} within {format_time(within_and_hold(one, scenario.network.units)[0])}"
-        for one in scenario.expect
-        if one.phase == "before"
+        f"{_describe_condition(expectation.that)} within "
+        f"{format_time(within_and_hold(expectation, scenario.network.units)[0])}"
+        for expectation in scenario.expect
+        if expectation.phase == "before"
     )
 
 
-def _condition(expression: That) -> str:
+def _describe_condition(expression: That) -> str:
+    """Describe a condition in a few words."""
     if isinstance(expression, Is):
         return str(expression.bound)
     if isinstance(expression, Named):
         return expression.text or expression.predicate.name
     if isinstance(expression, All):
-        return expression.name or f"[{', '.join(map(_condition, expression.parts))}]"
-    return f"not {_condition(expression.inner)}"
+        return expression.name or f"[{', '.join(map(_describe_condition, expression.parts))}]"
+    return f"not {_describe_condition(expression.inner)}"
 
 
 def fail_on_exited_nodes(live: SteadyStateContext) -> None:
     """End the run if a node exited before the steady state, since results would be meaningless."""
-    exited = [n for n, runs in live.agent_events.runs.items() if not runs]
-    exited = [n for n in exited if group_of(live.driver.network, n).restarts != "always"]
+    exited = [name for name, is_alive in live.agent_events.runs.items() if not is_alive]
+    exited = [name for name in exited if group_of(live.driver.network, name).restarts != "always"]
     if exited:
         members = live.driver.link.request("members", nodes=exited)
-        for node in (n for n in exited if not members.get(n, True)):
+        for node in (name for name in exited if not members.get(name, True)):
             log = live.driver.log_of(node)
-            see = "" if log is None else f"; see {log}"
-            live.end("error", f"{node} ended by itself before the steady state{see}", "node_exited")
+            log_hint = "" if log is None else f"; see {log}"
+            live.end("error", f"{node} ended by itself before the steady state{log_hint}", "node_exited")

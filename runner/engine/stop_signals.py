@@ -20,7 +20,7 @@ class Stop:
     def __init__(self) -> None:
         self.asked = 0
         self.why = ""
-        self._before: dict[signal.Signals, object] = {}
+        self._previous_handlers: dict[signal.Signals, object] = {}
 
     def ask(self, why: str) -> None:
         """Request a stop; a second request makes it urgent."""
@@ -35,21 +35,22 @@ class Stop:
     def __enter__(self) -> Stop:
         if threading.current_thread() is threading.main_thread():
             for number in STOP_SIGNALS:
-                self._before[number] = signal.signal(number, self._on_signal)
+                self._previous_handlers[number] = signal.signal(number, self._on_signal)
             self._follow_leader()
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        for number, handler in self._before.items():
+        for number, handler in self._previous_handlers.items():
             signal.signal(number, handler)  # type: ignore[arg-type]
 
     def _follow_leader(self) -> None:
-        leader = os.environ.get(LEADER)
-        if leader:
+        """Stop when the controlling Seatrial process exits, or now if it already has."""
+        leader_pid = os.environ.get(LEADER)
+        if leader_pid:
             die_with_parent(signal.SIGTERM)
-            if str(os.getppid()) != leader:
+            if str(os.getppid()) != leader_pid:
                 self.ask("the controlling Seatrial process exited")
 
     def _on_signal(self, number: int, frame: FrameType | None) -> None:

@@ -51,7 +51,7 @@ def flags_of(options: RunOptions, *, verbose: bool = False) -> list[str]:
         "--blind-spots": options.blind_spots,
         "--verbose": verbose,
     }
-    words = [flag for flag, is_set in switches.items() if is_set]
+    flags = [flag for flag, is_set in switches.items() if is_set]
     for flag, seconds in (("--timeout", options.timeout_s), ("--lease", options.lease_s)):
-        words += [] if seconds is None else [flag, f"{seconds:.3f}s"]
-    return words + ([] if options.seed is None else ["--seed", str(options.seed)])
+        flags += [] if seconds is None else [flag, f"{seconds:.3f}s"]
+    return flags + ([] if options.seed is None else ["--seed", str(options.seed)])

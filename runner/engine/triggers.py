@@ -67,7 +67,7 @@ class Triggers:
 
     def forget(self, steps: Collection[str]) -> None:
         """Discard the state of these steps, so that their names can be reused."""
-        self._given_up = {k: v for k, v in self._given_up.items() if k not in steps}
+        self._given_up = {name: reason for name, reason in self._given_up.items() if name not in steps}
         for step in steps:
             self._recoveries.pop(step, None)
             self._graph_unknown_since.pop(step, None)
@@ -81,58 +81,66 @@ class Triggers:
             return TriggerOutcome(unmet=f"a step could not be scheduled: {error}")
 
     def _evaluate(self, plan: Plan) -> TriggerOutcome:
+        """Start, end and continue the steps whose conditions are met, then check the abort conditions."""
         now = self._clock.timeline()
-        changed = plan
+        new_plan = plan
         for step in plan.scenario.timeline:
-            if step.name in changed.open_steps and step.name not in self._given_up:
-                changed, unmet = self._open_step(changed, step, now)
+            if step.name in new_plan.open_steps and step.name not in self._given_up:
+                new_plan, unmet = self._start_if_due(new_plan, step, now)
                 if unmet:
                     self._given_up[step.name] = unmet
                     return TriggerOutcome(unmet=unmet, step=step.name)
             if step.until is not None:
-                changed = self._until(changed, step, now)
+                new_plan = self._end_if_condition_met(new_plan, step, now)
             if step.roll is not None and step.roll.next is not None:
-                changed, unmet = self._roll(changed, step, step.roll.next, now)
+                new_plan, unmet = self._continue_rolling_fault(new_plan, step, step.roll.next, now)
                 if unmet:
                     return TriggerOutcome(unmet=unmet, step=step.name)
-        return TriggerOutcome(plan=changed if changed is not plan else None, abort=self._abort(plan, now))
+        return TriggerOutcome(
+            plan=new_plan if new_plan is not plan else None, abort=self._abort_reason(plan, now)
+        )
 
     def genesis_s(self) -> float | None:
         """Return the genesis time on the timeline, if known."""
         genesis = self._genesis.at()
         return None if genesis is None else genesis - (self._clock.zero or 0.0)
 
-    def _open_step(self, plan: Plan, step: Step, now: float) -> tuple[Plan, str]:
-        opens = planning.opens_at(plan, step.name, self.genesis_s())
-        redrawn = step.name in plan.next_draws
-        if step.at is not None and step.at.anchor in ("next", "nth") and not redrawn:
+    def _start_if_due(self, plan: Plan, step: Step, now: float) -> tuple[Plan, str]:
+        """Start an unscheduled step if it is due and its conditions are met.
+
+        Return the resulting plan, and the reason if the step can never start (otherwise an empty string).
+        """
+        opens_s = planning.opens_at(plan, step.name, self.genesis_s())
+        redraws_targets = step.name in plan.next_draws
+        if step.at is not None and step.at.anchor in ("next", "nth") and not redraws_targets:
             if self.genesis_s() is None:
                 return plan, self._await_genesis(step.name, now)
-            while opens is not None and step.at.anchor == "next" and opens < self._genesis_unknown_at:
-                opens += plan.scenario.network.units[step.at.name]
+            # Skip the protocol boundaries that passed while the genesis time was unknown.
+            while opens_s is not None and step.at.anchor == "next" and opens_s < self._genesis_unknown_at:
+                opens_s += plan.scenario.network.units[step.at.name]
         if step.after_recovery:
             self._follow_recovery(plan, step.name, now)
-        if opens is None or now < opens - (REDRAW_S if redrawn else LEAD_S):
+        if opens_s is None or now < opens_s - (REDRAW_S if redraws_targets else LEAD_S):
             return plan, ""
         if step.after_recovery:
             unmet = self._await_recovery(step.name, now)
             if step.name not in self._recovered_at:
                 return plan, unmet
-            opens = max(opens, self._recovered_at[step.name])
-        if step.when is None or redrawn:
+            opens_s = max(opens_s, self._recovered_at[step.name])
+        if step.when is None or redraws_targets:
             if self._awaits_graph(step, now):
                 return plan, ""
-            self._record_postponement(step, opens, now + LEAD_S)
-            return self._activate(plan, step, max(now + LEAD_S, opens))
-        if now < opens:
+            self._record_postponement(step, opens_s, now + LEAD_S)
+            return self._activate(plan, step, max(now + LEAD_S, opens_s))
+        if now < opens_s:
             return plan, ""
-        finding = self._watch.evaluate(step.when, since=opens)
+        finding = self._watch.evaluate(step.when, since=opens_s)
         if finding.answer is Answer.HELD:
             if self._awaits_graph(step, now):
                 return plan, ""
             emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=True)
             return self._activate(plan, step, now + LEAD_S)
-        if now > wait_deadline(step.within, plan.scenario.network.units, opens):
+        if now > wait_deadline(step.within, plan.scenario.network.units, opens_s):
             emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=False)
             return (
                 plan,
@@ -165,9 +173,10 @@ class Triggers:
 
     def _follow_recovery(self, plan: Plan, step: str, now: float) -> None:
         """Watch the recovery from the end of the steps above, however much later the step is due."""
-        faults = None if step in self._recoveries else earlier_faults(plan, step)
-        if faults is not None and now >= faults[1]:
-            self._recoveries[step] = RecoveryWait(plan, self._watch, *faults)
+        fault_period = None if step in self._recoveries else earlier_faults(plan, step)
+        # ``fault_period`` is (first start, last end).
+        if fault_period is not None and now >= fault_period[1]:
+            self._recoveries[step] = RecoveryWait(plan, self._watch, *fault_period)
 
     def _await_recovery(self, step: str, now: float) -> str:
         """Record when the network has recovered from the steps above; return why it no longer can, or ""."""
@@ -199,13 +208,18 @@ class Triggers:
         return False
 
     def _activate(self, plan: Plan, step: Step, at_s: float) -> tuple[Plan, str]:
+        """Schedule a step at ``at_s``; return the new plan, or the old plan and an error."""
         try:
             activated = planning.activate(
                 plan, step.name, at_s, facts=self._watch.facts(), graphs=self._watch.graph
             )
             if step.fault.graphs_needed() and (earliest := self._clock.timeline() + LEAD_S) > at_s:
                 # Analyzing a large graph uses up the lead time. Start later, so the fault keeps its duration.
-                chosen = {t.name: t.chosen for t in activated.occurrences if t.step == step.name}
+                chosen = {
+                    occurrence.name: occurrence.chosen
+                    for occurrence in activated.occurrences
+                    if occurrence.step == step.name
+                }
                 activated = planning.activate(
                     replace(plan, choices={**plan.choices, **chosen}), step.name, earliest
                 )
@@ -213,7 +227,8 @@ class Triggers:
         except PlanError as error:
             return plan, f"a step could not be scheduled: {error}"
 
-    def _until(self, plan: Plan, step: Step, now: float) -> Plan:
+    def _end_if_condition_met(self, plan: Plan, step: Step, now: float) -> Plan:
+        """Return the plan with the step's active occurrences ended if its ``until`` condition holds."""
         for occurrence in plan.occurrences:
             if (
                 occurrence.step != step.name
@@ -230,40 +245,47 @@ class Triggers:
                 self._announce(f"end '{occurrence.name}'", finding.reason, now)
         return plan
 
-    def _roll(self, plan: Plan, step: Step, condition: That, now: float) -> tuple[Plan, str]:
+    def _continue_rolling_fault(
+        self, plan: Plan, step: Step, condition: That, now: float
+    ) -> tuple[Plan, str]:
+        """Start the next batch of a rolling fault once its ``next`` condition holds on the previous batch.
+
+        Return the resulting plan, and the reason if the wait timed out (otherwise an empty string).
+        """
         for occurrence in plan.occurrences:
             if occurrence.step != step.name or not occurrence.pending:
                 continue
-            began, names = _last_batch(occurrence)
-            if now < began + SETTLE_S:
+            batch_done_s, batch_nodes = _last_batch(occurrence)
+            if now < batch_done_s + SETTLE_S:
                 continue
-            finding = self._watch.evaluate(restrict_to(condition, names), since=began)
+            finding = self._watch.evaluate(restrict_to(condition, batch_nodes), since=batch_done_s)
             if finding.answer is Answer.HELD:
                 return planning.activate_batch(plan, occurrence.name, now + LEAD_S), ""
             within = step.roll.within if step.roll else None
-            if now > wait_deadline(within, plan.scenario.network.units, began):
+            if now > wait_deadline(within, plan.scenario.network.units, batch_done_s):
                 emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=False)
                 return (
                     plan,
-                    f"the rolling fault '{step.name}' stopped at {', '.join(names)}: its 'next' condition"
-                    f" was not met within {within} ({finding.reason})",
+                    f"the rolling fault '{step.name}' stopped at {', '.join(batch_nodes)}: "
+                    f"its 'next' condition was not met within {within} ({finding.reason})",
                 )
-            self._announce(f"continue '{step.name}' after {names[-1]}", finding.reason, now)
+            self._announce(f"continue '{step.name}' after {batch_nodes[-1]}", finding.reason, now)
         return plan, ""
 
-    def _abort(self, plan: Plan, now: float) -> str:
-        for number, abort in enumerate(plan.scenario.abort):
+    def _abort_reason(self, plan: Plan, now: float) -> str:
+        """Return the reason to abort if a condition has held for long enough, or an empty string."""
+        for index, abort in enumerate(plan.scenario.abort):
             finding = self._watch.evaluate(abort.when, since=0.0)
             if finding.answer is not Answer.HELD:
-                self._abort_since.pop(number, None)
+                self._abort_since.pop(index, None)
                 continue
-            since = self._abort_since.setdefault(number, now)
-            if now - since >= _hold(abort, plan):
+            since = self._abort_since.setdefault(index, now)
+            if now - since >= _abort_hold_s(abort, plan):
                 return f"abort condition held: {finding.reason}"
         return ""
 
 
-def _hold(abort: Abort, plan: Plan) -> float:
+def _abort_hold_s(abort: Abort, plan: Plan) -> float:
     return abort.hold.seconds(plan.scenario.network.units)
 
 
@@ -272,10 +294,12 @@ def _last_batch(occurrence: PlannedOccurrence) -> tuple[float, tuple[str, ...]]:
 
     A batch completes when its fault ends, or at its start if the fault persists.
     """
-    last = max(occurrence.spans, key=lambda s: s.start_s)
-    began = last.start_s if last.end_s is None or occurrence.fault.stays else last.end_s
-    units = last.units if last.units is not None else frozenset(occurrence.chosen.targets)
-    return began, tuple(sorted({n for u in units for n in ((u,) if isinstance(u, str) else u)}))
+    last_span = max(occurrence.spans, key=lambda span: span.start_s)
+    done_s = last_span.start_s if last_span.end_s is None or occurrence.fault.stays else last_span.end_s
+    units = last_span.units if last_span.units is not None else frozenset(occurrence.chosen.targets)
+    return done_s, tuple(
+        sorted({node for unit in units for node in ((unit,) if isinstance(unit, str) else unit)})
+    )
 
 
 def restrict_to(that: That, names: tuple[str, ...]) -> That:

@@ -41,30 +41,34 @@ def unverifiable(
     prefix = f"step '{occurrence.step}' cannot be verified"
     effects = (own_effect(occurrence, nodes, span.start_s) for span in occurrence.spans)
     if "shaped" in occurrence.fault.claims():
-        local = [(a, b) for a, b in permutations(nodes, 2) if host_of(a) == host_of(b)]
-        if not any(effect.link(*pair) for effect in effects for pair in local):
+        same_host_pairs = [(a, b) for a, b in permutations(nodes, 2) if host_of(a) == host_of(b)]
+        if not any(effect.link(*pair) for effect in effects for pair in same_host_pairs):
             return Unverifiable(f"{prefix}: {LINKS_UNMEASURED}", fixable=False)
     elif routes.routed or routes.unreachable:
         for effect in effects:
-            for why in _partition_problems(plan, effect, routes):
-                return Unverifiable(f"{prefix}: {why}", fixable=True)
+            for problem in _partition_problems(plan, effect, routes):
+                return Unverifiable(f"{prefix}: {problem}", fixable=True)
     return None
 
 
 def _partition_problems(plan: Plan, effect: NetworkModel, routes: ProbeRoutes) -> Iterator[str]:
     """Yield a reason for each link between node groups on which no pair can show the partition."""
     blocks = effect.blocks()
-    for pairs in ([(a, b) for a in one for b in other if a != b] for one in blocks for other in blocks):
-        closed = effect.on_link(*pairs[0], PortCut) if pairs else None
-        if not pairs or not (closed or effect.is_cut(*pairs[0])):
+    for pairs in (
+        [(a, target) for a in sources for target in targets if a != target]
+        for sources in blocks
+        for targets in blocks
+    ):
+        port_cut = effect.on_link(*pairs[0], PortCut) if pairs else None
+        if not pairs or not (port_cut or effect.is_cut(*pairs[0])):
             continue
         reachable = [pair for pair in pairs if pair not in routes.unreachable]
         if not reachable:
             yield f"{describe_unreachable(pairs)}; {OPEN_PORTS}"
-        elif closed and all(pair in routes.routed for pair in reachable):
-            declared = ports_of(plan)
+        elif port_cut and all(pair in routes.routed for pair in reachable):
+            declared_ports = ports_of(plan)
             if not any(
-                _has_control_port(routes, pair, set(numbers(declared[pair[1]], closed.ports)))
+                _has_control_port(routes, pair, set(numbers(declared_ports[pair[1]], port_cut.ports)))
                 for pair in reachable
             ):
                 a, b = min(reachable)
@@ -75,4 +79,5 @@ def _partition_problems(plan: Plan, effect: NetworkModel, routes: ProbeRoutes) -
 
 
 def _has_control_port(routes: ProbeRoutes, pair: Pair, blocked: set[int]) -> bool:
+    """Return whether the pair's probes cover all blocked ports and at least one other port."""
     return blocked < {port for _, _, port in routes.routed[pair]}

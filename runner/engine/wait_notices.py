@@ -25,8 +25,8 @@ class WaitNotices:
     def is_due(self, wait: str, reason: str, now: float) -> bool:
         """Return whether to announce the wait called ``wait`` now; its first call starts the wait."""
         subject = _VALUES.sub("", reason)
-        at, announced = self._last.setdefault(wait, (now, None))
-        if now - at < (REPEAT_S if subject == announced else ANNOUNCE_AFTER_S):
+        last_at, last_subject = self._last.setdefault(wait, (now, None))
+        if now - last_at < (REPEAT_S if subject == last_subject else ANNOUNCE_AFTER_S):
             return False
         if not self._repeat:
             if (wait, subject) in self._announced:

@@ -85,7 +85,7 @@ class RunningWorkload:
             "every": self.every,
             "timeout": self.timeout,
             "at": self.at,
-            "streams": {name: [k, self.phase(name)] for k, name in enumerate(self.senders)},
+            "streams": {name: [stream, self.phase(name)] for stream, name in enumerate(self.senders)},
             "readers": list(self.readers),
             "walks": find is not None and find.by_height,
             "counts": find is not None and (find.by_height or find.counts),
@@ -107,7 +107,7 @@ class WorkloadRequests:
 
     def __init__(self, driver: Driver, folder: Path) -> None:
         self._driver, self._folder = driver, folder
-        self._puts = node_substitutions(driver, kept=REQUEST_VARIABLES)
+        self._substitutions = node_substitutions(driver, kept=REQUEST_VARIABLES)
         self._nodes = {node.name: node for node in driver.nodes}
 
     def load(
@@ -120,7 +120,7 @@ class WorkloadRequests:
         """
         load, nodes = sending.load, set(nodes)
         senders = [name for name in sending.senders if name in nodes]
-        walks = load.find is not None and load.find.by_height
+        reads_blocks = load.find is not None and load.find.by_height
         return {
             "streams": [
                 {
@@ -134,11 +134,13 @@ class WorkloadRequests:
             ],
             "walks": [
                 {**self.read_back_request(load, name), "from": start}
-                for name in (sending.readers if walks else ())
+                for name in (sending.readers if reads_blocks else ())
                 if name in nodes
             ],
             "finds": [
-                self.read_back_request(load, name) for name in sending.readers if name in nodes and not walks
+                self.read_back_request(load, name)
+                for name in sending.readers
+                if name in nodes and not reads_blocks
             ],
             "reads": [
                 {"node": name, **self.build(load.read, name)}
@@ -151,7 +153,7 @@ class WorkloadRequests:
 
     def headers(self, load: Workload, node: str) -> list[Any]:
         """Return a node's request headers with its current credentials. Raises NetworkError."""
-        return [self.build(one, node).get("headers") for one in load.requests]
+        return [self.build(request, node).get("headers") for request in load.requests]
 
     def send_request(self, load: Workload, node: str) -> dict[str, Any]:
         """Return the request of a node's stream, with those of its register. Raises NetworkError."""
@@ -180,7 +182,7 @@ class WorkloadRequests:
     def build(self, request: RequestTemplate, name: str) -> dict[str, Any]:
         """Return a request to one node, with its placeholders left in. Raises NetworkError."""
         try:
-            fields = self._transport_fields(request, self._nodes[name], self._puts[name])
+            fields = self._transport_fields(request, self._nodes[name], self._substitutions[name])
         except (CredentialUnavailable, ValueError) as error:
             raise NetworkError(f"'workload': {error}") from None
         if request.value is not None:
@@ -192,29 +194,38 @@ class WorkloadRequests:
             fields["errors"] = [list(path) for path in request.errors]
         return fields
 
-    def _transport_fields(self, request: RequestTemplate, node: NodeInfo, put: Substitute) -> dict[str, Any]:
-        ask = request.ask
+    def _transport_fields(
+        self, request: RequestTemplate, node: NodeInfo, substitute_variables: Substitute
+    ) -> dict[str, Any]:
+        """Return the fields that say how to send a request: a command line, or an HTTP or RPC call."""
+        query = request.ask
 
         def substitute(text: str) -> str:
             """Substitute the node's variables, keeping ``$$`` from starting a placeholder."""
-            return put(text if request.by_height else text.replace("$$", DOLLAR))
+            return substitute_variables(text if request.by_height else text.replace("$$", DOLLAR))
 
-        if words := request.program or ask.command:
-            env = {name: resolve_credential(value, self._folder, put) for name, value in ask.env.items()}
+        if arguments := request.program or query.command:
+            env = {
+                name: resolve_credential(value, self._folder, substitute_variables)
+                for name, value in query.env.items()
+            }
             key = "program" if request.program else "command"
-            argv = [put(word) if request.program else substitute(word) for word in words]
+            argv = [
+                substitute_variables(argument) if request.program else substitute(argument)
+                for argument in arguments
+            ]
             return {key: argv, "env": env, "cwd": str(self._folder)}
         group = with_node_ports(group_of(self._driver.network, node.name), node.name)
-        observer = queries.observer_of(ask, group)
-        fields = {"port": observer.port, "path": put(observer.path.replace("$$", "%24"))}
+        observer = queries.observer_of(query, group)
+        fields = {"port": observer.port, "path": substitute_variables(observer.path.replace("$$", "%24"))}
         fields |= queries.map_strings(observer.request, substitute)
-        if ask.rpc is not None:
+        if query.rpc is not None:
             fields["rpc"] = True
         if request.body is not None:
             fields["body"] = substitute(request.body)
         if request.method is not None:
             fields["method"] = request.method
-        if ask.at_address and node.address:
+        if query.at_address and node.address:
             fields["host"] = node.address
         if request.ok is not None:
             fields["ok"] = {
@@ -222,4 +233,4 @@ class WorkloadRequests:
                 "op": request.ok.op,
                 "value": request.ok.value,
             }
-        return fields | credential_fields(ask, self._folder, put)
+        return fields | credential_fields(query, self._folder, substitute_variables)

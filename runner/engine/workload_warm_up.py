@@ -24,10 +24,10 @@ class WarmUp:
     def __init__(
         self, at: float, senders: Iterable[str], controls: Mapping[str, Iterable[str]], within_s: float
     ) -> None:
-        self._at, self._silent = at, set(senders)
+        self._started_at, self._silent_senders = at, set(senders)
         self._acknowledged = False
-        self._unfound = set(controls)
-        self._unrejected = {lookup: set(nodes) for lookup, nodes in controls.items()}
+        self._awaiting_written_key = set(controls)
+        self._awaiting_rejection = {lookup: set(nodes) for lookup, nodes in controls.items()}
         self._timeouts_s = {"find": within_s, "read": READ_CONTROL_S}
         self.ready: float | None = None
         """When the clients were ready, on the run's clock."""
@@ -35,7 +35,7 @@ class WarmUp:
     @property
     def needs_keys(self) -> bool:
         """Whether a key lookup self-test is unfinished, so hosts without a writer need acknowledged keys."""
-        return any(nodes for nodes in self._unrejected.values()) or bool(self._unfound)
+        return any(nodes for nodes in self._awaiting_rejection.values()) or bool(self._awaiting_written_key)
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
         """Update the warm-up state from a workload event."""
@@ -47,20 +47,20 @@ class WarmUp:
                     or update.get("refused")
                     or set(update.get("unknown", ())) - {"timeout"}
                 ):
-                    self._silent.discard(node)
+                    self._silent_senders.discard(node)
         elif event["event"] == "found" and event.get("of"):
-            self._unfound.discard("find")
+            self._awaiting_written_key.discard("find")
         elif event["event"] == "load_control":
             if event["finds_written"]:
-                self._unfound.discard(event["request"])
+                self._awaiting_written_key.discard(event["request"])
             if event["rejects_unsent"] is not None:
-                self._unrejected[event["request"]].discard(event["node"])
+                self._awaiting_rejection[event["request"]].discard(event["node"])
 
     def awaited_client(self, now: float) -> str:
         """Describe what the clients have yet to do; empty once they are ready or the wait is over."""
-        if self._silent and now < self._at + CLIENT_S:
-            return f"the first response from {names(sorted(self._silent))}"
-        if not self._acknowledged and now < self._at + REFUSED_S:
+        if self._silent_senders and now < self._started_at + CLIENT_S:
+            return f"the first response from {names(sorted(self._silent_senders))}"
+        if not self._acknowledged and now < self._started_at + REFUSED_S:
             return "the first acknowledged write"
         return ""
 
@@ -68,9 +68,9 @@ class WarmUp:
         """Describe the workload's unfinished self-test; empty if there is none or the wait timed out."""
         if self.ready is None or not self._acknowledged:
             return ""
-        for lookup, nodes in self._unrejected.items():
+        for lookup, nodes in self._awaiting_rejection.items():
             if now < self.ready + self._timeouts_s[lookup]:
-                if lookup in self._unfound:
+                if lookup in self._awaiting_written_key:
                     return f"'{lookup}' to find a written key"
                 if nodes:
                     return f"'{lookup}' to reject a key that was never sent"

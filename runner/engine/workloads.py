@@ -72,11 +72,13 @@ class WorkloadController:
         self._live, self._run, self._seed = live, run, seed
         self._loads, self._folder = scenario.workload, Path(scenario.folder)
         self._heights: dict[str, int] = {}
-        self._sending: dict[str, RunningWorkload] = {}
+        self._running_by_id: dict[str, RunningWorkload] = {}
         """Running workloads by their ID at the agents."""
-        self._before = [e for e in scenario.expect if e.phase == "before"]
+        self._before_expectations = [
+            expectation for expectation in scenario.expect if expectation.phase == "before"
+        ]
         self._warm_ups: dict[str, WarmUp] = {}
-        self._latest: dict[str, dict[str, str]] = {}
+        self._unrelayed_acks: dict[str, dict[str, str]] = {}
         """Workload → writer → the latest acknowledged numbers, which other hosts have not been told."""
         self._refused: set[str] = set()
         """Nodes that rejected the credentials."""
@@ -87,16 +89,16 @@ class WorkloadController:
 
     def check(self) -> list[str]:
         """Return a problem for each unset environment variable that the workloads need."""
-        requests = [r for load in self._loads for r in load.requests]
-        return missing_variables((r.ask for r in requests), "workload")
+        requests = [request for load in self._loads for request in load.requests]
+        return missing_variables((request.ask for request in requests), "workload")
 
     def on_sample(self, nodes: Mapping[str, Any]) -> None:
         """Refresh credentials and relay keys or, before the start, record heights. Raises LinkError."""
         if self._refused:
             self._live.if_reachable(self._refresh_credentials)
-        if self._latest and not self._stopped:
-            self._live.if_reachable(self._relay)
-        if self._sending or not self._loads:
+        if self._unrelayed_acks and not self._stopped:
+            self._live.if_reachable(self._relay_acknowledged_keys)
+        if self._running_by_id or not self._loads:
             return
         for name, entry in nodes.items():
             facts = entry.get("facts") or {}
@@ -105,23 +107,24 @@ class WorkloadController:
             if isinstance(height, int):
                 self._heights[name] = height
 
-    def _relay(self) -> None:
+    def _relay_acknowledged_keys(self) -> None:
         """Pass acknowledged keys to the readers and read-back self-tests on other hosts."""
-        latest, self._latest = self._latest, {}
+        latest, self._unrelayed_acks = self._unrelayed_acks, {}
         for name, writers in latest.items():
-            sending = self._sending[name]
+            workload = self._running_by_id[name]
+            # For each writer: its stream index, and its highest acknowledged number.
             keys = {
-                node: [sending.senders.index(node), max(parse_ranges(acked))[1]]
+                node: [workload.senders.index(node), max(parse_ranges(acked))[1]]
                 for node, acked in writers.items()
             }
-            for called in sending.ids:
+            for load_id in workload.ids:
                 with suppress(LinkError):  # the verdict reports unread pairs as a gap
-                    self._live.driver.link.request("acknowledged", eye=True, load=called, keys=keys)
+                    self._live.driver.link.request("acknowledged", eye=True, load=load_id, keys=keys)
 
     @property
     def unstarted(self) -> bool:
         """Whether there are workloads that have not been started."""
-        return bool(self._loads) and not self._sending
+        return bool(self._loads) and not self._running_by_id
 
     def pending_reason(self, now: float, hold_s: float) -> str:
         """Describe what the steady state still needs from the workloads; empty if nothing.
@@ -129,24 +132,27 @@ class WorkloadController:
         ``hold_s`` is the default hold of ``before`` expectations, which must be measured under load.
         """
         units, reasons = self._live.driver.network.units, []
-        hold_s = max((within_and_hold(e, units, hold_s)[1] for e in self._before), default=0.0)
+        hold_s = max(
+            (within_and_hold(expectation, units, hold_s)[1] for expectation in self._before_expectations),
+            default=0.0,
+        )
         for name, warm_up in self._warm_ups.items():
             if warm_up.ready is None:
-                if client := warm_up.awaited_client(now):
-                    reasons.append(f"workload '{name}' needs {client}")
+                if awaited := warm_up.awaited_client(now):
+                    reasons.append(f"workload '{name}' needs {awaited}")
                     continue
                 warm_up.ready = now
                 emit(self._live.write, LoadControlEvent, t=now, load=name, request="send")
-            if client := warm_up.awaited_control(now):
-                reasons.append(f"workload '{name}' needs {client}")
+            if awaited := warm_up.awaited_control(now):
+                reasons.append(f"workload '{name}' needs {awaited}")
             elif now < warm_up.ready + hold_s:
                 reasons.append(f"the 'before' expectations must hold for {hold_s:.1f} s under the workload")
         return reasons[0] if reasons else ""
 
     def begin(self, zero: float) -> None:
         """Start the workloads unless they are running. Raises LinkError, NetworkError."""
-        for load in self._loads if not self._sending else ():
-            sending = RunningWorkload(
+        for load in self._loads if not self._running_by_id else ():
+            workload = RunningWorkload(
                 load,
                 "st" + blake2b(f"{self._run} {load.name}".encode(), digest_size=3).hexdigest(),
                 max(zero, self._live.clock.now()) + START_DELAY_S,
@@ -156,22 +162,27 @@ class WorkloadController:
                 read_at=self.select_nodes(load.read_at or load.at) if load.read else (),
                 several_hosts=self._live.driver.link.several,
             )
-            self._warm_ups[load.name] = self._warm_up(sending)
-            emit(self._live.write, WorkloadEvent, **sending.journal_fields())
-            self._start_streams(sending, sending.nodes, {})
+            self._warm_ups[load.name] = self._create_warm_up(workload)
+            emit(self._live.write, WorkloadEvent, **workload.journal_fields())
+            self._start_streams(workload, workload.nodes, {})
 
-    def _warm_up(self, sending: RunningWorkload) -> WarmUp:
-        load = sending.load
-        waiting = {
+    def _create_warm_up(self, workload: RunningWorkload) -> WarmUp:
+        """Create the warm-up of a workload, leaving out the nodes that start later."""
+        load = workload.load
+        late_nodes = {
             node for group in self._live.driver.network.groups if group.waits for node in group.members
         }
-        controls = {"read": set(sending.read_at) - waiting} if load.read else {}
+        controls = {"read": set(workload.read_at) - late_nodes} if load.read else {}
         if load.find:
-            controls["find"] = set() if load.find.by_height else set(sending.readers) - waiting
-        first = [
-            node for node in sending.senders if node not in waiting and sending.phase(node) < FIRST_REQUESTS_S
+            controls["find"] = set() if load.find.by_height else set(workload.readers) - late_nodes
+        early_senders = [
+            node
+            for node in workload.senders
+            if node not in late_nodes and workload.phase(node) < FIRST_REQUESTS_S
         ]
-        return WarmUp(sending.at, first, controls, load.within.seconds(self._live.driver.network.units))
+        return WarmUp(
+            workload.at, early_senders, controls, load.within.seconds(self._live.driver.network.units)
+        )
 
     def select_nodes(self, targets: Targets) -> tuple[str, ...]:
         """Return the nodes that a workload's ``to`` or ``at`` selects."""
@@ -179,25 +190,27 @@ class WorkloadController:
         pool = Pool(nodes=nodes, rng=random.Random(self._seed), quorum=self._live.driver.network.quorum)
         return select(targets, pool, avoid_busy=False)
 
-    def _start_streams(self, sending: RunningWorkload, nodes: tuple[str, ...], of: Mapping[str, int]) -> None:
-        """Start the workload on these nodes' hosts, from the request numbers in ``of``."""
-        name = sending.load.name
-        called = f"{name}/{len(sending.ids)}" if sending.ids else name
-        sending.ids.append(called)
-        self._sending[called] = sending
-        orders = WorkloadRequests(self._live.driver, self._folder)
-        sending.headers |= {node: orders.headers(sending.load, node) for node in nodes}
-        start = max(1, min(self._heights.values(), default=1))
+    def _start_streams(
+        self, workload: RunningWorkload, nodes: tuple[str, ...], first_numbers: Mapping[str, int]
+    ) -> None:
+        """Start the workload on these nodes' hosts, each stream at its number in ``first_numbers``."""
+        name = workload.load.name
+        load_id = f"{name}/{len(workload.ids)}" if workload.ids else name
+        workload.ids.append(load_id)
+        self._running_by_id[load_id] = workload
+        requests = WorkloadRequests(self._live.driver, self._folder)
+        workload.headers |= {node: requests.headers(workload.load, node) for node in nodes}
+        first_height = max(1, min(self._heights.values(), default=1))
         self._live.driver.link.request(
             "load",
             eye=True,
-            load=called,
-            prefix=sending.prefix,
-            every=sending.every,
-            timeout=sending.timeout,
-            at=self._live.clock.to_monotonic(sending.at),
+            load=load_id,
+            prefix=workload.prefix,
+            every=workload.every,
+            timeout=workload.timeout,
+            at=self._live.clock.to_monotonic(workload.at),
             seed=self._seed,
-            **orders.load(sending, nodes, start, of),
+            **requests.load(workload, nodes, first_height, first_numbers),
         )
 
     def on_node_moved(self, node: str) -> None:
@@ -205,58 +218,63 @@ class WorkloadController:
 
         Raises LinkError, NetworkError.
         """
-        for sending in self._running():
-            if node in sending.nodes:
-                self._hand_over(sending, node)
+        for workload in self._running():
+            if node in workload.nodes:
+                self._hand_over(workload, node)
 
     def _running(self) -> Iterable[RunningWorkload]:
-        return {id(s): s for s in self._sending.values()}.values()
+        """Return each running workload once, although it may have several IDs."""
+        return {id(workload): workload for workload in self._running_by_id.values()}.values()
 
-    def _hand_over(self, sending: RunningWorkload, node: str) -> None:
+    def _hand_over(self, workload: RunningWorkload, node: str) -> None:
         """Move a node's request stream: end it after ``HAND_OVER_S`` and start a replacement from there."""
-        of = {
-            node: sending.number(node, self._live.clock.now() + HAND_OVER_S) if node in sending.senders else 0
+        first_numbers = {
+            node: workload.number(node, self._live.clock.now() + HAND_OVER_S)
+            if node in workload.senders
+            else 0
         }
-        for called in sending.ids:
-            self._live.driver.link.request("hand_over", eye=True, load=called, of=of)
-        self._start_streams(sending, (node,), of)
+        for load_id in workload.ids:
+            self._live.driver.link.request("hand_over", eye=True, load=load_id, of=first_numbers)
+        self._start_streams(workload, (node,), first_numbers)
 
     def _refresh_credentials(self) -> None:
         """Restart streams whose credentials changed; some nodes rotate them at every start."""
         refused, self._refused = self._refused, set()
-        orders = WorkloadRequests(self._live.driver, self._folder)
-        for sending in self._running():
-            for node in refused & sending.headers.keys():
+        requests = WorkloadRequests(self._live.driver, self._folder)
+        for workload in self._running():
+            for node in refused & workload.headers.keys():
                 try:
-                    changed = orders.headers(sending.load, node) != sending.headers[node]
+                    changed = requests.headers(workload.load, node) != workload.headers[node]
                 except NetworkError:  # the credentials do not exist yet
                     continue
                 if changed:
-                    self._hand_over(sending, node)
+                    self._hand_over(workload, node)
 
     # -- agent events
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
         """Journal request outcomes and read-back results."""
-        sending = self._sending.get(event["load"])
-        if sending is None:
+        workload = self._running_by_id.get(event["load"])
+        if workload is None:
             self.on_other_event(event)
             return
-        warm_up = self._warm_ups[sending.load.name]
+        warm_up = self._warm_ups[workload.load.name]
         warm_up.handle_event(event)
         if event["event"] == "load":
-            is_split = sending.several_hosts or len(sending.ids) > 1
+            is_split = workload.several_hosts or len(workload.ids) > 1
             for node, update in event["nodes"].items():
                 if update.get("acked"):
-                    sending.acked.setdefault(node, []).append(update["acked"])
-                    if is_split and (sending.read_at or warm_up.needs_keys):
-                        self._latest.setdefault(sending.load.name, {})[node] = update["acked"]
+                    workload.acked.setdefault(node, []).append(update["acked"])
+                    if is_split and (workload.read_at or warm_up.needs_keys):
+                        self._unrelayed_acks.setdefault(workload.load.name, {})[node] = update["acked"]
                 if not self._stopped and (update.get("refused") or {}).keys() & {*AUTH_FAILURES}:
                     self._refused.add(node)
-        fields = {k: v for k, v in event.items() if k not in ("event", "at", "raw", "host", "seq")}
-        fields["load"] = sending.load.name
-        if sending.load.register and event["event"] == "load":
-            fields["clock"] = self._host_clock(event, sending.timeout)
+        fields = {
+            key: value for key, value in event.items() if key not in ("event", "at", "raw", "host", "seq")
+        }
+        fields["load"] = workload.load.name
+        if workload.load.register and event["event"] == "load":
+            fields["clock"] = self._host_clock(event, workload.timeout)
         relay(self._live.write, event["event"], t=self._live.clock.from_monotonic(event["at"]), **fields)
 
     def _host_clock(self, event: Mapping[str, Any], timeout_s: float) -> HostClock:
@@ -275,16 +293,18 @@ class WorkloadController:
         """Stop sending and read acknowledged writes back. Writes that cannot be read stay unknown."""
         if self._live.ended_by not in COMPLETE and not self._live.stalled:
             return
-        self._refused = {n for s in self._running() for n, headers in s.headers.items() if any(headers)}
+        self._refused = {
+            node for running in self._running() for node, headers in running.headers.items() if any(headers)
+        }
         if self._refused:  # a node that gets no writes has not rejected stale credentials yet
             with suppress(LinkError):
                 self._live.if_reachable(self._refresh_credentials)
         self._stopped = True
         for load in self._loads:
-            sending = self._sending.get(load.name)
+            workload = self._running_by_id.get(load.name)
             try:
-                if sending is not None:
-                    self._finish(load, sending)
+                if workload is not None:
+                    self._stop_and_read_back(load, workload)
             except (LinkError, NetworkError) as error:
                 emit(
                     self._live.write,
@@ -294,36 +314,44 @@ class WorkloadController:
             except _Interrupted:
                 return
 
-    def _finish(self, load: Workload, sending: RunningWorkload) -> None:
-        for called in sending.ids:
-            self._request("unload", 2 * sending.timeout, load=called)  # the last write, then its read
+    def _stop_and_read_back(self, load: Workload, workload: RunningWorkload) -> None:
+        """Stop a workload's streams, read its acknowledged writes back, and journal the result."""
+        for load_id in workload.ids:
+            self._request("unload", 2 * workload.timeout, load=load_id)  # the last write, then its read
         if load.find is None:
             return
-        within = load.within.seconds(self._live.driver.network.units)
-        of = {str(sending.senders.index(node)): ",".join(r) for node, r in sending.acked.items()}
-        fields: dict[str, Any] = {"of": of, "within": within}
+        within_s = load.within.seconds(self._live.driver.network.units)
+        acked_by_stream = {
+            str(workload.senders.index(node)): ",".join(ranges) for node, ranges in workload.acked.items()
+        }
+        fields: dict[str, Any] = {"of": acked_by_stream, "within": within_s}
         emit(self._live.write, ProgressEvent, text=f"reading back the acknowledged writes of '{load.name}'")
         if load.find.by_height:
             nodes: dict[str, Any] = {}
-            until = self._live.clock.now() + within
-            for called in sending.ids:  # all read concurrently; the latest hand-over's result wins
-                fields["within"] = max(MIN_AUDIT_S, until - self._live.clock.now())
-                nodes |= self._request("seek", 2 * fields["within"] + DRAIN_S, load=called, **fields)["nodes"]
+            deadline = self._live.clock.now() + within_s
+            for load_id in workload.ids:  # all read concurrently; the latest hand-over's result wins
+                fields["within"] = max(MIN_AUDIT_S, deadline - self._live.clock.now())
+                nodes |= self._request("seek", 2 * fields["within"] + DRAIN_S, load=load_id, **fields)[
+                    "nodes"
+                ]
         else:
-            orders = WorkloadRequests(self._live.driver, self._folder)
-            streams = [orders.read_back_request(load, name) for name in sending.readers]
-            nodes = self._request("seek", 2 * within, load=load.name, streams=streams, **fields)["nodes"]
-        emit(self._live.write, SoughtEvent, load=load.name, nodes=nodes, within=within)
+            requests = WorkloadRequests(self._live.driver, self._folder)
+            streams = [requests.read_back_request(load, name) for name in workload.readers]
+            nodes = self._request("seek", 2 * within_s, load=load.name, streams=streams, **fields)["nodes"]
+        emit(self._live.write, SoughtEvent, load=load.name, nodes=nodes, within=within_s)
 
-    def _request(self, do: str, within_s: float, **fields: Any) -> Any:
+    def _request(self, action: str, within_s: float, **fields: Any) -> Any:
         """Send a request, and process events until all that precede its reply are handled."""
         within_s += DRAIN_S
         meanwhile = self._poll
-        reply = self._live.driver.link.request(do, eye=True, within_s=within_s, meanwhile=meanwhile, **fields)
+        reply = self._live.driver.link.request(
+            action, eye=True, within_s=within_s, meanwhile=meanwhile, **fields
+        )
         self._live.process_events(0)
         return reply
 
     def _poll(self) -> None:
+        """Process queued events and renew the lease; raise _Interrupted if the run must end."""
         self._live.process_events(0)
         self._live.if_reachable(self._live.lease.renew_if_due)
         if self._live.stop.asked or self._live.agent_lost:

@@ -28,15 +28,24 @@ def model_at(
     model = healthy_model(plan, t)
     for occurrence in plan.index.within(t, t) if among is None else among:
         if not occurrence.fault.momentary and only in (None, occurrence.name):
-            hit = active_units(_candidates(occurrence.spans, t), t)
-            if occurrence.fault.undated and None not in hit.values():
-                hit = {min(hit): frozenset().union(*(u for u in hit.values() if u))} if hit else {}
-            for since, units in hit.items():
-                model = occurrence.fault.effect(model, Hit(occurrence.chosen, since, units))
+            units_by_start = active_units(_candidate_spans(occurrence.spans, t), t)
+            # If the effect does not depend on its start time, apply it once to all units together.
+            if occurrence.fault.undated and None not in units_by_start.values():
+                units_by_start = (
+                    {
+                        min(units_by_start): frozenset().union(
+                            *(span_units for span_units in units_by_start.values() if span_units)
+                        )
+                    }
+                    if units_by_start
+                    else {}
+                )
+            for start_s, units in units_by_start.items():
+                model = occurrence.fault.effect(model, Hit(occurrence.chosen, start_s, units))
     return model
 
 
-def _candidates(spans: tuple[Span, ...], t: float) -> tuple[Span, ...]:
+def _candidate_spans(spans: tuple[Span, ...], t: float) -> tuple[Span, ...]:
     """Return the fault's intervals that can be active at ``t``.
 
     Intervals that cover all targets (those of a flapping fault) are sorted and disjoint.
@@ -52,17 +61,19 @@ def active_units(spans: Iterable[Span], t: float) -> dict[float, frozenset[Unit]
     by_time: dict[float, frozenset[Unit] | None] = {}
     for span in spans:
         if span.start_s <= t and (span.end_s is None or t < span.end_s):
-            before = by_time.get(span.start_s, frozenset())
-            by_time[span.start_s] = None if span.units is None or before is None else before | span.units
+            earlier_units = by_time.get(span.start_s, frozenset())
+            by_time[span.start_s] = (
+                None if span.units is None or earlier_units is None else earlier_units | span.units
+            )
     return by_time
 
 
 def changes(plan: Plan, after_s: float = float("-inf")) -> list[PlannedChange]:
     """Return the changes after ``after_s``, in chronological order.
 
-    A change occurs when the model changes, an event is due, or a trial starts or ends. Times derive only from
-    the schedule, so they do not drift, and simultaneous changes are merged. A key depends only on the time,
-    so it is stable across replanning.
+    A change occurs when the model changes, an event is due, or a fault occurrence starts or ends. Times
+    derive only from the schedule, so they do not drift, and simultaneous changes are merged. A key depends
+    only on the time, so it is stable across replanning.
     """
     return [change_at(plan, at) for at in change_times(plan) if at > after_s]
 
@@ -71,10 +82,13 @@ def change_times(plan: Plan) -> list[float]:
     """Return the times of all changes, in ascending order."""
     times: set[float] = set()
     for occurrence in plan.occurrences:
-        ends = [occurrence.start_s, *(e for s in occurrence.spans for e in (s.start_s, s.end_s))]
+        edges = [
+            occurrence.start_s,
+            *(edge_s for span in occurrence.spans for edge_s in (span.start_s, span.end_s)),
+        ]
         if not occurrence.fault.beside:  # an activity's end changes nothing and is only known afterwards
-            ends.append(occurrence.end_s)
-        times.update(e for e in ends if e is not None)
+            edges.append(occurrence.end_s)
+        times.update(edge_s for edge_s in edges if edge_s is not None)
     return sorted(times)
 
 
@@ -92,8 +106,12 @@ def change_at(plan: Plan, at: float) -> PlannedChange:
         key=f"{PLANNED_KEY_PREFIX}{round_time(at):.6f}".rstrip("0").rstrip("."),
         model=model_at(plan, at),
         events=tuple(events),
-        starts=tuple(t.name for t in active if t.start_s == at),
-        ends=tuple(t.name for t in active if t.end_s == at and not (t.pending or t.awaited)),
+        starts=tuple(occurrence.name for occurrence in active if occurrence.start_s == at),
+        ends=tuple(
+            occurrence.name
+            for occurrence in active
+            if occurrence.end_s == at and not (occurrence.pending or occurrence.awaited)
+        ),
     )
 
 
@@ -103,36 +121,40 @@ def phases(plan: Plan) -> list[PlannedPhase]:
     Components contain only running nodes, and no helpers. A component is ``quorate`` if it holds more than
     the quorum fraction of the stake of all started participants. A twin votes with its original's stake.
     """
-    changed = {at for at, _, _ in stake_changes(plan)}
-    starts = [0.0, *(at for at in sorted({*change_times(plan), *changed}) if at > 0)]
-    participants, original = plan.participants, twin_originals(plan)
-    helpers = {n.name for n in plan.nodes if n.helper and n.name not in original}
-    result: list[PlannedPhase] = []
-    parts: dict[object, dict[frozenset[str], float]] = {}
+    stake_change_times = {at for at, _, _ in stake_changes(plan)}
+    starts = [0.0, *(at for at in sorted({*change_times(plan), *stake_change_times}) if at > 0)]
+    participants, original_of = plan.participants, twin_originals(plan)
+    helpers = {node.name for node in plan.nodes if node.helper and node.name not in original_of}
+    predicted: list[PlannedPhase] = []
+    components_cache: dict[object, dict[frozenset[str], float]] = {}
     """Components and their votes, cached by running nodes and link rules, which many phases share."""
     for start, end in zip(starts, [*starts[1:], None], strict=True):
         model = model_at(plan, start)
-        if start in changed:
-            participants, parts = participants_at(plan, start), {}
-        running = tuple(n for n in model.running() if n not in helpers)
-        if (key := (running, model.rules)) not in parts:
+        if start in stake_change_times:
+            participants, components_cache = participants_at(plan, start), {}
+        running = tuple(name for name in model.running() if name not in helpers)
+        if (key := (running, model.rules)) not in components_cache:
             voters = voting.voters(participants, model, running)
-            parts[key] = {
-                part: participants.stake(original.get(n, n) for n in part & voters)
-                for part in voting.components(participants, model, running)
+            components_cache[key] = {
+                component: participants.stake(original_of.get(name, name) for name in component & voters)
+                for component in voting.components(participants, model, running)
             }
         total = participants.stake(model.nodes)
-        quorate = {part: votes for part, votes in parts[key].items() if holds_quorum(votes, total, plan)}
-        active, components = active_occurrences(plan, start), tuple(parts[key])
+        quorate = {
+            component: votes
+            for component, votes in components_cache[key].items()
+            if holds_quorum(votes, total, plan)
+        }
+        active, components = active_occurrences(plan, start), tuple(components_cache[key])
         votes = tuple(quorate.values())
-        result.append(PlannedPhase(start, end, model, active, components, tuple(quorate), votes=votes))
-    return result
+        predicted.append(PlannedPhase(start, end, model, active, components, tuple(quorate), votes=votes))
+    return predicted
 
 
 def surviving_stake(plan: Plan, model: NetworkModel, at_s: float) -> tuple[float, float]:
     """Return the stake of the participants that have lost no layer to a kill, and the total stake."""
     participants = participants_at(plan, at_s)
-    alive = (n for n in model.nodes if model.status_of(n).status is not Status.DOWN)
+    alive = (name for name in model.nodes if model.status_of(name).status is not Status.DOWN)
     return voting.running_stake(participants, alive), participants.stake(model.nodes)
 
 
@@ -158,10 +180,10 @@ def holds_quorum(stake: float, total: float, plan: Plan) -> bool:
 
 
 @lru_cache
-def _exceeds_fraction(stake: float, total: float, share: float) -> bool:
+def _exceeds_fraction(stake: float, total: float, fraction: float) -> bool:
     from fractions import Fraction
 
-    return Fraction(str(stake)) > Fraction(str(total)) * Fraction(share).limit_denominator(1000)
+    return Fraction(str(stake)) > Fraction(str(total)) * Fraction(fraction).limit_denominator(1000)
 
 
 def active_occurrences(plan: Plan, t: float) -> tuple[str, ...]:

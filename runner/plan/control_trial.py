@@ -21,13 +21,14 @@ CLAIM = "undisturbed"
 
 def without_faults(scenario: Scenario) -> Scenario:
     """Return the scenario with no-op faults and without activities or ``during`` expectations."""
-    quiet = (s for s in scenario.timeline if not s.fault.beside)
-    steps = tuple(s.model_copy(update={"fault": _without_effect(s.fault)}) for s in quiet)
-    expect = tuple(e for e in scenario.expect if e.phase != "during")
+    fault_steps = (step for step in scenario.timeline if not step.fault.beside)
+    steps = tuple(step.model_copy(update={"fault": _without_effect(step.fault)}) for step in fault_steps)
+    expect = tuple(expectation for expectation in scenario.expect if expectation.phase != "during")
     return replace(scenario, timeline=steps, expect=expect, undisturbed=True)
 
 
 def _without_effect(fault: Fault) -> Fault:
+    """Copy a fault with all its fields into the subclass that has no effect."""
     return _no_op_class(type(fault)).model_construct(fault.model_fields_set, **fault.__dict__)
 
 

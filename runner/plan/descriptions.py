@@ -25,10 +25,10 @@ def format_time(seconds: float) -> str:
         return f"-{format_time(-seconds)}"
     if seconds < 120:
         return f"{round(seconds, 3):g}s"
-    whole, part = divmod(round(seconds, 3), 60)
-    hours, minutes = divmod(int(whole), 60)
-    tail = f"{part:g}s" if part else ""
-    return (f"{hours}h" if hours else "") + (f"{minutes}m" if minutes else "") + tail
+    total_minutes, remaining_s = divmod(round(seconds, 3), 60)
+    hours, minutes = divmod(int(total_minutes), 60)
+    seconds_text = f"{remaining_s:g}s" if remaining_s else ""
+    return (f"{hours}h" if hours else "") + (f"{minutes}m" if minutes else "") + seconds_text
 
 
 def tick_intervals() -> Iterator[float]:
@@ -51,38 +51,44 @@ def describe_fault(fault: Fault) -> str:
         return headline
     fields = _explicit_fields(fault)
     parts = [
-        _value(getattr(fault, name))
+        _format_value(getattr(fault, name))
         if name == fault.short and not fault.timed
-        else f"{type(fault).model_fields[name].alias or name}: {_value(getattr(fault, name))}"
+        else f"{type(fault).model_fields[name].alias or name}: {_format_value(getattr(fault, name))}"
         for name in fields
     ]
     if isinstance(fault, Targets) and not fault.selects_link_sets():
-        targets = describe(Targets(**{k: getattr(fault, k) for k in Targets.model_fields}))
+        targets = describe(
+            Targets(**{field_name: getattr(fault, field_name) for field_name in Targets.model_fields})
+        )
         targets = "all nodes" if targets == "nodes" else targets
         parts.append(f"on {targets}" if not targets.startswith("{") else targets)
     return f"{fault.kind} " + ", ".join(parts)
 
 
 def _explicit_fields(fault: Fault) -> list[str]:
-    ranges = {k for k, v in fault if isinstance(v, Range)}
+    """Return the fields that the scenario sets, other than target selectors and random ranges."""
+    range_fields = {name for name, value in fault if isinstance(value, Range)}
     return [
-        k
-        for k in type(fault).model_fields
-        if k in fault.model_fields_set - set(Targets.model_fields) - ranges
+        name
+        for name in type(fault).model_fields
+        if name in fault.model_fields_set - set(Targets.model_fields) - range_fields
     ]
 
 
-def _value(value: object) -> str:
+def _format_value(value: object) -> str:
+    """Format a field's value in YAML flow style."""
     if isinstance(value, Targets):
         return describe(value)
     if isinstance(value, bool):
         return str(value).lower()
     if isinstance(value, Mapping):
-        return "{" + ", ".join(f"{k}: {_value(v)}" for k, v in value.items()) + "}"
+        return "{" + ", ".join(f"{key}: {_format_value(item)}" for key, item in value.items()) + "}"
     if isinstance(value, tuple | list):
-        return "[" + ", ".join(_value(v) for v in value) + "]"
+        return "[" + ", ".join(_format_value(item) for item in value) + "]"
     if isinstance(value, BaseModel):
-        return "{" + ", ".join(f"{k}: {_value(v)}" for k, v in value if v is not None) + "}"
+        return (
+            "{" + ", ".join(f"{key}: {_format_value(item)}" for key, item in value if item is not None) + "}"
+        )
     return str(value)
 
 
@@ -100,11 +106,15 @@ def describe_random_values(chosen: Chosen) -> list[str]:
     """Describe each field's random values: ``offset +30s`` if all are equal, otherwise per node."""
     parts = []
     for name, values in chosen.draws.items():
-        texts = {n: _format_random_value(name, v) for n, v in values.items()}
+        texts = {node: _format_random_value(name, value) for node, value in values.items()}
         distinct = set(texts.values())
         parts.append(
             f"{name} "
-            + (distinct.pop() if len(distinct) == 1 else ", ".join(f"{n} {v}" for n, v in texts.items()))
+            + (
+                distinct.pop()
+                if len(distinct) == 1
+                else ", ".join(f"{node} {text}" for node, text in texts.items())
+            )
         )
     return parts
 
@@ -120,15 +130,15 @@ def describe_targets(occurrence: PlannedOccurrence, plan: Plan) -> list[str]:
     if occurrence.fault.toolkit_activity():
         return []
     count = plan.participants.count
-    members = count(node.name for node in plan.nodes if not node.helper)
-    nodes = f"{members} participants" if plan.participants.declared else len(plan.nodes)
+    member_count = count(node.name for node in plan.nodes if not node.helper)
+    total = f"{member_count} participants" if plan.participants.declared else len(plan.nodes)
     lines = [
         f"{side} ({count(names)}): {format_names(names)}" for side, names in occurrence.chosen.sides.items()
     ]
     if not lines or "rest" in occurrence.chosen.sides:
         lines.insert(
             0,
-            f"targets {count(occurrence.chosen.targets)} of {nodes}: "
+            f"targets {count(occurrence.chosen.targets)} of {total}: "
             f"{format_names(occurrence.chosen.targets)}",
         )
     if twins := occurrence.fault.twin_pairs(plan.nodes):
@@ -154,7 +164,9 @@ def describe_churn(occurrence: PlannedOccurrence) -> list[str]:
     """Describe when each target of a churn-like fault is absent from the network or joins it."""
     absences, joins = [], []
     for span in occurrence.spans:
-        nodes = format_names(t for t in occurrence.chosen.targets if span.units is None or t in span.units)
+        nodes = format_names(
+            target for target in occurrence.chosen.targets if span.units is None or target in span.units
+        )
         if span.end_s == span.start_s:
             joins.append(f"{nodes} at {format_time(span.start_s)}")
         else:
@@ -175,8 +187,8 @@ def describe_duration(occurrence: PlannedOccurrence) -> str:
     if occurrence.end_s == occurrence.start_s and not occurrence.pending:
         return f"at {format_time(occurrence.start_s)}"
     if occurrence.pending:
-        more = sum(map(len, occurrence.pending))
-        return f"from {format_time(occurrence.start_s)}, then {more} more one after another"
+        pending_count = sum(map(len, occurrence.pending))
+        return f"from {format_time(occurrence.start_s)}, then {pending_count} more one after another"
     if occurrence.end_s is None:
         return f"from {format_time(occurrence.start_s)} to the end of the run"
     return (
@@ -214,10 +226,16 @@ def describe_modifiers(step: Step) -> list[str]:
 
 def format_sizes(members: Sequence[frozenset[str]], size_of: Callable[[frozenset[str]], int] = len) -> str:
     """Format component sizes, collapsing repeats: ``5, 4`` or ``96, 4×1`` (four single nodes)."""
-    counts: list[list[int]] = []
-    for one in members:
-        if counts and counts[-1][0] == size_of(one):
-            counts[-1][1] += 1
+    # Each run is [size, number of consecutive components of that size].
+    runs: list[list[int]] = []
+    for component in members:
+        if runs and runs[-1][0] == size_of(component):
+            runs[-1][1] += 1
         else:
-            counts.append([size_of(one), 1])
-    return ", ".join(f"{n}×{size}" if n > 2 else ", ".join([str(size)] * n) for size, n in counts) or "none"
+            runs.append([size_of(component), 1])
+    return (
+        ", ".join(
+            f"{repeats}×{size}" if repeats > 2 else ", ".join([str(size)] * repeats) for size, repeats in runs
+        )
+        or "none"
+    )

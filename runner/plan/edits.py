@@ -44,7 +44,11 @@ def with_steps(
     if seed is not None:
         reseeded = planning.again(replace(extended, seed=seed))
         extended = replace(
-            extended, choices={**extended.choices, **{t.name: t.chosen for t in reseeded.occurrences}}
+            extended,
+            choices={
+                **extended.choices,
+                **{occurrence.name: occurrence.chosen for occurrence in reseeded.occurrences},
+            },
         )
     return planning.again(extended)
 
@@ -52,16 +56,18 @@ def with_steps(
 def scenario_with_steps(plan: Plan, steps: Sequence[Mapping[str, Any]], since_s: float = 0.0) -> Scenario:
     """Return the plan's scenario with ``steps`` appended, their times counted from ``since_s``."""
     units = plan.scenario.network.units
-    new = [{**s, "at": _delay(s["at"], since_s, units)} if "at" in s else s for s in steps]
-    timeline = [*(plan.scenario.resolved.get("timeline") or ()), *new]
+    delayed_steps = [
+        {**step, "at": _delay(step["at"], since_s, units)} if "at" in step else step for step in steps
+    ]
+    timeline = [*(plan.scenario.resolved.get("timeline") or ()), *delayed_steps]
     return load_document({**plan.scenario.resolved, "timeline": timeline}, "the step")
 
 
-def _delay(at: Any, by_s: float, units: Mapping[str, float]) -> Any:
+def _delay(at: Any, delay_s: float, units: Mapping[str, float]) -> Any:
     """Delay a time relative to the steady state by ``by_s``. Return other values unchanged."""
     try:
         start = parse_moment(at)
-        return f"{by_s + start.plus.seconds(units):.6f}s" if by_s and start.anchor == "steady" else at
+        return f"{delay_s + start.plus.seconds(units):.6f}s" if delay_s and start.anchor == "steady" else at
     except (PydanticCustomError, KeyError):
         return at
 
@@ -82,7 +88,7 @@ def with_expectations(
     ``skipped`` drops the scenario's own expectations, except those with ``before``.
     """
     existing = scenario.resolved.get("expect") or ()
-    expect = [*(e for e in existing if not skipped or "before" in e), *more]
+    expect = [*(expectation for expectation in existing if not skipped or "before" in expectation), *more]
     return load_document({**scenario.resolved, "expect": expect}, scenario.file)
 
 
@@ -93,14 +99,22 @@ def without_timeline(scenario: Scenario) -> Scenario:
 
 def without_steps(scenario: Scenario) -> Scenario:
     """Drop the timeline and its expectations, but keep invariants and ``abort``. Raises InvalidStep."""
-    expect = [e for e in scenario.resolved.get("expect") or () if "before" in e or "always" in e]
+    expect = [
+        expectation
+        for expectation in scenario.resolved.get("expect") or ()
+        if "before" in expectation or "always" in expectation
+    ]
     return load_document({**scenario.resolved, "timeline": [], "expect": expect}, scenario.file)
 
 
 def with_actual_durations(plan: Plan) -> Scenario:
     """Return the plan's scenario with a duration for each ``for: rest`` step that has been healed."""
     steps = _raw_steps(plan)
-    healed = [t for t in plan.occurrences if t.name in plan.finished and steps[t.step].get("for") == "rest"]
+    healed = [
+        occurrence
+        for occurrence in plan.occurrences
+        if occurrence.name in plan.finished and steps[occurrence.step].get("for") == "rest"
+    ]
     if not healed:
         return plan.scenario
     for occurrence in healed:
@@ -114,12 +128,14 @@ def with_actual_durations(plan: Plan) -> Scenario:
 
 def _reduced_document(scenario: Scenario, timeline: list[dict[str, Any]]) -> dict[str, Any]:
     """Return the document with this timeline, no ``abort`` and only ``before`` expectations."""
-    before = [e for e in scenario.resolved.get("expect") or () if "before" in e]
-    return {**scenario.resolved, "timeline": timeline, "expect": before, "abort": []}
+    before_expectations = [
+        expectation for expectation in scenario.resolved.get("expect") or () if "before" in expectation
+    ]
+    return {**scenario.resolved, "timeline": timeline, "expect": before_expectations, "abort": []}
 
 
 def _join_messages(problems: Iterable[Problem]) -> str:
-    return "; ".join(dict.fromkeys(p.message for p in problems))
+    return "; ".join(dict.fromkeys(problem.message for problem in problems))
 
 
 def end_faults(plan: Plan, at_s: float, steps: Collection[str] | None = None) -> Plan:
@@ -128,7 +144,9 @@ def end_faults(plan: Plan, at_s: float, steps: Collection[str] | None = None) ->
     ``steps`` restricts this to the named steps. Later faults remain scheduled.
     """
     for name in [
-        t.name for t in plan.occurrences if (steps is None or t.step in steps) and _is_active(t, at_s)
+        occurrence.name
+        for occurrence in plan.occurrences
+        if (steps is None or occurrence.step in steps) and _is_active(occurrence, at_s)
     ]:
         plan = planning.finish(plan, name, at_s)
     return plan
@@ -146,15 +164,23 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
     Their active faults end at ``at_s``. Their pending faults, and steps that depend on those, are dropped.
     """
     plan = end_faults(plan, at_s, steps)
-    begun = {t.step: t.start_s for t in reversed(plan.occurrences) if t.start_s <= at_s}
-    named = step_dependencies(plan)
-    cancelled = {name for name in steps if name in named and name not in begun}
-    coming = named.keys() - begun.keys()
-    while more := {n for n in coming - cancelled if named[n] & cancelled}:
-        cancelled |= more
-    cancelled |= {t.name for t in plan.occurrences if t.step in steps and t.start_s > at_s}
+    start_by_step = {
+        occurrence.step: occurrence.start_s
+        for occurrence in reversed(plan.occurrences)
+        if occurrence.start_s <= at_s
+    }
+    dependencies = step_dependencies(plan)
+    cancelled = {name for name in steps if name in dependencies and name not in start_by_step}
+    unstarted = dependencies.keys() - start_by_step.keys()
+    while dependents := {name for name in unstarted - cancelled if dependencies[name] & cancelled}:
+        cancelled |= dependents
+    cancelled |= {
+        occurrence.name
+        for occurrence in plan.occurrences
+        if occurrence.step in steps and occurrence.start_s > at_s
+    }
     cancelled |= {draw.name for step, draw in plan.next_draws.items() if step in steps}
-    activated = {**begun, **plan.activated}
+    activated = {**start_by_step, **plan.activated}
     return planning.again(replace(plan, withdrawn=plan.withdrawn | cancelled, activated=activated))
 
 
@@ -163,8 +189,12 @@ def clear_faults(plan: Plan, at_s: float) -> Plan:
 
     Only steps that have already started nodes remain.
     """
-    stay = {t.step for t in plan.occurrences if "started" in t.fault.claims() and t.start_s <= at_s}
-    return replace(_keep_steps(plan, stay), open_steps=(), next_draws={})
+    kept_steps = {
+        occurrence.step
+        for occurrence in plan.occurrences
+        if "started" in occurrence.fault.claims() and occurrence.start_s <= at_s
+    }
+    return replace(_keep_steps(plan, kept_steps), open_steps=(), next_draws={})
 
 
 def prune_finished(plan: Plan, until_s: float) -> Plan:
@@ -172,30 +202,34 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
 
     Their names become reusable. Steps that the remaining steps depend on are kept.
     """
-    named = step_dependencies(plan)
-    stay = {t.step for t in plan.occurrences if not _is_past(t, until_s)} | {*plan.open_steps}
-    while more := {n for s in stay for n in named[s]} - stay:
-        stay |= more
-    pruned = {t.name for t in plan.occurrences if t.step not in stay}
+    dependencies = step_dependencies(plan)
+    kept_steps = {occurrence.step for occurrence in plan.occurrences if not _is_past(occurrence, until_s)} | {
+        *plan.open_steps
+    }
+    while needed := {dependency for step in kept_steps for dependency in dependencies[step]} - kept_steps:
+        kept_steps |= needed
+    pruned = {occurrence.name for occurrence in plan.occurrences if occurrence.step not in kept_steps}
     return replace(
-        _keep_steps(plan, stay),
-        open_steps=tuple(s for s in plan.open_steps if s in stay),
-        choices={k: v for k, v in plan.choices.items() if k not in pruned},
-        activated={k: v for k, v in plan.activated.items() if k.partition(".")[0] in stay},
-        finished={k: v for k, v in plan.finished.items() if k not in pruned},
-        batches={k: v for k, v in plan.batches.items() if k not in pruned},
+        _keep_steps(plan, kept_steps),
+        open_steps=tuple(step for step in plan.open_steps if step in kept_steps),
+        choices={name: value for name, value in plan.choices.items() if name not in pruned},
+        activated={
+            name: value for name, value in plan.activated.items() if name.partition(".")[0] in kept_steps
+        },
+        finished={name: value for name, value in plan.finished.items() if name not in pruned},
+        batches={name: value for name, value in plan.batches.items() if name not in pruned},
     )
 
 
 def _is_past(occurrence: PlannedOccurrence, at_s: float) -> bool:
     """Return whether a fault occurrence has ended by ``at_s`` and has no lasting effect."""
-    leaves = (
+    has_lasting_effect = (
         occurrence.fault.stays
         or "started" in occurrence.fault.claims()
-        or any(s.end_s is None for s in occurrence.spans)
+        or any(span.end_s is None for span in occurrence.spans)
     )
     return not (
-        leaves
+        has_lasting_effect
         or occurrence.pending
         or occurrence.awaited
         or occurrence.end_s is None
@@ -205,19 +239,19 @@ def _is_past(occurrence: PlannedOccurrence, at_s: float) -> bool:
 
 def _raw_steps(plan: Plan) -> dict[str, dict[str, Any]]:
     """Return the raw steps of the scenario document, by name."""
-    both = zip(plan.scenario.resolved.get("timeline") or (), plan.scenario.timeline, strict=True)
-    return {step.name: {**written, "name": step.name} for written, step in both}
+    pairs = zip(plan.scenario.resolved.get("timeline") or (), plan.scenario.timeline, strict=True)
+    return {step.name: {**raw_step, "name": step.name} for raw_step, step in pairs}
 
 
-def _keep_steps(plan: Plan, stay: Collection[str]) -> Plan:
-    """Return the plan of a long-lived network, reduced to the steps in ``stay``."""
-    raw = [written for name, written in _raw_steps(plan).items() if name in stay]
-    timeline = tuple(s for s in plan.scenario.timeline if s.name in stay)
+def _keep_steps(plan: Plan, kept_steps: Collection[str]) -> Plan:
+    """Return the plan of a long-lived network, reduced to the steps in ``kept_steps``."""
+    raw_steps = [raw_step for name, raw_step in _raw_steps(plan).items() if name in kept_steps]
+    timeline = tuple(step for step in plan.scenario.timeline if step.name in kept_steps)
     return replace(
         plan,
         scenario=replace(
-            plan.scenario, timeline=timeline, abort=(), resolved=_reduced_document(plan.scenario, raw)
+            plan.scenario, timeline=timeline, abort=(), resolved=_reduced_document(plan.scenario, raw_steps)
         ),
-        occurrences=tuple(t for t in plan.occurrences if t.step in stay),
-        withdrawn=frozenset(name for name in plan.withdrawn if name.partition(".")[0] in stay),
+        occurrences=tuple(occurrence for occurrence in plan.occurrences if occurrence.step in kept_steps),
+        withdrawn=frozenset(name for name in plan.withdrawn if name.partition(".")[0] in kept_steps),
     )

@@ -23,6 +23,7 @@ class IntervalIndex(Generic[Item]):
 
     def add(self, first_s: float, last_s: float, item: Item) -> None:
         """Add an item. ``last_s`` may be infinite."""
+        # The cell width is the next power of two above the item's length.
         width = math.inf if last_s == math.inf else 2.0 ** math.frexp(last_s - first_s)[1]
         cell = self._cells.setdefault(width, {}).setdefault(first_s // width, [])
         cell.append((self._count, first_s, last_s, item))
@@ -33,7 +34,10 @@ class IntervalIndex(Generic[Item]):
         overlapping = []
         for width, cells in self._cells.items():
             low, high = first_s // width - 1, last_s // width
-            few = high - low < len(cells)  # for a wide or infinite range, scan the existing cells
-            for cell in (low + i for i in range(int(high - low) + 1)) if few else cells:
-                overlapping += [one for one in cells.get(cell, ()) if one[1] <= last_s and one[2] >= first_s]
-        return [one[3] for one in sorted(overlapping, key=itemgetter(0))]
+            is_narrow = high - low < len(cells)  # for a wide or infinite range, scan the existing cells
+            for cell in (low + i for i in range(int(high - low) + 1)) if is_narrow else cells:
+                # An entry is (insertion index, start, end, item).
+                overlapping += [
+                    entry for entry in cells.get(cell, ()) if entry[1] <= last_s and entry[2] >= first_s
+                ]
+        return [entry[3] for entry in sorted(overlapping, key=itemgetter(0))]

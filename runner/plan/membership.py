@@ -18,12 +18,14 @@ from runner.scenario.model import Scenario
 
 def waiting_nodes(scenario: Scenario) -> frozenset[str]:
     """Return the nodes that stay down until a ``start`` step starts them."""
-    return frozenset(m for g in scenario.network.groups if g.waits for m in g.members)
+    return frozenset(member for group in scenario.network.groups if group.waits for member in group.members)
 
 
 def absent_nodes(scenario: Scenario, occurrences: OccurrenceIndex, at_s: float) -> frozenset[str]:
     """Return the waiting nodes that no ``start`` step has started by ``at_s``."""
-    return frozenset(n for n in waiting_nodes(scenario) if occurrences.up_from.get(n, math.inf) > at_s)
+    return frozenset(
+        node for node in waiting_nodes(scenario) if occurrences.up_from.get(node, math.inf) > at_s
+    )
 
 
 def stake_changes(plan: Plan) -> list[tuple[float, float, PlannedOccurrence]]:
@@ -31,33 +33,37 @@ def stake_changes(plan: Plan) -> list[tuple[float, float, PlannedOccurrence]]:
 
     Requests are assumed to succeed at once.
     """
-    found = []
-    for trial in plan.occurrences:
-        if request := trial.fault.admin_request():
-            found.append((trial.start_s, request.new_stake, trial))
+    predicted = []
+    for occurrence in plan.occurrences:
+        if request := occurrence.fault.admin_request():
+            predicted.append((occurrence.start_s, request.new_stake, occurrence))
             if undo := request.reversal:
-                found.append((round(trial.start_s + undo.after_s, 6), undo.request.new_stake, trial))
-    return sorted((change for change in found if change[1] is not None), key=itemgetter(0))
+                predicted.append(
+                    (round(occurrence.start_s + undo.after_s, 6), undo.request.new_stake, occurrence)
+                )
+    return sorted((change for change in predicted if change[1] is not None), key=itemgetter(0))
 
 
 def participants_at(plan: Plan, at_s: float) -> Participants:
     """Return the participants with the stakes that the membership changes up to ``at_s`` give them."""
     if not any(step.kind == "request" for step in plan.scenario.timeline):
         return plan.participants
-    key = plan.participants.key
+    participant_of = plan.participants.key
     due = (change for change in stake_changes(plan) if change[0] <= at_s)
-    return plan.participants.with_stakes({key(n): stake for _, stake, t in due for n in t.chosen.targets})
+    return plan.participants.with_stakes(
+        {participant_of(node): stake for _, stake, occurrence in due for node in occurrence.chosen.targets}
+    )
 
 
 def departed_nodes(occurrences: Sequence[PlannedOccurrence], at_s: float) -> frozenset[str]:
     """Return the nodes that have left the network permanently before ``at_s``."""
     return frozenset(
         node
-        for t in resolve_takeovers(occurrences)
-        if t.fault.timed
-        for s in t.spans
-        if s.start_s < at_s and s.end_s is None
-        for node in unit_names(s.units, t.chosen)
+        for occurrence in resolve_takeovers(occurrences)
+        if occurrence.fault.timed
+        for span in occurrence.spans
+        if span.start_s < at_s and span.end_s is None
+        for node in unit_names(span.units, occurrence.chosen)
     )
 
 
@@ -67,32 +73,40 @@ def resolve_takeovers(occurrences: Sequence[PlannedOccurrence]) -> tuple[Planned
     This concerns effects that outlast their step. The earlier effect resumes when the later fault ends. An
     instantaneous event (a node joining) ends it permanently.
     """
-    outlasted = {t.kind for t in occurrences if _outlasts(t)}
-    if not outlasted:
+    outlasting_kinds = {occurrence.kind for occurrence in occurrences if _outlasts(occurrence)}
+    if not outlasting_kinds:
         return tuple(occurrences)
-    taken: dict[tuple[str, Unit], list[tuple[float, float, PlannedOccurrence]]] = {}
+    intervals_by_unit: dict[tuple[str, Unit], list[tuple[float, float, PlannedOccurrence]]] = {}
     for occurrence in occurrences:
-        for span in occurrence.spans if occurrence.kind in outlasted else ():
+        for span in occurrence.spans if occurrence.kind in outlasting_kinds else ():
             end = -1.0 if span.end_s is None else span.end_s
             for unit in occurrence.fault.units(occurrence.chosen) if span.units is None else span.units:
-                taken.setdefault((occurrence.kind, unit), []).append((span.start_s, end, occurrence))
-    for hits in taken.values():
-        hits.sort(key=itemgetter(0, 1))
-    return tuple(replace(t, spans=_split_spans(t, taken)) if _outlasts(t) else t for t in occurrences)
+                intervals_by_unit.setdefault((occurrence.kind, unit), []).append(
+                    (span.start_s, end, occurrence)
+                )
+    for intervals in intervals_by_unit.values():
+        intervals.sort(key=itemgetter(0, 1))
+    return tuple(
+        replace(occurrence, spans=_split_spans(occurrence, intervals_by_unit))
+        if _outlasts(occurrence)
+        else occurrence
+        for occurrence in occurrences
+    )
 
 
 def _outlasts(occurrence: PlannedOccurrence) -> bool:
     """Return whether a fault's effect continues after its step ends, until a later step ends it."""
-    return not occurrence.permanent and any(s.end_s is None for s in occurrence.spans)
+    return not occurrence.permanent and any(span.end_s is None for span in occurrence.spans)
 
 
 def _split_spans(
     occurrence: PlannedOccurrence,
-    taken: Mapping[tuple[str, Unit], Sequence[tuple[float, float, PlannedOccurrence]]],
+    intervals_by_unit: Mapping[tuple[str, Unit], Sequence[tuple[float, float, PlannedOccurrence]]],
 ) -> tuple[Span, ...]:
     """Split a fault's active intervals where later faults of its kind target the same nodes or links.
 
-    ``taken`` maps (fault kind, unit) to sorted (start, end, trial) entries. An end of -1 means permanent.
+    ``intervals_by_unit`` maps (fault kind, unit) to sorted (start, end, occurrence) entries. An end of -1
+    means permanent.
     """
     all_units = frozenset(occurrence.fault.units(occurrence.chosen))
     units_by_span: dict[tuple[float, float | None], set[Unit]] = {}
@@ -102,17 +116,17 @@ def _split_spans(
             units_by_span.setdefault((span.start_s, span.end_s), set()).update(units)
             continue
         for unit in units:
-            since: float | None = span.start_s
-            hits = taken[occurrence.kind, unit]
-            for start, end, other in hits[bisect_right(hits, span.start_s, key=itemgetter(0)) :]:
-                if since is None:
+            active_since: float | None = span.start_s
+            intervals = intervals_by_unit[occurrence.kind, unit]
+            for start, end, other in intervals[bisect_right(intervals, span.start_s, key=itemgetter(0)) :]:
+                if active_since is None:
                     break
-                if other is occurrence or other.start_s < (occurrence.end_s or 0.0) or start <= since:
+                if other is occurrence or other.start_s < (occurrence.end_s or 0.0) or start <= active_since:
                     continue
-                units_by_span.setdefault((since, start), set()).add(unit)
-                since = end if end > start else None
-            if since is not None:
-                units_by_span.setdefault((since, None), set()).add(unit)
+                units_by_span.setdefault((active_since, start), set()).add(unit)
+                active_since = end if end > start else None
+            if active_since is not None:
+                units_by_span.setdefault((active_since, None), set()).add(unit)
     spans = [
         Span(start, end, None if units == all_units and len(units_by_span) == 1 else frozenset(units))
         for (start, end), units in units_by_span.items()
@@ -122,13 +136,13 @@ def _split_spans(
 
 def unit_names(units: frozenset[Unit] | None, chosen: Chosen) -> tuple[str, ...]:
     """Return the fault's target nodes that are listed in ``units``, for faults that act on nodes."""
-    return chosen.targets if units is None else tuple(t for t in chosen.targets if t in units)
+    return chosen.targets if units is None else tuple(target for target in chosen.targets if target in units)
 
 
 def healthy_model(plan: Plan, at_s: float) -> NetworkModel:
     """Return the fault-free model: the nodes started by ``at_s``, with the baseline ``links``."""
     absent = absent_nodes(plan.scenario, plan.index, at_s)
-    return NetworkModel(tuple(n.name for n in plan.nodes if n.name not in absent), rules=plan.normal)
+    return NetworkModel(tuple(node.name for node in plan.nodes if node.name not in absent), rules=plan.normal)
 
 
 def event_of(occurrence: PlannedOccurrence, span: Span) -> dict[str, Any] | None:

@@ -24,7 +24,7 @@ class Span:
     """The interval ``[start_s, end_s)`` in which a fault applies to some units (nodes or links).
 
     ``end_s`` is None if the span lasts until the end of the run, and equals ``start_s`` for momentary faults.
-    ``units`` is None for all units of the trial.
+    ``units`` is None for all units of the occurrence.
     """
 
     start_s: float
@@ -60,8 +60,8 @@ class PlannedOccurrence:
     @property
     def last_s(self) -> float:
         """The last time at which the fault occurrence can have an effect; infinite if unknown."""
-        ends = [self.start_s, self.end_s, *(s.end_s for s in self.spans)]
-        return max(math.inf if e is None else e for e in ends) if not self.pending else math.inf
+        ends = [self.start_s, self.end_s, *(span.end_s for span in self.spans)]
+        return max(math.inf if end_s is None else end_s for end_s in ends) if not self.pending else math.inf
 
 
 @dataclass(frozen=True)
@@ -97,7 +97,11 @@ class OccurrenceIndex:
 
     def by_name(self, name: str) -> list[PlannedOccurrence]:
         """Return all fault occurrences of the named step, or the single occurrence with this name."""
-        return [t for t in self._by_step.get(name.partition(".")[0], ()) if name in (t.step, t.name)]
+        return [
+            occurrence
+            for occurrence in self._by_step.get(name.partition(".")[0], ())
+            if name in (occurrence.step, occurrence.name)
+        ]
 
     def within(self, first_s: float, last_s: float) -> list[PlannedOccurrence]:
         """Return the fault occurrences that may have an effect during this interval, in insertion order."""
@@ -106,7 +110,7 @@ class OccurrenceIndex:
 
 @dataclass(frozen=True)
 class PlannedChange:
-    """A scheduled change: the new model, the events due, and the trials that start or end.
+    """A scheduled change: the new model, the events due, and the fault occurrences that start or end.
 
     ``key`` is short and unique within a plan, and identifies the change in the agent's report.
     """
@@ -149,13 +153,13 @@ class Plan:
     normal: tuple[LinkRule, ...] = ()
     """Baseline link conditions from the network's ``links``."""
     choices: Mapping[str, Chosen] = field(default_factory=dict)
-    """Trial name → targets to reuse instead of selecting at random (``replay``)."""
+    """Occurrence name → targets to reuse instead of selecting at random (``replay``)."""
     activated: Mapping[str, float] = field(default_factory=dict)
     """Step → its start time in seconds, as decided at run time."""
     finished: Mapping[str, float] = field(default_factory=dict)
-    """Trial → the time at which it started healing early (``until``)."""
+    """Occurrence → the time at which it started healing early (``until``)."""
     batches: Mapping[str, tuple[float, ...]] = field(default_factory=dict)
-    """Trial with ``roll: {next: …}`` → the starts of the batches after the first."""
+    """Occurrence with ``roll: {next: …}`` → the starts of the batches after the first."""
     withdrawn: frozenset[str] = frozenset()
     """Cancelled steps, and cancelled occurrences of steps with ``repeat``."""
     next_draws: Mapping[str, NextDraw] = field(default_factory=dict)
@@ -173,7 +177,7 @@ class Plan:
 
     @cached_property
     def index(self) -> OccurrenceIndex:
-        """The trials, indexed by step and time."""
+        """The fault occurrences, indexed by step and time."""
         return OccurrenceIndex(self.occurrences)
 
 

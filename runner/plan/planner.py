@@ -2,8 +2,8 @@
 
 A plan derives from the scenario, the nodes, the seed and the decisions so far: starts of open steps, early
 ends and batch starts. ``activate``, ``finish`` and ``activate_batch`` add a decision and replan, keeping the
-targets already chosen. Each trial has its own random generator, seeded from the seed, the step name and the
-occurrence number, so editing one step does not change the random choices of the others.
+targets already chosen. Each fault occurrence has its own random generator, seeded from the seed, the step
+name and the occurrence number, so editing one step does not change the random choices of the others.
 """
 
 from __future__ import annotations
@@ -35,26 +35,26 @@ def make(
 ) -> Plan:
     """Plan a scenario for these nodes.
 
-    ``choices`` (trial name → targets from an earlier run) replace random selection. Steps that depend on
+    ``choices`` (occurrence name → targets from an earlier run) replace random selection. Steps that depend on
     triggers, facts or protocol time are left open. A step that follows a step with ``until`` is planned at
     its latest possible time. Raises PlanError listing all problems.
     """
     try:
-        normal = baseline_rules(scenario.network.links, nodes)
+        baseline = baseline_rules(scenario.network.links, nodes)
     except LinksError as error:
         raise PlanError([PlanProblem(f"links: {error}")]) from None
-    first = Plan(scenario, tuple(nodes), seed, (), normal=normal, choices=dict(choices or {}))
-    plan, problems = _solve(first, {}, {})
+    empty_plan = Plan(scenario, tuple(nodes), seed, (), normal=baseline, choices=dict(choices or {}))
+    plan, problems = _solve(empty_plan, {}, {})
     problems += errors.plan_errors(plan)
     if problems:
-        raise PlanError(sorted(problems, key=lambda p: (p.line, p.step)))
+        raise PlanError(sorted(problems, key=lambda problem: (problem.line, problem.step)))
     return replace(plan, warnings=tuple(warnings.plan_warnings(plan, activate)))
 
 
 def activate(
     plan: Plan, step_name: str, at_s: float, *, facts: Facts | None = None, graphs: GraphReader | None = None
 ) -> Plan:
-    """Start an open step at ``at_s`` and plan its trials and any dependent steps this resolves.
+    """Start an open step at ``at_s`` and plan its occurrences and any dependent steps this resolves.
 
     With ``redraw``, the step stays open for each later occurrence that depends on facts. ``facts`` (node →
     fact → value) are used to evaluate ``where``, and ``graphs`` to select by the live graph. Raises
@@ -68,18 +68,22 @@ def activate(
 
 
 def finish(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
-    """Start healing a trial at ``at_s`` because its ``until`` was met, or record an activity's end.
+    """Start healing an occurrence at ``at_s`` because its ``until`` was met, or record an activity's end.
 
     Dependent steps are resolved or moved earlier, but not before ``at_s``. Steps that have already started
     keep their start times.
     """
-    _occurrence(plan, occurrence_name)
-    begun = {t.step: t.start_s for t in reversed(plan.occurrences) if t.start_s <= at_s}
+    _occurrence(plan, occurrence_name)  # raises KeyError for an unknown occurrence
+    start_by_step = {
+        occurrence.step: occurrence.start_s
+        for occurrence in reversed(plan.occurrences)
+        if occurrence.start_s <= at_s
+    }
     return again(
         replace(
             plan,
             finished={**plan.finished, occurrence_name: spans.round_time(at_s)},
-            activated={**begun, **plan.activated},
+            activated={**start_by_step, **plan.activated},
         )
     )
 
@@ -126,8 +130,8 @@ def why_open(plan: Plan, step_name: str) -> str:
     try:
         if step.at is not None:
             times.resolve_time(step.at, plan.index, plan.scenario.network.units)
-    except Undecided as waits:
-        return str(waits)
+    except Undecided as undecided:
+        return str(undecided)
     except times.TimeError:
         pass
     if step.fault.graphs_needed():
@@ -136,7 +140,7 @@ def why_open(plan: Plan, step_name: str) -> str:
 
 
 def _occurrence(plan: Plan, name: str) -> PlannedOccurrence:
-    return {t.name: t for t in plan.occurrences}[name]
+    return {occurrence.name: occurrence for occurrence in plan.occurrences}[name]
 
 
 def again(
@@ -148,40 +152,49 @@ def again(
 
     ``facts`` and ``graphs`` hold the observations for target selection, by step. Raises PlanError.
     """
-    kept = {**plan.choices, **{t.name: t.chosen for t in plan.occurrences}}
-    solved, problems = _solve(replace(plan, choices=kept), facts, graphs)
+    kept_choices = {**plan.choices, **{occurrence.name: occurrence.chosen for occurrence in plan.occurrences}}
+    solved, problems = _solve(replace(plan, choices=kept_choices), facts, graphs)
     problems += errors.plan_errors(solved)
     if problems:
         raise PlanError(problems)
-    late = tuple(w for w in warnings.plan_warnings(solved, activate) if w not in plan.warnings)
-    return replace(solved, warnings=plan.warnings + late)
+    new_warnings = tuple(
+        warning for warning in warnings.plan_warnings(solved, activate) if warning not in plan.warnings
+    )
+    return replace(solved, warnings=plan.warnings + new_warnings)
 
 
 def _solve(
     plan: Plan, facts: Mapping[str, Facts], graphs: Mapping[str, GraphReader]
 ) -> tuple[Plan, list[PlanProblem]]:
+    """Plan the occurrences of every step that can be decided; return the plan and its problems.
+
+    A step may depend on a later one, so undecided steps are retried until a pass resolves no more of them.
+    Those that remain are the plan's open steps.
+    """
     state = _PlannerState(plan, facts, graphs)
-    waiting = [s for s in plan.scenario.timeline if s.name not in plan.withdrawn]
+    waiting = [
+        timeline_step for timeline_step in plan.scenario.timeline if timeline_step.name not in plan.withdrawn
+    ]
     size_limits.check_occurrences(waiting, state.units)
     problems: list[PlanProblem] = []
     while True:
-        later = []
+        undecided = []
         for step in waiting:
             try:
-                state.add_occurrences(_occurrences(step, state))
+                state.add_occurrences(_plan_occurrences(step, state))
             except Undecided:
-                later.append(step)
+                undecided.append(step)
             except (ChoiceError, times.TimeError) as error:
                 problems.append(PlanProblem(str(error), step.name, step.line))
-        if len(later) == len(waiting) or not later:
+        if len(undecided) == len(waiting) or not undecided:
             break
-        waiting = later
-    order = {s.name: i for i, s in enumerate(plan.scenario.timeline)}
-    occurrences = tuple(sorted(state.occurrences, key=lambda t: order[t.step]))
-    draws = state.index.next_draws
-    open_steps = (*(s.name for s in later), *draws)
+        waiting = undecided
+    order = {timeline_step.name: index for index, timeline_step in enumerate(plan.scenario.timeline)}
+    occurrences = tuple(sorted(state.occurrences, key=lambda occurrence: order[occurrence.step]))
+    next_draws = state.index.next_draws
+    open_steps = (*(timeline_step.name for timeline_step in undecided), *next_draws)
     return replace(
-        plan, occurrences=resolve_takeovers(occurrences), open_steps=open_steps, next_draws=draws
+        plan, occurrences=resolve_takeovers(occurrences), open_steps=open_steps, next_draws=next_draws
     ), problems
 
 
@@ -195,13 +208,13 @@ class _PlannerState:
     occurrences: list[PlannedOccurrence] = field(default_factory=list)
     index: OccurrenceIndex = field(default_factory=OccurrenceIndex)
     timed: list[PlannedOccurrence] = field(default_factory=list)
-    """Trials of self-scheduled faults (churn), whose effect may outlast their step."""
+    """Occurrences of self-scheduled faults (churn), whose effect may outlast their step."""
     span_count: int = 0
 
     def add_occurrences(self, occurrences: Sequence[PlannedOccurrence]) -> None:
         """Record the planned fault occurrences of a step."""
         self.occurrences.extend(occurrences)
-        self.timed.extend(t for t in occurrences if t.fault.timed)
+        self.timed.extend(occurrence for occurrence in occurrences if occurrence.fault.timed)
         for occurrence in occurrences:
             self.index.add(occurrence)
 
@@ -213,88 +226,105 @@ class _PlannerState:
         """Return the nodes that another step of the same kind targets during this interval."""
         return frozenset(
             node
-            for t in self.index.within(start_s, end_s)
-            if t.kind == step.kind
-            and t.start_s < end_s
-            and (t.end_s is None or t.pending or t.end_s > start_s)
-            for node in t.chosen.targets
+            for occurrence in self.index.within(start_s, end_s)
+            if occurrence.kind == step.kind
+            and occurrence.start_s < end_s
+            and (occurrence.end_s is None or occurrence.pending or occurrence.end_s > start_s)
+            for node in occurrence.chosen.targets
         )
 
 
-def _occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrence]:
+def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrence]:
     """Plan the fault occurrences of a step. Raises Undecided, ChoiceError and TimeError."""
-    start = _start(step, state)
-    times_, every = 1, 0.0
+    start = _start_time(step, state)
+    repeat_count, every_s = 1, 0.0
     if step.repeat is not None:
-        times_, every = step.repeat.times, times.seconds(step.repeat.every, state.units)
+        repeat_count, every_s = step.repeat.times, times.seconds(step.repeat.every, state.units)
     planned: list[PlannedOccurrence] = []
-    late = False  # whether the previous occurrence had to wait for facts
-    for number in range(times_):
+    is_late = False  # whether the previous occurrence had to wait for facts
+    for number in range(repeat_count):
         name = step.name if step.repeat is None else f"{step.name}.{number + 1}"
         if name in state.plan.withdrawn:
             break
-        at = spans.round_time(start + number * every)
-        redraw = number == 0 or step.fault.timed or (step.repeat is not None and step.repeat.redraw)
-        last = planned[-1] if planned else None
-        if last is not None and not (last.pending or step.fault.beside):
-            if last.end_s is None or (last.end_s > at and not late):
+        at_s = spans.round_time(start + number * every_s)
+        needs_new_targets = (
+            number == 0 or step.fault.timed or (step.repeat is not None and step.repeat.redraw)
+        )
+        previous = planned[-1] if planned else None
+        if previous is not None and not (previous.pending or step.fault.beside):
+            if previous.end_s is None or (previous.end_s > at_s and not is_late):
                 raise times.TimeError(
-                    f"the step repeats every {every:g}s, but each occurrence lasts longer than that;"
+                    f"the step repeats every {every_s:g}s, but each occurrence lasts longer than that;"
                     " increase 'every' or shorten 'for'"
                 )
-            at = max(at, last.end_s)
-        at = state.plan.activated.get(name, at) if planned else at
-        late = at > spans.round_time(start + number * every)
+            at_s = max(at_s, previous.end_s)
+        at_s = state.plan.activated.get(name, at_s) if planned else at_s
+        is_late = at_s > spans.round_time(start + number * every_s)
         try:
-            chosen = _choose(step, name, number, at, state, planned) if redraw else planned[0].chosen
+            chosen = (
+                _choose_targets(step, name, number, at_s, state, planned)
+                if needs_new_targets
+                else planned[0].chosen
+            )
         except Undecided:
+            # Only a later occurrence can be left to run time, and only if the steps it refers to are planned.
             if not planned or not all(map(state.index.by_name, step_dependencies(state.plan)[step.name])):
                 raise
-            state.index.next_draws[step.name] = NextDraw(name, at)
+            state.index.next_draws[step.name] = NextDraw(name, at_s)
             break
-        planned.append(_schedule_occurrence(step, name, number, at, chosen, state))
+        planned.append(_schedule_occurrence(step, name, number, at_s, chosen, state))
         state.span_count += len(planned[-1].spans)
         size_limits.check_spans(step, state.span_count)
     return planned
 
 
-def _start(step: Step, state: _PlannerState) -> float:
+def _start_time(step: Step, state: _PlannerState) -> float:
+    """Return a step's start in timeline seconds. Raises Undecided if only the run can tell, or TimeError."""
     if step.name in state.plan.activated:
         return state.plan.activated[step.name]
     if step.when is not None or step.at is None or step.after_recovery:
         raise Undecided("its condition")
-    at = times.resolve_time(step.at, state.index, state.units)
+    at_s = times.resolve_time(step.at, state.index, state.units)
     if step.at.anchor == "end":
-        ended = [t.name for t in state.index.by_name(step.at.name)]
-        at = max([at, *(state.plan.finished[name] for name in ended if name in state.plan.finished)])
-    if at < 0:
-        raise times.TimeError(f"'{step.at}' is {-at:g}s before the steady state")
-    return at
+        occurrence_names = [occurrence.name for occurrence in state.index.by_name(step.at.name)]
+        at_s = max(
+            [at_s, *(state.plan.finished[name] for name in occurrence_names if name in state.plan.finished)]
+        )
+    if at_s < 0:
+        raise times.TimeError(f"'{step.at}' is {-at_s:g}s before the steady state")
+    return at_s
 
 
-def _choose(
-    step: Step, name: str, number: int, at_s: float, state: _PlannerState, former: Sequence[PlannedOccurrence]
+def _choose_targets(
+    step: Step,
+    name: str,
+    number: int,
+    at_s: float,
+    state: _PlannerState,
+    earlier: Sequence[PlannedOccurrence],
 ) -> Chosen:
-    """Select a fault occurrence's target nodes. ``former`` holds the step's earlier occurrences."""
+    """Select a fault occurrence's target nodes. ``earlier`` holds the step's earlier occurrences."""
     plan = state.plan
-    own = OccurrenceIndex(former if "started" in step.fault.claims() else ()).up_from
-    up = {node for node, since in own.items() if since <= at_s}
-    departed = departed_nodes([*state.timed, *(t for t in former if t.fault.timed)], at_s)
+    started_at = OccurrenceIndex(earlier if "started" in step.fault.claims() else ()).up_from
+    started_nodes = {node for node, since in started_at.items() if since <= at_s}
+    departed = departed_nodes(
+        [*state.timed, *(occurrence for occurrence in earlier if occurrence.fault.timed)], at_s
+    )
     reused = plan.choices.get(name)
     duration_s = _duration_s(step, state.units)
     open_ended = step.roll is not None or duration_s is None
-    heal = times.seconds(step.heal.over, state.units) if step.heal else 0.0
-    end = float("inf") if open_ended else at_s + (duration_s or 0.0) + heal
-    draw = name if number and step.repeat and step.repeat.redraw else step.name
+    heal_s = times.seconds(step.heal.over, state.units) if step.heal else 0.0
+    end_s = float("inf") if open_ended else at_s + (duration_s or 0.0) + heal_s
+    observation_key = name if number and step.repeat and step.repeat.redraw else step.name
     pool = Pool(
         nodes=plan.nodes,
         rng=random.Random(f"{plan.seed}/{step.name}/{number}"),
         quorum=plan.scenario.network.quorum,
-        facts=state.facts.get(draw, {}),
-        graphs=state.graphs.get(draw),
+        facts=state.facts.get(observation_key, {}),
+        graphs=state.graphs.get(observation_key),
         hits=StepTargets(plan.steps, state.index, step.name, at_s),
-        busy=state.busy(step, at_s, end),
-        absent=(absent_nodes(plan.scenario, state.index, at_s) - up) | departed,
+        busy=state.busy(step, at_s, end_s),
+        absent=(absent_nodes(plan.scenario, state.index, at_s) - started_nodes) | departed,
         left=departed,
         units=state.units,
         lasting_s=duration_s,
@@ -318,6 +348,7 @@ def _with_draws(step: Step, reused: Chosen, pool: Pool) -> Chosen:
 
 
 def _duration_s(step: Step, units: Mapping[str, float]) -> float | None:
+    """Return a step's ``for`` in seconds: 0 if it has none or is momentary, and None for ``rest``."""
     if step.fault.momentary or step.lasting is None:
         return 0.0
     return None if step.lasting == "rest" else times.seconds(step.lasting, units)
@@ -326,6 +357,7 @@ def _duration_s(step: Step, units: Mapping[str, float]) -> float | None:
 def _schedule_occurrence(
     step: Step, name: str, number: int, at_s: float, chosen: Chosen, state: _PlannerState
 ) -> PlannedOccurrence:
+    """Lay out one occurrence in time, applying the step's onset, heal, roll and flap settings."""
     units, plan = state.units, state.plan
     stays = step.fault.stays and step.lasting is None
     duration_s = None if stays else _duration_s(step, units)
@@ -392,6 +424,7 @@ def _check_timing(step: Step, timing: spans.Timing) -> None:
         raise times.TimeError(
             f"'{step.kind}' has its own schedule, so it does not accept 'roll', 'onset', 'heal' or 'flap'"
         )
+    # ``flap`` is (period, active time per period).
     if flap is not None:
         if duration_s is None:
             raise times.TimeError("'flap' needs a finite duration in 'for'")

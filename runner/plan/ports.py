@@ -28,14 +28,16 @@ def port_errors(plan: Plan, occurrence: PlannedOccurrence) -> Iterator[str]:
             yield f"port {port} cannot be blocked individually: Seatrial uses it to monitor links"
         if not isinstance(port, str):
             continue
-        one, two = (
-            [n for n in side if port not in ports.get(n, {})] for side in occurrence.chosen.sides.values()
+        # On each side, the nodes that do not define this port name.
+        first_side, second_side = (
+            [node for node in side if port not in ports.get(node, {})]
+            for side in occurrence.chosen.sides.values()
         )
-        pair = next(((a, b) for a in one for b in two if a != b), None)
+        pair = next(((a, b) for a in first_side for b in second_side if a != b), None)
         if pair is not None:
-            known = ", ".join(sorted({name for n in pair for name in ports.get(n, {})})) or "none"
+            defined = ", ".join(sorted({name for node in pair for name in ports.get(node, {})})) or "none"
             yield (
-                f"neither {pair[0]} nor {pair[1]} has a port '{port}' (defined ports: {known}): add it"
+                f"neither {pair[0]} nor {pair[1]} has a port '{port}' (defined ports: {defined}): add it"
                 " to their 'ports'"
             )
 

@@ -42,11 +42,19 @@ def describe_baseline_links(plan: Plan) -> Iterator[str]:
         if item.use is None:
             assert item.between is not None
             sides = " and ".join(describe(side) for side in item.between)
-            count = len({(a, b) for r in rules for a in r.sources for b in r.targets if a != b})
+            count = len(
+                {
+                    (a, target)
+                    for rule in rules
+                    for a in rule.sources
+                    for target in rule.targets
+                    if a != target
+                }
+            )
             yield f"between {sides}: {format_condition(item.condition())} one way ({count} links)"
             continue
         regions = region_sets()[item.use]
-        zones = list(dict.fromkeys(n.zone for n in plan.nodes))
+        zones = list(dict.fromkeys(node.zone for node in plan.nodes))
         delays = [
             f"{a} – {b} {1000 * regions.one_way_s(a, b):g}ms"
             for i, a in enumerate(zones)
@@ -57,20 +65,27 @@ def describe_baseline_links(plan: Plan) -> Iterator[str]:
 
 def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
     """Count the directed links that are degraded in a phase, relative to the baseline."""
-    normal = healthy_model(plan, phase.start_s)
-    if not any(isinstance(rule.condition, LinkCondition) for rule in phase.model.rules[len(normal.rules) :]):
+    baseline = healthy_model(plan, phase.start_s)
+    if not any(
+        isinstance(rule.condition, LinkCondition) for rule in phase.model.rules[len(baseline.rules) :]
+    ):
         return 0
     blocks, shaped = phase.model.on_links(LinkCondition)
-    parted, usual = normal.on_links(LinkCondition)
+    baseline_blocks, baseline_shaped = baseline.on_links(LinkCondition)
+    # Count the nodes in each intersection of a block of the phase with a block of the baseline.
     sizes = {
-        (i, j): len(one & two) for i, one in enumerate(blocks) for j, two in enumerate(parted) if one & two
+        (i, j): len(block & baseline_block)
+        for i, block in enumerate(blocks)
+        for j, baseline_block in enumerate(baseline_blocks)
+        if block & baseline_block
     }
-    none = LinkCondition()
+    unshaped = LinkCondition()
     return sum(
-        size * (sizes[there] - (here == there))
-        for here, size in sizes.items()
-        for there in sizes
-        if shaped.get((here[0], there[0]), none) != usual.get((here[1], there[1]), none)
+        size * (sizes[target] - (source == target))
+        for source, size in sizes.items()
+        for target in sizes
+        if shaped.get((source[0], target[0]), unshaped)
+        != baseline_shaped.get((source[1], target[1]), unshaped)
     )
 
 
@@ -97,10 +112,13 @@ def _long_delays(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]
         return
     reported: set[str] = set()
     for phase in predicted:
-        delays = [c.delay_s + c.jitter_s for c in phase.model.on_links(LinkCondition)[1].values()]
+        delays = [
+            condition.delay_s + condition.jitter_s
+            for condition in phase.model.on_links(LinkCondition)[1].values()
+        ]
         if max(delays, default=0.0) < LONG_DELAY_S:
             continue
-        steps = [n for n in phase.active if "shaped" in plan.index.by_name(n)[0].fault.claims()]
+        steps = [name for name in phase.active if "shaped" in plan.index.by_name(name)[0].fault.claims()]
         step_names = ", ".join(steps) or "links"
         if step_names not in reported:
             reported.add(step_names)
@@ -114,10 +132,13 @@ def _long_delays(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]
 
 def _max_delay_s(plan: Plan) -> float:
     """Return an upper bound on link delay in seconds, assuming that all faults overlap."""
-    full_model = NetworkModel(tuple(n.name for n in plan.nodes), rules=plan.normal)
-    normal = full_model.on_links(LinkCondition)[1].values()
+    full_model = NetworkModel(tuple(node.name for node in plan.nodes), rules=plan.normal)
+    baseline_conditions = full_model.on_links(LinkCondition)[1].values()
     added_s = sum(occurrence.fault.added_delay_s() for occurrence in plan.occurrences)
-    return max((c.delay_s + c.jitter_s for c in normal), default=0.0) + added_s
+    return (
+        max((condition.delay_s + condition.jitter_s for condition in baseline_conditions), default=0.0)
+        + added_s
+    )
 
 
 def all_cut(plan: Plan, occurrence: PlannedOccurrence, at: float) -> bool:

@@ -32,7 +32,7 @@ class UnitSpread:
 class Timing:
     """A fault occurrence's timing, in seconds.
 
-    ``lasting_s`` is None if the trial lasts until the end of the run. ``stop_s`` is the start of an early
+    ``lasting_s`` is None if the fault lasts until the end of the run. ``stop_s`` is the start of an early
     heal.
     """
 
@@ -49,7 +49,7 @@ class Timing:
     """(period, active time per period)"""
     stop_s: float | None = None
     stays: bool = False
-    """Whether the effect persists (no ``for``). The trial ends once all units are affected."""
+    """Whether the effect persists (no ``for``). The occurrence ends once all units are affected."""
 
 
 @dataclass(frozen=True)
@@ -69,70 +69,80 @@ def round_time(seconds: float) -> float:
 
 def order_units(units: Sequence[Unit], order: str, rng: random.Random) -> tuple[Unit, ...]:
     """Order a fault's nodes or links for a gradual onset or heal: random, listed or reverse."""
-    listed = list(units)
+    ordered = list(units)
     if order == "random":
-        rng.shuffle(listed)
+        rng.shuffle(ordered)
     elif order == "reverse":
-        listed.reverse()
-    return tuple(listed)
+        ordered.reverse()
+    return tuple(ordered)
 
 
 def group_units(units: Sequence[Unit], participants: Participants) -> dict[Unit, list[Unit]]:
     """Group the nodes of one participant, or the links between two, under the first of them."""
     groups: dict[Unit, list[Unit]] = {}
     for unit in units:
-        key = participants.key
-        groups.setdefault(key(unit) if isinstance(unit, str) else (key(unit[0]), key(unit[1])), []).append(
-            unit
-        )
-    return {together[0]: together for together in groups.values()}
+        participant_of = participants.key
+        groups.setdefault(
+            participant_of(unit)
+            if isinstance(unit, str)
+            else (participant_of(unit[0]), participant_of(unit[1])),
+            [],
+        ).append(unit)
+    return {group[0]: group for group in groups.values()}
 
 
 def expand_units(laid: SpanSchedule, together: Mapping[Unit, Sequence[Unit]]) -> SpanSchedule:
-    """Extend a schedule from the first unit of each group to the whole group."""
+    """Extend the schedule ``laid`` from the first unit of each group in ``together`` to the whole group."""
 
     def expand(units: Iterable[Unit]) -> tuple[Unit, ...]:
         return tuple(unit for first in units for unit in together[first])
 
-    spans = (s if s.units is None else replace(s, units=frozenset(expand(s.units))) for s in laid.spans)
+    spans = (
+        span if span.units is None else replace(span, units=frozenset(expand(span.units)))
+        for span in laid.spans
+    )
     return replace(laid, spans=tuple(spans), pending=tuple(map(expand, laid.pending)))
 
 
 def schedule_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     """Compute the timeline intervals in which a fault occurrence applies to its nodes or links."""
-    laid = _schedule(timing, units)
+    schedule = _schedule(timing, units)
     if not timing.stays:
-        return laid
-    last = max((s.start_s for s in laid.spans), default=timing.start_s)
-    return SpanSchedule(laid.spans, last, last, laid.pending)
+        return schedule
+    last_start_s = max((span.start_s for span in schedule.spans), default=timing.start_s)
+    return SpanSchedule(schedule.spans, last_start_s, last_start_s, schedule.pending)
 
 
 def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, float | None]]) -> SpanSchedule:
     """Compute the spans of a fault that has its own schedule, such as churn.
 
-    ``moments`` holds (unit, start, end) in seconds since the trial's start. An end of None outlasts the
-    trial. An early heal drops the later times, except those at the planned end, which move to the actual end.
+    ``moments`` holds (unit, start, end) in seconds since the occurrence's start. An end of None outlasts the
+    occurrence. An early heal drops the later times, except those at the planned end, which move to the actual
+    end.
     """
     start, duration_s = timing.start_s, _actual_duration(timing)
-    hits: list[tuple[float, float | None, Unit]] = []
-    for unit, first, last in moments:
-        since, until = (_clamp_offset(x, duration_s, timing.lasting_s) for x in (first, last))
+    intervals: list[tuple[float, float | None, Unit]] = []
+    for unit, start_offset, end_offset in moments:
+        since, until = (
+            _clamp_offset(offset, duration_s, timing.lasting_s) for offset in (start_offset, end_offset)
+        )
         if since is not None:
-            hits.append(
+            intervals.append(
                 (round_time(start + since), None if until is None else round_time(start + until), unit)
             )
     end = None if duration_s is None else round_time(start + duration_s)
-    return SpanSchedule(_merge_spans(hits), end, end)
+    return SpanSchedule(_merge_spans(intervals), end, end)
 
 
-def _clamp_offset(at: float | None, duration_s: float | None, planned: float | None) -> float | None:
+def _clamp_offset(offset_s: float | None, duration_s: float | None, planned_s: float | None) -> float | None:
     """Adjust a time offset within a fault that may have been healed early; None if it is dropped."""
-    if at is None or duration_s is None or at <= duration_s:
-        return at
-    return duration_s if planned is not None and at >= planned else None
+    if offset_s is None or duration_s is None or offset_s <= duration_s:
+        return offset_s
+    return duration_s if planned_s is not None and offset_s >= planned_s else None
 
 
 def _schedule(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
+    """Lay out the spans of a rolling, gradual or flapping fault, or else a single span for all units."""
     if timing.roll_every_s is not None or timing.roll_next:
         return _rolling_spans(timing, units)
     start, duration_s = timing.start_s, _actual_duration(timing)
@@ -154,42 +164,51 @@ def _actual_duration(timing: Timing) -> float | None:
 
 
 def _gradual_spans(timing: Timing, units: Sequence[Unit], duration_s: float | None) -> SpanSchedule:
+    """Lay out a fault whose units are affected or healed one after another."""
     start = timing.start_s
-    into = _instants(timing.onset, units, start)
+    onset_at = _spread_times(timing.onset, units, start)
     if timing.momentary:
-        spans = _merge_spans([(into[u], into[u], u) for u in units])
-        return SpanSchedule(spans, max(into.values()), max(into.values()))
+        spans = _merge_spans([(onset_at[unit], onset_at[unit], unit) for unit in units])
+        return SpanSchedule(spans, max(onset_at.values()), max(onset_at.values()))
     if duration_s is None:
-        return SpanSchedule(_merge_spans([(into[u], None, u) for u in units]), None, None)
-    heals = round_time(start + duration_s)
-    out = _instants(timing.heal, units, heals)
-    spans = _merge_spans([(into[u], out[u], u) for u in units if into[u] < heals])
-    return SpanSchedule(spans, max([heals, *(s.end_s for s in spans if s.end_s is not None)]), heals)
+        return SpanSchedule(_merge_spans([(onset_at[unit], None, unit) for unit in units]), None, None)
+    heal_start = round_time(start + duration_s)
+    healed_at = _spread_times(timing.heal, units, heal_start)
+    spans = _merge_spans(
+        [(onset_at[unit], healed_at[unit], unit) for unit in units if onset_at[unit] < heal_start]
+    )
+    return SpanSchedule(
+        spans, max([heal_start, *(span.end_s for span in spans if span.end_s is not None)]), heal_start
+    )
 
 
-def _instants(spread: UnitSpread | None, units: Sequence[Unit], start: float) -> dict[Unit, float]:
+def _spread_times(spread: UnitSpread | None, units: Sequence[Unit], start: float) -> dict[Unit, float]:
+    """Spread the units evenly over the period from ``start``; without a spread, all get ``start``."""
     if spread is None:
         return dict.fromkeys(units, round_time(start))
     order = spread.order
-    steps = min(len(order), MAX_INCREMENTS)
-    if steps < 2:
+    increments = min(len(order), MAX_INCREMENTS)
+    if increments < 2:
         return dict.fromkeys(order, round_time(start))
-    at = {}
-    for i, unit in enumerate(order):
-        at[unit] = round_time(start + spread.over_s * (i * steps // len(order)) / (steps - 1))
-    return at
+    times = {}
+    for position, unit in enumerate(order):
+        times[unit] = round_time(
+            start + spread.over_s * (position * increments // len(order)) / (increments - 1)
+        )
+    return times
 
 
-def _merge_spans(hits: Sequence[tuple[float, float | None, Unit]]) -> tuple[Span, ...]:
+def _merge_spans(intervals: Sequence[tuple[float, float | None, Unit]]) -> tuple[Span, ...]:
     """Group nodes or links that are faulted over the same interval, and sort the intervals by time."""
-    together: dict[tuple[float, float | None], set[Unit]] = {}
-    for start, end, unit in hits:
-        together.setdefault((start, end), set()).add(unit)
-    spans = [Span(start, end, frozenset(units)) for (start, end), units in together.items()]
+    units_by_interval: dict[tuple[float, float | None], set[Unit]] = {}
+    for start, end, unit in intervals:
+        units_by_interval.setdefault((start, end), set()).add(unit)
+    spans = [Span(start, end, frozenset(units)) for (start, end), units in units_by_interval.items()]
     return tuple(sorted(spans, key=lambda s: (s.start_s, s.end_s is None, s.end_s or 0.0)))
 
 
 def _rolling_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
+    """Lay out one span per batch whose start is known; the remaining batches are pending."""
     size = timing.roll_batch
     batches = [tuple(units[i : i + size]) for i in range(0, len(units), size)]
     if timing.roll_every_s is not None:
@@ -198,22 +217,23 @@ def _rolling_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
         starts = [timing.start_s, *map(round_time, timing.batches)][: len(batches)]
     pending = tuple(batches[len(starts) :])
     if timing.stop_s is not None:
-        starts, pending = [s for s in starts if s < timing.stop_s], ()
+        starts, pending = [start_s for start_s in starts if start_s < timing.stop_s], ()
     spans = []
     for start, batch in zip(starts, batches, strict=False):
         end = None if timing.lasting_s is None else round_time(start + timing.lasting_s)
         if timing.stop_s is not None and not timing.momentary:
             end = timing.stop_s if end is None else min(end, timing.stop_s)
         spans.append(Span(start, end, frozenset(batch)))
-    ends = [s.end_s for s in spans if s.end_s is not None]
-    last = (max(ends) if ends else timing.start_s) if len(ends) == len(spans) else None
-    return SpanSchedule(tuple(spans), last, last, pending)
+    ends = [span.end_s for span in spans if span.end_s is not None]
+    end_s = (max(ends) if ends else timing.start_s) if len(ends) == len(spans) else None
+    return SpanSchedule(tuple(spans), end_s, end_s, pending)
 
 
 def _flapping_spans(start: float, end: float, every: float, duration_s: float) -> tuple[Span, ...]:
+    """Return a span of ``duration_s`` in every period of ``every`` seconds from ``start`` to ``end``."""
     spans = []
-    count = 0
-    while (on := round_time(start + count * every)) < end:
-        spans.append(Span(on, min(end, round_time(on + duration_s))))
-        count += 1
+    cycle = 0
+    while (span_start := round_time(start + cycle * every)) < end:
+        spans.append(Span(span_start, min(end, round_time(span_start + duration_s))))
+        cycle += 1
     return tuple(spans)

@@ -30,25 +30,28 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
         return len(self._steps) - (self._requester in self._steps)
 
     def __getitem__(self, word: str) -> tuple[str, ...]:
-        step, *rest = word.split(".")
+        """Resolve ``STEP``, ``STEP.N``, ``STEP.SIDE`` or ``STEP.N.SIDE``. Raises Undecided or ChoiceError."""
+        step, *suffixes = word.split(".")
         occurrences = self._occurrences.by_name(step)
         if not occurrences:
             raise Undecided(word)
-        coming = self._occurrences.next_draws.get(step)
-        if rest and rest[0].isdigit():
-            occurrences = [t for t in occurrences if t.name == f"{step}.{rest[0]}"]
-            rest = rest[1:]
-            if coming and not occurrences:
+        next_draw = self._occurrences.next_draws.get(step)
+        if suffixes and suffixes[0].isdigit():
+            occurrences = [
+                occurrence for occurrence in occurrences if occurrence.name == f"{step}.{suffixes[0]}"
+            ]
+            suffixes = suffixes[1:]
+            if next_draw and not occurrences:
                 raise Undecided(word)
-        elif coming and coming.at_s <= self._at_s:
+        elif next_draw and next_draw.at_s <= self._at_s:
             raise Undecided(word)
         if not occurrences:
             raise ChoiceError(f"'{word}': the step has no such occurrence")
-        begun = [t for t in occurrences if t.start_s <= self._at_s]
-        chosen = (begun[-1] if begun else occurrences[0]).chosen
-        if not rest:
+        started = [occurrence for occurrence in occurrences if occurrence.start_s <= self._at_s]
+        chosen = (started[-1] if started else occurrences[0]).chosen
+        if not suffixes:
             return chosen.targets
-        side = ".".join(rest)
+        side = ".".join(suffixes)
         if side not in chosen.sides:
             sides = ", ".join(chosen.sides) or "none"
             raise ChoiceError(f"'{word}': step {step} has no side '{side}' (its sides: {sides})")

@@ -19,8 +19,8 @@ def seconds(duration: Duration, units: Mapping[str, float]) -> float:
     try:
         return duration.seconds(units)
     except KeyError:
-        known = f" (defined units: {', '.join(sorted(units))})" if units else " (define it in 'units')"
-        raise TimeError(f"the network has no unit '{duration.unit}'{known}") from None
+        hint = f" (defined units: {', '.join(sorted(units))})" if units else " (define it in 'units')"
+        raise TimeError(f"the network has no unit '{duration.unit}'{hint}") from None
 
 
 def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[str, float]) -> float:
@@ -29,25 +29,29 @@ def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[st
     Raises Undecided if it depends on run-time information (a protocol time boundary or an open step), and
     TimeError if it can never occur.
     """
-    plus = moment.sign * seconds(moment.plus, units)
+    offset_s = moment.sign * seconds(moment.plus, units)
     if moment.anchor == "steady":
-        return round_time(plus)
+        return round_time(offset_s)
     if moment.anchor in ("next", "nth"):
-        seconds(Duration(1, moment.name), units)
+        seconds(Duration(1, moment.name), units)  # raises TimeError for an unknown unit
         raise Undecided(str(moment))
-    hits = occurrences.by_name(moment.name)
-    if not hits:
+    referenced = occurrences.by_name(moment.name)
+    if not referenced:
         raise Undecided(moment.name)
     if moment.anchor == "start":
-        return round_time(hits[0].start_s + plus)
-    if moment.name in occurrences.next_draws or any(t.awaited for t in hits):
+        return round_time(referenced[0].start_s + offset_s)
+    if moment.name in occurrences.next_draws or any(occurrence.awaited for occurrence in referenced):
         raise Undecided(f"the end of '{moment.name}'")
-    last = max(hits, key=lambda t: t.end_s or 0.0) if hits[-1].fault.beside else hits[-1]
+    last = (
+        max(referenced, key=lambda occurrence: occurrence.end_s or 0.0)
+        if referenced[-1].fault.beside
+        else referenced[-1]
+    )
     if last.end_s is None:
         raise TimeError(f"'{moment}' never occurs: {last.name} lasts to the end of the run")
     if last.pending:
         raise Undecided(moment.name)
-    return round_time(last.end_s + plus)
+    return round_time(last.end_s + offset_s)
 
 
 def resolve_protocol_time(moment: Moment, units: Mapping[str, float], genesis_s: float) -> float:
@@ -56,12 +60,12 @@ def resolve_protocol_time(moment: Moment, units: Mapping[str, float], genesis_s:
     ``genesis_s`` is the time at which unit 0 began, usually negative. ``next`` selects the first boundary for
     which neither the boundary nor the result precedes the steady state.
     """
-    length = seconds(Duration(1, moment.name), units)
-    plus = moment.sign * seconds(moment.plus, units)
+    unit_s = seconds(Duration(1, moment.name), units)
+    offset_s = moment.sign * seconds(moment.plus, units)
     if moment.anchor == "nth":
-        return round_time(genesis_s + moment.number * length + plus)
-    number = max(0, -(genesis_s + plus) // length)
-    at = genesis_s + number * length + plus
-    while at < 0 or genesis_s + number * length < 0:
-        at, number = at + length, number + 1
-    return round_time(at)
+        return round_time(genesis_s + moment.number * unit_s + offset_s)
+    number = max(0, -(genesis_s + offset_s) // unit_s)
+    at_s = genesis_s + number * unit_s + offset_s
+    while at_s < 0 or genesis_s + number * unit_s < 0:
+        at_s, number = at_s + unit_s, number + 1
+    return round_time(at_s)

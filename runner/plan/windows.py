@@ -12,12 +12,12 @@ from runner.scenario.windows import window_times
 
 @dataclass(frozen=True)
 class PlannedWindow:
-    """The interval in which an expectation is evaluated for one trial.
+    """The interval in which an expectation is evaluated for one fault occurrence.
 
-    ``trial`` is empty for ``always`` and ``after: faults``. A ``during`` window runs from the fault's start
-    plus ``within`` to the start of the heal, and may be empty. An ``after`` window opens at the end of the
-    trial and lasts ``within`` plus ``hold``. ``closes_s`` is None if the window lasts until the end of the
-    run.
+    ``occurrence`` is empty for ``always`` and ``after: faults``. A ``during`` window runs from the fault's
+    start plus ``within`` to the start of the heal, and may be empty. An ``after`` window opens at the end of
+    the occurrence and lasts ``within`` plus ``hold``. ``closes_s`` is None if the window lasts until the end
+    of the run.
     """
 
     expectation: str
@@ -45,16 +45,20 @@ def occurrence_windows(plan: Plan, expectation: Expectation) -> list[PlannedWind
         return []
     if expectation.phase == "during":
         return [
-            window(t.name, t.start_s, None if t.pending else t.heals_s)
-            for t in plan.index.by_name(expectation.of)
+            window(occurrence.name, occurrence.start_s, None if occurrence.pending else occurrence.heals_s)
+            for occurrence in plan.index.by_name(expectation.of)
         ]
     if expectation.of == "faults":
-        ends = [t.end_s for t in plan.occurrences if t.end_s is not None]
-        if not ends or plan.open_steps or any(t.pending or t.awaited for t in plan.occurrences):
+        ends = [occurrence.end_s for occurrence in plan.occurrences if occurrence.end_s is not None]
+        if (
+            not ends
+            or plan.open_steps
+            or any(occurrence.pending or occurrence.awaited for occurrence in plan.occurrences)
+        ):
             return []
         return [window("", 0.0, max(ends))]
     return [
-        window(t.name, t.start_s, t.end_s)
-        for t in plan.index.by_name(expectation.of)
-        if t.end_s is not None and not (t.pending or t.awaited)
+        window(occurrence.name, occurrence.start_s, occurrence.end_s)
+        for occurrence in plan.index.by_name(expectation.of)
+        if occurrence.end_s is not None and not (occurrence.pending or occurrence.awaited)
     ]

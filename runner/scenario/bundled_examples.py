@@ -66,15 +66,20 @@ def copy(name: str, destination: Path) -> list[Path]:
                 f"choose another folder: seatrial init --from {name} FOLDER"
             )
     files = {file for part in (name, *_COMPANIONS.get(name, ())) for file in _files(part)}
-    new = sorted(file for file in files if not os.path.lexists(destination / file))
-    for file in new:
+    new_files = sorted(file for file in files if not os.path.lexists(destination / file))
+    for file in new_files:
         _copy_file(root() / file, destination / file)
-    return [destination / file for file in new]
+    return [destination / file for file in new_files]
 
 
 def _files(part: str) -> list[Path]:
-    top = root()
-    files = (path.relative_to(top) for path in (top / part, *(top / part).rglob("*")) if path.is_file())
+    """Return the example files at or under ``part``, relative to the examples' root folder."""
+    examples_root = root()
+    files = (
+        path.relative_to(examples_root)
+        for path in (examples_root / part, *(examples_root / part).rglob("*"))
+        if path.is_file()
+    )
     return sorted(file for file in files if _GENERATED.isdisjoint(file.parts))
 
 
@@ -84,7 +89,7 @@ def _same_content(source: Path, target: Path) -> bool:
 
 
 def _copy_file(source: Path, target: Path) -> None:
-    """Keep only the executable bit: the copy must be writable even if the installation is not."""
+    """Copy a file, keeping only its executable bit: the copy must be writable in any case."""
     target.parent.mkdir(parents=True, exist_ok=True)
     target.touch(0o777 if source.stat().st_mode & 0o100 else 0o666, exist_ok=False)
     target.write_bytes(source.read_bytes())

@@ -79,7 +79,10 @@ def read_toolkit(raw: Any, parameters: Mapping[str, Any], context: Context) -> T
     fields = validate_model(ToolkitFields, raw, (KEY,), context.report, what=f"'{KEY}'")
     if fields is None or not isinstance(raw, dict):
         return Toolkit()
-    rollbacks = [a.of_step(f"rollback-{i}").activity for i, a in enumerate(fields.rollbacks, 1)]
+    rollbacks = [
+        rollback.of_step(f"rollback-{position}").activity
+        for position, rollback in enumerate(fields.rollbacks, 1)
+    ]
     for number, activity in enumerate(rollbacks):
         context.record_program("rollback", activity, (KEY, "rollbacks", number))
     for number in range(len(fields.controls)):
@@ -87,7 +90,7 @@ def read_toolkit(raw: Any, parameters: Mapping[str, Any], context: Context) -> T
     for name, value in fields.configuration.items():
         if isinstance(value, dict) and value.get("type") == "probe":
             loc = (KEY, "configuration", name)
-            probe = {k: v for k, v in value.items() if k != "tolerance"}
+            probe = {key: setting for key, setting in value.items() if key != "tolerance"}
             if (
                 validate_model(Activity, probe, loc, context.report, what=f"the probe for '{name}'")
                 is not None
@@ -110,12 +113,13 @@ def without_secrets(resolved: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _redact(secrets: Any) -> Any:
+    """Replace inline secret values by ``***``, keeping references to the environment or Vault."""
     if not isinstance(secrets, Mapping):
         return REDACTED
     return (
         secrets
         if secrets.get("type") in _EXTERNAL_SECRET_TYPES
-        else {k: _redact(v) for k, v in secrets.items()}
+        else {name: _redact(value) for name, value in secrets.items()}
     )
 
 
@@ -144,10 +148,14 @@ def variables(data: Any) -> Iterator[str]:
     if isinstance(data, str):
         yield from _VARIABLE.findall(data)
     elif isinstance(data, list):
-        for one in data:
-            yield from variables(one)
+        for child in data:
+            yield from variables(child)
     elif isinstance(data, dict):
-        listed = data.get("configuration")
-        yield from (name for name in listed if isinstance(name, str)) if isinstance(listed, list) else ()
-        for one in data.values():
-            yield from variables(one)
+        configuration = data.get("configuration")
+        yield from (
+            (name for name in configuration if isinstance(name, str))
+            if isinstance(configuration, list)
+            else ()
+        )
+        for child in data.values():
+            yield from variables(child)

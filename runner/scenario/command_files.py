@@ -44,18 +44,20 @@ class CommandFiles:
         self._sourced: set[str] = set()
         self._modules: set[str] = set()
         size = -1
-        while size != self._size():  # one script can extend the search paths of another
-            size = self._size()
+        while size != self._search_state_size():  # one script can extend the search paths of another
+            size = self._search_state_size()
             self._follow(words)
 
-    def _size(self) -> int:
+    def _search_state_size(self) -> int:
+        """Return the total number of search paths and sourced files; it grows until a fixed point."""
         return len(self._bases) + len(self._python_path) + len(self._sourced)
 
-    def _follow(self, words: list[str]) -> None:
-        text = " ".join(words)
+    def _follow(self, argv: list[str]) -> None:
+        """Collect in ``files`` everything that the command line names, directly or through scripts."""
+        text = " ".join(argv)
         pending = [
-            *self._of_shell(text, self._folder, words),
-            *self._of_python("\n".join(words), self._folder),
+            *self._shell_dependencies(text, self._folder, argv),
+            *self._python_dependencies("\n".join(argv), self._folder),
         ]
         self.files = set()
         while pending and len(self.files) < MAX_FILES:
@@ -64,78 +66,98 @@ class CommandFiles:
                 pending += self._dependencies(path)
 
     def _dependencies(self, path: str) -> list[str]:
+        """Return the files that a shell or Python script uses; none for any other file."""
         is_shell = path in self._sourced or path.endswith(".sh")
         if path.startswith(SYSTEM) or _SHIM.search(path) or not (is_shell or is_program(path)):
             return []
         try:
             with open(path, encoding="utf-8", errors="replace") as file:
-                first = file.readline(200)
-                shebang = first if first.startswith("#!") else ""
-                text = first + file.read(_SCRIPT_BYTES) if shebang or is_shell or path.endswith(".py") else ""
+                first_line = file.readline(200)
+                shebang = first_line if first_line.startswith("#!") else ""
+                text = (
+                    first_line + file.read(_SCRIPT_BYTES)
+                    if shebang or is_shell or path.endswith(".py")
+                    else ""
+                )
         except OSError:
             return []
         if path.endswith(".py") or "python" in shebang:
             if path not in self._modules:  # Python searches the folder of the main script
-                _extend(self._python_path, [os.path.dirname(path)])
-            return self._of_python(text, os.path.dirname(path))
+                _add_search_paths(self._python_path, [os.path.dirname(path)])
+            return self._python_dependencies(text, os.path.dirname(path))
         if is_shell or re.search(r"sh\b", shebang):
-            return self._of_shell(_NOT_READ.sub("", text), os.path.dirname(path))
+            return self._shell_dependencies(_NOT_READ.sub("", text), os.path.dirname(path))
         return []
 
-    def _of_shell(self, text: str, here: str, words: Sequence[str] = ()) -> list[str]:
-        """Return the files that a script names, or a command line if its ``words`` are given."""
+    def _shell_dependencies(self, text: str, script_folder: str, argv: Sequence[str] = ()) -> list[str]:
+        """Return the files that a script names, or a command line if its ``argv`` is given."""
         for target in _CD.findall(text):
-            _extend(self._bases, filter(os.path.isdir, self._paths(_names(target), [self._folder, here])))
-        bases = [*self._bases, here]
-        self._sourced.update(self._paths(_names(" ".join(_SOURCE.findall(text))), bases))
-        self._add_import_paths(text, here)
+            _add_search_paths(
+                self._bases,
+                filter(
+                    os.path.isdir, self._candidate_paths(_path_tokens(target), [self._folder, script_folder])
+                ),
+            )
+        bases = [*self._bases, script_folder]
+        self._sourced.update(self._candidate_paths(_path_tokens(" ".join(_SOURCE.findall(text))), bases))
+        self._add_import_paths(text, script_folder)
         tokens = _TOKEN.findall(text)
-        names = [*words, *tokens] if words else _names(text)
-        paths = self._paths(names, bases)
+        names = [*argv, *tokens] if argv else _path_tokens(text)
+        paths = self._candidate_paths(names, bases)
         self.folders.update(
-            p for p in paths if os.path.isdir(p) and p not in bases and (words or self._is_local(p))
+            path
+            for path in paths
+            if os.path.isdir(path) and path not in bases and (argv or self._is_local(path))
         )
         files = list(filter(os.path.isfile, paths))
         if self._search:
-            bare = {name for name in names if "/" not in name}
-            files += filter(None, (shutil.which(name, path=program_lookup.path()) for name in sorted(bare)))
+            bare_names = {name for name in names if "/" not in name}
+            files += filter(
+                None, (shutil.which(name, path=program_lookup.path()) for name in sorted(bare_names))
+            )
         for module in (name for option, name in pairwise(tokens) if option == "-m"):
-            local = self._module(f"{module}.__main__", self._roots(here))
-            files += local or self._module(f"{module}.__main__", list(_site_packages(files)))
+            local_files = self._module_files(f"{module}.__main__", self._import_roots(script_folder))
+            files += local_files or self._module_files(f"{module}.__main__", list(_site_packages(files)))
         return files
 
-    def _of_python(self, text: str, here: str) -> list[str]:
-        self._add_import_paths(text, here)
-        files, roots = [], self._roots(here)
-        site, marker, inside = here.partition("/site-packages/")
-        for dots, package, listed in _IMPORT.findall(text):
-            for name in re.findall(r"[\w.*]+", listed):
+    def _python_dependencies(self, text: str, script_folder: str) -> list[str]:
+        """Return the files of the modules that Python source code imports."""
+        self._add_import_paths(text, script_folder)
+        files, roots = [], self._import_roots(script_folder)
+        site_prefix, marker, package_path = script_folder.partition("/site-packages/")
+        for dots, package, imported in _IMPORT.findall(text):
+            for name in re.findall(r"[\w.*]+", imported):
                 module = f"{package}.{name}".strip(".")
                 if dots:
-                    files += self._module(module, [here + "/.." * (len(dots) - 1)])
-                elif marker and module.partition(".")[0] == inside.partition("/")[0]:
-                    files += self._module(module, [site + marker])
+                    files += self._module_files(module, [script_folder + "/.." * (len(dots) - 1)])
+                # A module of an installed package is followed only within that same package.
+                elif marker and module.partition(".")[0] == package_path.partition("/")[0]:
+                    files += self._module_files(module, [site_prefix + marker])
                 else:
-                    files += self._module(module, roots)
+                    files += self._module_files(module, roots)
         return files
 
-    def _add_import_paths(self, text: str, here: str) -> None:
-        paths = self._paths(_names(" ".join(_IMPORT_PATH.findall(text))), [*self._bases, here])
-        _extend(self._python_path, filter(os.path.isdir, paths))
+    def _add_import_paths(self, text: str, script_folder: str) -> None:
+        """Add the folders that the text puts on ``PYTHONPATH`` or ``sys.path`` to the import path."""
+        paths = self._candidate_paths(
+            _path_tokens(" ".join(_IMPORT_PATH.findall(text))), [*self._bases, script_folder]
+        )
+        _add_search_paths(self._python_path, filter(os.path.isdir, paths))
 
-    def _roots(self, here: str) -> list[str]:
-        return self._paths([".", here, *self._python_path], self._bases)
+    def _import_roots(self, script_folder: str) -> list[str]:
+        return self._candidate_paths([".", script_folder, *self._python_path], self._bases)
 
-    def _module(self, name: str, roots: Sequence[str]) -> list[str]:
+    def _module_files(self, name: str, roots: Sequence[str]) -> list[str]:
         """Return the files of a dotted module name, including those of its parent packages."""
         parts = name.split(".")
         stems = ["/".join(parts[:end]) for end in range(1, len(parts) + 1)]
         names = [stem + suffix for stem in stems for suffix in (".py", "/__init__.py")]
-        files = list(filter(os.path.isfile, self._paths(names, roots)))
+        files = list(filter(os.path.isfile, self._candidate_paths(names, roots)))
         self._modules.update(files)
         return files
 
-    def _paths(self, names: Iterable[str], bases: Sequence[str]) -> list[str]:
+    def _candidate_paths(self, names: Iterable[str], bases: Sequence[str]) -> list[str]:
+        """Join each name to each base folder, leaving out virtual file systems such as ``/proc``."""
         paths = dict.fromkeys(os.path.abspath(os.path.join(base, name)) for name in names for base in bases)
         return [path for path in paths if not path.startswith(_VIRTUAL) or self._is_local(path)]
 
@@ -143,17 +165,21 @@ class CommandFiles:
         return f"{path}/".startswith(f"{self._folder}/")
 
 
-def _names(text: str) -> list[str]:
+def _path_tokens(text: str) -> list[str]:
     """Return the words of a script; ``$HERE/node`` also counts as ``./node``."""
     tokens = _TOKEN.findall(text)
     return [*tokens, *(f"./{token.partition('/')[2]}" for token in tokens if token[0] in "$/")]
 
 
-def _extend(known: list[str], paths: Iterable[str]) -> None:
-    known += [path for path in paths if path not in known][: max(0, _MAX_BASES - len(known))]
+def _add_search_paths(search_paths: list[str], paths: Iterable[str]) -> None:
+    """Append the new paths to ``search_paths``, up to ``_MAX_BASES`` entries in total."""
+    search_paths += [path for path in paths if path not in search_paths][
+        : max(0, _MAX_BASES - len(search_paths))
+    ]
 
 
 def _site_packages(files: Sequence[str]) -> Iterator[str]:
+    """Yield the ``site-packages`` folders of the Python interpreters among ``files``."""
     for prefix, marker, _ in (file.rpartition("/bin/python") for file in files):
         if marker:
             yield from glob.glob(f"{glob.escape(prefix)}/lib/python*/site-packages")

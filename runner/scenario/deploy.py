@@ -31,32 +31,32 @@ _VERBATIM_KEYS = (
 
 def read_deploy(network: Mapping[str, Any], loc: Loc, driver: str | None, context: Context) -> Deploy | None:
     """Parse ``deploy`` of the network at ``loc``; return None if it is absent or invalid."""
-    raw, where = network.get("deploy"), (*loc, "deploy")
+    raw, deploy_loc = network.get("deploy"), (*loc, "deploy")
     if not isinstance(raw, dict):
         if raw is not None:
-            context.report.add(where, "'deploy' must be a mapping, such as {compose: compose.yaml}")
+            context.report.add(deploy_loc, "'deploy' must be a mapping, such as {compose: compose.yaml}")
         return None
-    given = restore_source_text(raw, where, _VERBATIM_KEYS, context)
-    deploy = validate_model(Deploy, given, where, context.report, what="'deploy'")
+    verbatim = restore_source_text(raw, deploy_loc, _VERBATIM_KEYS, context)
+    deploy = validate_model(Deploy, verbatim, deploy_loc, context.report, what="'deploy'")
     if deploy is None:
         return None
     if driver is not None and driver not in deploy.backend.drivers:
         text = f"'{deploy.kind}' needs driver {' or '.join(deploy.backend.drivers)}, not {driver}"
-        context.report.add((*where, deploy.kind), text, key=True)
+        context.report.add((*deploy_loc, deploy.kind), text, key=True)
     for key in (key for key in deploy.backend.generated if key in network):
         text = (
             f"'{key}' cannot be set with 'deploy.{deploy.kind}', because each trial gets its own: remove it"
         )
         context.report.add((*loc, key), text, key=True)
-    for key, value in given.items():
-        if other := re.search(r"\$[a-z][a-z0-9_]*", str(expand(value, "", dollar=""))):
-            text = f"'{other[0]}' is not available in 'deploy': use parameters and ${VARIABLE}"
-            context.report.add((*where, key), text)
+    for key, value in verbatim.items():
+        if variable := re.search(r"\$[a-z][a-z0-9_]*", str(expand(value, "", dollar=""))):
+            text = f"'{variable[0]}' is not available in 'deploy': use parameters and ${VARIABLE}"
+            context.report.add((*deploy_loc, key), text)
     for key in ("up", "down", "logs"):
-        if words := getattr(deploy, key):
-            position = context.report.where((*where, key), False)
+        if argv := getattr(deploy, key):
+            position = context.report.where((*deploy_loc, key), False)
             context.programs.append(
-                ForeignProgram("deploy", key, " ".join(words).replace("$$", "$"), position)
+                ForeignProgram("deploy", key, " ".join(argv).replace("$$", "$"), position)
             )
     _check_setup(network.get("setup"), (*loc, "setup"), context)
     return deploy
@@ -66,21 +66,27 @@ def generated_settings(network: Mapping[str, Any]) -> set[str]:
     """Return the driver settings that the network's back end provides."""
     raw = network.get("deploy")
     return {
-        key for kind, b in BACKENDS.items() if isinstance(raw, dict) and kind in raw for key in b.generated
+        key
+        for kind, backend in BACKENDS.items()
+        if isinstance(raw, dict) and kind in raw
+        for key in backend.generated
     }
 
 
 def replaces_nodes(network: Mapping[str, Any]) -> bool:
     """Return whether the network's back end supports wipes, upgrades and late starts."""
     raw = network.get("deploy")
-    return isinstance(raw, dict) and all(b.replaces_nodes for kind, b in BACKENDS.items() if kind in raw)
+    return isinstance(raw, dict) and all(
+        backend.replaces_nodes for kind, backend in BACKENDS.items() if kind in raw
+    )
 
 
 def _check_setup(raw: Any, loc: Loc, context: Context) -> None:
+    """Report set-up steps that a deployed network cannot run: copies, and steps before the start."""
     for index, step in enumerate(ensure_list(raw)):
-        where = (*loc, index) if isinstance(raw, list) else loc
+        step_loc = (*loc, index) if isinstance(raw, list) else loc
         if isinstance(step, dict) and "copy" in step:
             text = "'copy' is not supported with 'deploy': mount the file in the deployment"
-            context.report.add((*where, "copy"), text, key=True)
+            context.report.add((*step_loc, "copy"), text, key=True)
         elif isinstance(step, dict) and "after" not in step:
-            context.report.add(where, "with 'deploy', setup steps run after the start: add 'after: start'")
+            context.report.add(step_loc, "with 'deploy', setup steps run after the start: add 'after: start'")

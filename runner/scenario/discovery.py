@@ -51,30 +51,30 @@ def read_discovered(
         example = "{group: validators, find: {labels: {app: validator}}}"
         context.report.add(loc, f"a group of driver {driver} must be a mapping, such as {example}")
         return None
-    refused = {**UNSUPPORTED_KEYS, **kind.refused}
+    unsupported = {**UNSUPPORTED_KEYS, **kind.refused}
     if "deploy" in network:
-        del refused["names"]
+        del unsupported["names"]
         for key in _REPLACEMENT_KEYS if replaces_nodes(network) else ():
-            del refused[key]
-    for key in (key for key in raw if key in refused):
-        text = f"'{key}' is not supported for existing nodes (driver: {driver}): {refused[key]}"
+            del unsupported[key]
+    for key in (key for key in raw if key in unsupported):
+        text = f"'{key}' is not supported for existing nodes (driver: {driver}): {unsupported[key]}"
         context.report.add((*loc, key), text, key=True)
-    accepted = {key: value for key, value in raw.items() if key not in {*refused, "observe"}}
-    given = restore_source_text(accepted, loc, ("find", "data", "log"), context)
-    if isinstance(given.get("ready"), dict):
-        given["ready"] = restore_source_text(given["ready"], (*loc, "ready"), ("http", "log"), context)
+    accepted = {key: value for key, value in raw.items() if key not in {*unsupported, "observe"}}
+    verbatim = restore_source_text(accepted, loc, ("find", "data", "log"), context)
+    if isinstance(verbatim.get("ready"), dict):
+        verbatim["ready"] = restore_source_text(verbatim["ready"], (*loc, "ready"), ("http", "log"), context)
     if "find" not in raw and not misspelt("find", raw, keys_of(kind)):
         context.report.add(loc, f"a group needs 'find' to select its nodes, such as find: {kind.example}")
         return None
-    fields = validate_model(kind, given, loc, context.report, what="a group of nodes")
+    fields = validate_model(kind, verbatim, loc, context.report, what="a group of nodes")
     if fields is None:
         return None
-    collect(fields, given, loc, context)
+    collect(fields, verbatim, loc, context)
     for text, path in fields.wrong({**dict.fromkeys(generated_settings(network)), **network}):
         context.report.add((*loc, *path), text, key=True)
-    _check(fields, given["find"], loc, context)
+    _check_fields(fields, verbatim["find"], loc, context)
     check_ready(fields.ready, loc, context)
-    group = _make(fields, given["find"])
+    group = _build_group(fields, verbatim["find"])
     return ParsedGroup(
         loc,
         group.name,
@@ -87,9 +87,9 @@ def read_discovered(
     )
 
 
-def _check(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context) -> None:
+def _check_fields(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context) -> None:
     """Check the ``find``, ``zone`` and ``stake`` fields of the group at ``loc``."""
-    for keys, text in _texts(find):
+    for keys, text in _strings_in(find):
         text_loc = (*loc, "find", *keys)
         if "$" in expand(text, ""):
             problem = f"'{text}': 'find' selects the whole group, so it cannot use per-node '$' variables"
@@ -122,20 +122,22 @@ def check_groups(groups: Sequence[ParsedGroup], context: Context) -> None:
             context.report.add(group.loc, text)
 
 
-def _texts(raw: Any, keys: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], str]]:
+def _strings_in(raw: Any, keys: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], str]]:
+    """Yield each string in a nested mapping, with the keys that lead to it."""
     if isinstance(raw, dict):
         for key, value in raw.items():
-            yield from _texts(value, (*keys, key))
+            yield from _strings_in(value, (*keys, key))
     elif isinstance(raw, str):
         yield keys, raw
 
 
-def _make(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
+def _build_group(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
+    """Build a group from its discovered nodes, or from its ``names`` before discovery."""
     nodes = fields.found or [DiscoveredNode(name=name) for name in fields.names or ()]
     images = {name: version.image for name, version in (fields.versions or {}).items()}
     return Group(
         name=fields.group or "nodes",
-        members=tuple(one.name for one in nodes),
+        members=tuple(node.name for node in nodes),
         ports=fields.ports or {},
         ready=fields.ready,
         helper=fields.helper,
@@ -143,27 +145,27 @@ def _make(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
         version=fields.version,
         versions={name: Version.model_validate({}) for name in images},
         images=images,
-        stakes=tuple(one.stake for one in nodes),
-        zones=tuple(one.zone for one in nodes),
+        stakes=tuple(node.stake for node in nodes),
+        zones=tuple(node.zone for node in nodes),
         find=dict(find),
         zone_from=_metadata_source(fields.zone),
         stake_from=_metadata_source(fields.stake),
-        labels=tuple(one.labels for one in nodes),
-        hosts=tuple(one.host for one in nodes),
-        stay_down=frozenset(one.name for one in nodes if not one.comes_back),
+        labels=tuple(node.labels for node in nodes),
+        hosts=tuple(node.host for node in nodes),
+        stay_down=frozenset(node.name for node in nodes if not node.comes_back),
         data=getattr(fields, "data", None),
         log=getattr(fields, "log", None),
     )
 
 
-def _metadata_source(mark: MetadataSource | None) -> dict[str, str]:
-    return {} if mark is None else mark.model_dump(exclude_none=True)
+def _metadata_source(source: MetadataSource | None) -> dict[str, str]:
+    return {} if source is None else source.model_dump(exclude_none=True)
 
 
 def group_path(network: Mapping[str, Any], group: str) -> Loc:
     """Return the path of the named group within the network's data."""
     nodes = network["nodes"]
-    names = [one.get("group", "nodes") for one in ensure_list(nodes)]
+    names = [raw_group.get("group", "nodes") for raw_group in ensure_list(nodes)]
     if group not in names:
         return ()
     return ("nodes", names.index(group)) if isinstance(nodes, list) else ("nodes",)
@@ -172,13 +174,13 @@ def group_path(network: Mapping[str, Any], group: str) -> Loc:
 def insert_discovered(network: Any, found: Mapping[str, Iterable[NodeInfo]]) -> Any:
     """Return the network's data with each group's discovered nodes under ``found``."""
     groups = [
-        {**group, "found": [_row(node) for node in found.get(group.get("group", "nodes"), ())]}
+        {**group, "found": [_node_data(node) for node in found.get(group.get("group", "nodes"), ())]}
         for group in ensure_list(network["nodes"])
     ]
     return {**network, "nodes": groups if isinstance(network["nodes"], list) else groups[0]}
 
 
-def _row(node: NodeInfo) -> dict[str, Any]:
+def _node_data(node: NodeInfo) -> dict[str, Any]:
     """Serialize a node for ``config.DiscoveredNode``, omitting default values."""
     row = {
         "name": node.name,
@@ -188,5 +190,5 @@ def _row(node: NodeInfo) -> dict[str, Any]:
         "labels": dict(node.labels),
         "comes_back": node.comes_back,
     }
-    usual = {"zone": "", "stake": 1.0, "host": "", "labels": {}, "comes_back": True}
-    return {key: value for key, value in row.items() if key == "name" or value != usual[key]}
+    defaults = {"zone": "", "stake": 1.0, "host": "", "labels": {}, "comes_back": True}
+    return {key: value for key, value in row.items() if key == "name" or value != defaults[key]}

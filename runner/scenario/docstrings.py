@@ -33,7 +33,8 @@ def field_descriptions(cls: type[BaseModel]) -> dict[str, str]:
     for base in reversed(cls.__mro__[: cls.__mro__.index(BaseModel)]):
         descriptions |= attribute_docstrings(base.__module__).get(base.__name__, {})
     return {
-        f.alias or name: descriptions.get(name, f.description or "") for name, f in cls.model_fields.items()
+        field.alias or name: descriptions.get(name, field.description or "")
+        for name, field in cls.model_fields.items()
     }
 
 
@@ -44,10 +45,10 @@ def attribute_docstrings(module: str) -> dict[str, dict[str, str]]:
         tree = ast.parse(inspect.getsource(sys.modules[module]))
     except (KeyError, OSError, TypeError):
         return {}
-    found: dict[str, dict[str, str]] = {}
+    docstrings: dict[str, dict[str, str]] = {}
     for cls in (node for node in tree.body if isinstance(node, ast.ClassDef)):
         for pair in pairwise(cls.body):
             match pair:
                 case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(text))):
-                    found.setdefault(cls.name, {})[name] = " ".join(text.split())
-    return found
+                    docstrings.setdefault(cls.name, {})[name] = " ".join(text.split())
+    return docstrings

@@ -29,12 +29,16 @@ def drivers_with_key(key: str) -> list[str]:
 def read_driver_settings(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context) -> dict[str, Any]:
     """Parse a network's driver-specific keys into plain data."""
     fields = driver_keys(driver)
-    own = tuple(fields.model_fields)
+    driver_fields = tuple(fields.model_fields)
     present = {*raw, *generated_settings(raw)}
     for key, description in fields.needed.items():
-        if present.isdisjoint((key, *fields.instead.get(key, ()))) and not misspelt(key, raw, own):
+        if present.isdisjoint((key, *fields.instead.get(key, ()))) and not misspelt(key, raw, driver_fields):
             context.report.add(loc, f"'{key}' is missing in the network: {description}")
-    words = [k for k in own if not isinstance(raw.get(k), list)]  # list items have numeric fields
-    given = restore_source_text({k: raw[k] for k in own if k in raw}, loc, words, context)
-    validated = validate_model(fields, given, loc, context.report, what="the network")
+    verbatim_keys = [
+        name for name in driver_fields if not isinstance(raw.get(name), list)
+    ]  # list items have numeric fields
+    verbatim = restore_source_text(
+        {name: raw[name] for name in driver_fields if name in raw}, loc, verbatim_keys, context
+    )
+    validated = validate_model(fields, verbatim, loc, context.report, what="the network")
     return {} if validated is None else validated.model_dump(exclude_none=True)

@@ -83,11 +83,11 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
             loc, "an expectation must be a mapping, such as {after: split, within: 15s, that: connected}"
         )
         return None
-    phase = _phase(raw, loc, context)
+    phase = _read_phase(raw, loc, context)
     key = "always" if phase == "always" else "that"
     expression = None if raw.get(key) is None else read_condition(raw[key], (*loc, key), context)
-    read = {**raw, key: expression} if key in raw else raw
-    fields = validate_model(ExpectationFields, read, loc, context.report, what="an expectation")
+    with_condition = {**raw, key: expression} if key in raw else raw
+    fields = validate_model(ExpectationFields, with_condition, loc, context.report, what="an expectation")
     if phase is None:
         return None
     if key not in raw and not misspelt(key, raw, _KEYS):
@@ -97,19 +97,19 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
     if fields is None:
         return ParsedExpectation(loc, phase, raw, None)
     collect(fields, raw, loc, context)
-    _fields_of_phase(phase, raw, loc, context)
-    of = "" if phase == "always" else str(getattr(fields, phase) or "")
-    if phase in ("during", "after") and of:
-        context.mention("step", of, (*loc, phase))
+    _check_fields_for_phase(phase, raw, loc, context)
+    step_reference = "" if phase == "always" else str(getattr(fields, phase) or "")
+    if phase in ("during", "after") and step_reference:
+        context.mention("step", step_reference, (*loc, phase))
     for index, name in enumerate(fields.despite or ()):
         context.mention("step", name, (*loc, "despite", index))
-    if expression is None or (not of and phase != "always"):
+    if expression is None or (not step_reference and phase != "always"):
         return ParsedExpectation(loc, phase, raw, None)
     expectation = Expectation(
         fields.name or "",
         phase,
         expression,
-        of,
+        step_reference,
         fields.within,
         fields.hold,
         fields.missing,
@@ -120,40 +120,49 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
     return ParsedExpectation(loc, phase, raw, expectation)
 
 
-def _phase(raw: Mapping[str, Any], loc: Loc, context: Context) -> Phase | None:
-    named = [k for k in raw if k in PHASES]
-    for extra in named[1:]:
+def _read_phase(raw: Mapping[str, Any], loc: Loc, context: Context) -> Phase | None:
+    """Return the expectation's phase, and report if it has none or several."""
+    phase_keys = [key for key in raw if key in PHASES]
+    for extra in phase_keys[1:]:
         context.report.add(
-            (*loc, extra), f"an expectation takes one phase, but has both {named[0]} and {extra}", key=True
+            (*loc, extra),
+            f"an expectation takes one phase, but has both {phase_keys[0]} and {extra}",
+            key=True,
         )
-    if not named and any(misspelt(p, raw, _KEYS) for p in PHASES):
+    if not phase_keys and any(misspelt(phase, raw, _KEYS) for phase in PHASES):
         return None
-    if not named:
+    if not phase_keys:
         context.report.add(loc, "an expectation needs a phase: before, during, after or always")
         return None
-    return next(p for p in PHASES if p == named[0])
+    return next(phase for phase in PHASES if phase == phase_keys[0])
 
 
-def _fields_of_phase(phase: Phase, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
-    def bad(key: str, message: str) -> None:
+def _check_fields_for_phase(phase: Phase, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
+    """Report keys that the expectation's phase does not accept, or needs and lacks."""
+
+    def report_key(key: str, message: str) -> None:
         context.report.add((*loc, key), message, key=True)
 
     if phase == "always":
         for key in ("that", "within", "hold"):
             if key in raw:
-                bad(
+                report_key(
                     key,
                     f"'always' takes no '{key}': write the condition as the value of 'always', which covers "
                     "the whole run",
                 )
     elif phase == "after" and "within" not in raw and not misspelt("within", raw, _KEYS):
-        bad("after", "'after' needs 'within': how long recovery may take")
+        report_key("after", "'after' needs 'within': how long recovery may take")
     elif phase == "during" and raw.get("during") == "faults":
-        bad("during", "'during' needs a step's name: 'faults' is valid only in 'before' and 'after'")
+        report_key("during", "'during' needs a step's name: 'faults' is valid only in 'before' and 'after'")
     if phase in ("before", "after") and "tolerate" in raw:
-        bad("tolerate", f"'tolerate' applies to 'during' and 'always': in '{phase}', use 'within' and 'hold'")
+        report_key(
+            "tolerate", f"'tolerate' applies to 'during' and 'always': in '{phase}', use 'within' and 'hold'"
+        )
     if phase != "after" and "despite" in raw:
-        bad("despite", "'despite' applies only to 'after': it lists steps that may start during recovery")
+        report_key(
+            "despite", "'despite' applies only to 'after': it lists steps that may start during recovery"
+        )
 
 
 def read_abort(raw: Any, loc: Loc, context: Context) -> Abort | None:
@@ -162,8 +171,8 @@ def read_abort(raw: Any, loc: Loc, context: Context) -> Abort | None:
         context.report.add(loc, "an abort condition must be a mapping, such as {when: height < 3, hold: 30s}")
         return None
     when = None if raw.get("when") is None else read_condition(raw["when"], (*loc, "when"), context)
-    read = {**raw, "when": when or INVALID_CONDITION} if "when" in raw else raw
-    validated = validate_model(Abort, read, loc, context.report, what="'abort'")
+    with_condition = {**raw, "when": when or INVALID_CONDITION} if "when" in raw else raw
+    validated = validate_model(Abort, with_condition, loc, context.report, what="'abort'")
     if validated is not None:
         collect(validated, raw, loc, context)
     return validated
@@ -173,18 +182,18 @@ def with_default_names(expectations: list[ParsedExpectation]) -> tuple[Expectati
     """Return the valid expectations, with default names such as ``after split 2`` filled in."""
     from dataclasses import replace
 
-    taken = {e.made.name for e in expectations if e.made is not None and e.made.name}
+    taken = {other.made.name for other in expectations if other.made is not None and other.made.name}
     named = []
-    for one in expectations:
-        if one.made is None:
+    for parsed in expectations:
+        if parsed.made is None:
             continue
-        name = one.made.name or f"{one.phase} {one.made.of}".strip()
+        name = parsed.made.name or f"{parsed.phase} {parsed.made.of}".strip()
         number = 2
         base = name
-        while not one.made.name and name in taken:
+        while not parsed.made.name and name in taken:
             name, number = f"{base} {number}", number + 1
         taken.add(name)
-        named.append(replace(one.made, name=name))
+        named.append(replace(parsed.made, name=name))
     return tuple(named)
 
 

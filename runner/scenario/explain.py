@@ -142,17 +142,23 @@ class UnknownTopic(ValueError):
 def topics() -> dict[str, dict[str, str]]:
     """Return all topics by kind, each with a one-sentence summary."""
     return {
-        "faults": {k: first_sentence(docstring(c)) for k, c in faults.fault.catalogue().items()},
+        "faults": {name: first_sentence(docstring(cls)) for name, cls in faults.fault.catalogue().items()},
         "predicates": {
-            k: first_sentence(docstring(c)) for k, c in runner.predicates.predicate.catalogue().items()
+            name: first_sentence(docstring(cls))
+            for name, cls in runner.predicates.predicate.catalogue().items()
         },
-        "parts": {k: first_sentence(docstring(c)) for k, c in _PARTS.items()},
-        "values": {k: first_sentence(text) for k, (text, _) in VALUES.items()},
-        "regions": {k: s.about for k, s in region_sets().items()},
+        "parts": {name: first_sentence(docstring(cls)) for name, cls in _PARTS.items()},
+        "values": {name: first_sentence(text) for name, (text, _) in VALUES.items()},
+        "regions": {name: region_set.about for name, region_set in region_sets().items()},
         "presets": {
-            k: f"{first_sentence(p.about)} ({TEST_LEVELS[p.tried]})" for k, p in all_presets().items()
+            name: f"{first_sentence(spec.about)} ({TEST_LEVELS[spec.tried]})"
+            for name, spec in all_presets().items()
         }
-        | {k: f"Installed with {source_of('preset', k)}." for k in INSTALLED if k not in presets()},
+        | {
+            name: f"Installed with {source_of('preset', name)}."
+            for name in INSTALLED
+            if name not in presets()
+        },
         "networks": {"devnet": "The built-in network: a small real chain with switchable planted bugs."},
     }
 
@@ -165,48 +171,61 @@ def explain(topic: str) -> dict[str, Any]:
     ``text`` (the preset file). Region sets have ``regions`` (name, place, rtt_ms to the preceding regions).
     ``devnet`` has ``bugs`` (name, about, caught_by, expectation, reason_has).
     """
-    kinds = faults.fault.catalogue()
-    names = runner.predicates.predicate.catalogue()
+    fault_classes = faults.fault.catalogue()
+    predicate_classes = runner.predicates.predicate.catalogue()
     topic = _REDIRECTS.get(topic, topic)
-    known = [*kinds, *names, *_PARTS, *VALUES, *region_sets(), *presets(), *INSTALLED, "devnet"]
-    if topic not in known:
-        if broken := names.problem(topic) or kinds.problem(topic) or INSTALLED.problem(topic):
-            raise UnknownTopic(broken)
+    all_topics = [
+        *fault_classes,
+        *predicate_classes,
+        *_PARTS,
+        *VALUES,
+        *region_sets(),
+        *presets(),
+        *INSTALLED,
+        "devnet",
+    ]
+    if topic not in all_topics:
+        if (
+            plugin_problem := predicate_classes.problem(topic)
+            or fault_classes.problem(topic)
+            or INSTALLED.problem(topic)
+        ):
+            raise UnknownTopic(plugin_problem)
         topic = topic_for(topic) or _topic_of_field(topic) or topic
     if topic == "devnet":
-        return _devnet()
+        return _describe_devnet()
     if topic in region_sets():
-        return _regions(topic)
-    if topic in kinds:
-        kind = kinds[topic]
-        entry = _model(topic, "fault", kind, kind.short)
+        return _describe_regions(topic)
+    if topic in fault_classes:
+        kind = fault_classes[topic]
+        entry = _describe_model(topic, "fault", kind, kind.short)
         return {
             **entry,
             "momentary": kind.momentary,
             "example": FAULTS.get(topic, ""),
-            **_provider(kinds, topic),
+            **_plugin_source(fault_classes, topic),
         }
-    if topic in names:
-        predicate = names[topic]
+    if topic in predicate_classes:
+        predicate = predicate_classes[topic]
         return {
-            **_model(topic, "predicate", predicate, predicate.short),
+            **_describe_model(topic, "predicate", predicate, predicate.short),
             "example": PREDICATES.get(topic, ""),
-            **_provider(names, topic),
+            **_plugin_source(predicate_classes, topic),
         }
     if topic in _PARTS:
-        return _model(topic, "part", _PARTS[topic], getattr(_PARTS[topic], "short", None))
+        return _describe_model(topic, "part", _PARTS[topic], getattr(_PARTS[topic], "short", None))
     if topic in VALUES:
         description, examples = VALUES[topic]
         return {"topic": topic, "kind": "value", "about": description, "examples": list(examples)}
     if topic in presets():
-        return _preset(topic)
+        return _describe_preset(topic)
     if topic in INSTALLED:
         file = PresetFile(topic, INSTALLED[topic].read_text(errors="replace"))
         return {"topic": topic, "kind": "preset", "about": file.about, "text": file.text}
-    raise UnknownTopic(f"there is no topic '{topic}'{nearest_or_all(topic, known)}")
+    raise UnknownTopic(f"there is no topic '{topic}'{nearest_or_all(topic, all_topics)}")
 
 
-def _provider(registry: Registry[Any], name: str) -> dict[str, str]:
+def _plugin_source(registry: Registry[Any], name: str) -> dict[str, str]:
     return {"plugin": plugin.source} if (plugin := registry.plugin(name)) else {}
 
 
@@ -214,17 +233,17 @@ def _topic_of_field(word: str) -> str | None:
     """Find the topic that explains a fact or field, preferring expectations, steps and targets."""
     if word in (*GRAPH_FACTS, *COMPUTED_FACTS, "height", "head", "finalized"):
         return "facts"
-    first = {name: _PARTS[name] for name in ("expect", "step", "targets")}
-    parts = {
-        **first,
+    preferred = {name: _PARTS[name] for name in ("expect", "step", "targets")}
+    classes = {
+        **preferred,
         **{name: cls for name, cls in _PARTS.items() if " " not in name},
         **faults.fault.catalogue(),
         **runner.predicates.predicate.catalogue(),
     }
-    return next((name for name, cls in parts.items() if word in keys_of(cls)), None)
+    return next((name for name, cls in classes.items() if word in keys_of(cls)), None)
 
 
-def _preset(name: str) -> dict[str, Any]:
+def _describe_preset(name: str) -> dict[str, Any]:
     """Describe an observer preset, including its file so that users can copy and adapt it."""
     spec = preset(name)
     return {
@@ -239,24 +258,25 @@ def _preset(name: str) -> dict[str, Any]:
     }
 
 
-def _regions(name: str) -> dict[str, Any]:
+def _describe_regions(name: str) -> dict[str, Any]:
     """Describe a region set: its source, and each region's RTT (ms) to the preceding regions."""
-    known = region_sets()[name]
-    region_names = list(known.places)
+    region_set = region_sets()[name]
+    region_names = list(region_set.places)
     rows = [
         {
-            "name": here,
-            "place": known.places[here],
-            "rtt_ms": {a: known.rtt_ms[a, here] for a in region_names[:i]},
+            "name": region,
+            "place": region_set.places[region],
+            "rtt_ms": {earlier: region_set.rtt_ms[earlier, region] for earlier in region_names[:index]},
         }
-        for i, here in enumerate(region_names)
+        for index, region in enumerate(region_names)
     ]
     use = f"To use it, set 'links: [{{use: {name}}}]' and give each node one of its regions as its zone."
-    description = f"{known.about} {use}\n\nSource: {known.source}"
+    description = f"{region_set.about} {use}\n\nSource: {region_set.source}"
     return {"topic": name, "kind": "region set", "about": description, "regions": rows}
 
 
-def _devnet() -> dict[str, Any]:
+def _describe_devnet() -> dict[str, Any]:
+    """Describe the built-in network and its planted bugs."""
     from runner.devnet.bugs import catalogue
 
     keys = ("name", "about", "caught_by", "expectation", "reason_has")
@@ -267,11 +287,14 @@ def _devnet() -> dict[str, Any]:
     return {"topic": "devnet", "kind": "network", "about": description, "bugs": bugs}
 
 
-def _model(topic: str, kind: str, cls: type[BaseModel], short: str | None) -> dict[str, Any]:
+def _describe_model(topic: str, kind: str, cls: type[BaseModel], short: str | None) -> dict[str, Any]:
+    """Describe a model class and its fields; inherited node selectors are only listed by name."""
     fields = field_rows(cls, _TOPIC_OF_MODEL)
-    chooses = issubclass(cls, Targets) and cls is not Targets
-    own_fields = [f for f in fields if f["name"] not in Targets.model_fields or not chooses]
-    targets = [f["name"] for f in fields if f not in own_fields]
+    inherits_selectors = issubclass(cls, Targets) and cls is not Targets
+    own_fields = [
+        field for field in fields if field["name"] not in Targets.model_fields or not inherits_selectors
+    ]
+    targets = [field["name"] for field in fields if field not in own_fields]
     entry = {"topic": topic, "kind": kind, "about": docstring(cls), "short": short, "fields": own_fields}
     return {**entry, "targets": targets} if targets else entry
 
@@ -304,8 +327,10 @@ def text(described: Mapping[str, Any]) -> str:
         lines += ["", "Round trips in milliseconds:"]
         width = max(len(region["name"]) for region in described["regions"])
     for region in described.get("regions", ()):
-        trips = ", ".join(f"{other_region} {ms}" for other_region, ms in region["rtt_ms"].items())
-        lines.append(f"  {region['name']:<{width}}  {region['place']}{': ' if trips else ''}{trips}")
+        round_trips = ", ".join(f"{other_region} {ms}" for other_region, ms in region["rtt_ms"].items())
+        lines.append(
+            f"  {region['name']:<{width}}  {region['place']}{': ' if round_trips else ''}{round_trips}"
+        )
     for bug in described.get("bugs", ()):
         lines += [
             "",

@@ -29,22 +29,23 @@ def field_rows(cls: type[BaseModel], topics: Mapping[str, str]) -> list[dict[str
     descriptions = field_descriptions(cls)
     rows = []
     for name, field in schema.get("properties", {}).items():
+        # Split off a "Default: …." sentence; ``default`` is then [its value, the text after it].
         description, *default = re.split(r" Default: (.+?)\.(?= |$)", descriptions[name], maxsplit=1)
-        takes = _type_name(field, topics) or "any value"
+        type_name = _type_name(field, topics) or "any value"
         rows.append(
             {
                 "name": name,
-                "takes": takes,
+                "takes": type_name,
                 "required": name in schema.get("required", ()),
                 "default": field.get("default"),
-                "default_text": default[0] if default else _format_default(field.get("default"), takes),
+                "default_text": default[0] if default else _format_default(field.get("default"), type_name),
                 "about": description + "".join(default[1:]),
             }
         )
     return sorted(rows, key=lambda row: not row["required"])
 
 
-def _format_default(value: Any, takes: str) -> str:
+def _format_default(value: Any, type_name: str) -> str:
     """Format a default in scenario syntax. The result is empty if there is none."""
     if value in (None, "", [], {}):
         return ""
@@ -53,7 +54,7 @@ def _format_default(value: Any, takes: str) -> str:
     elif isinstance(value, dict) and "unit" in value:
         value = f"{value['value']:g}{value['unit']}"
     elif isinstance(value, float):
-        value = f"{100 * value:g}%" if "%" in takes else f"{value:g}"
+        value = f"{100 * value:g}%" if "%" in type_name else f"{value:g}"
     return f"``{value}``"
 
 
@@ -65,18 +66,31 @@ def _type_name(field: Mapping[str, Any], topics: Mapping[str, str]) -> str:
     if "enum" in field or "const" in field:
         return ", ".join(f"``{value}``" for value in field.get("enum") or [field["const"]])
     if alternatives := field.get("anyOf") or field.get("oneOf"):
-        names = dict.fromkeys(_type_name(one, topics) for one in alternatives if one.get("type") != "null")
+        names = dict.fromkeys(
+            _type_name(alternative, topics)
+            for alternative in alternatives
+            if alternative.get("type") != "null"
+        )
         return _union([name for name in names if name])
     kind = field.get("type", "condition" if field.get("title") == "that" else "")
     if isinstance(kind, list):
         return " or ".join(kind).replace("array", "list") if "array" in kind else "string"
     if examples := field.get("examples"):
-        known = (n for e in examples for p, n in _TYPES_BY_EXAMPLE.items() if re.fullmatch(p, str(e)))
-        return f"{' or '.join(dict.fromkeys(known)) or kind} ({', '.join(f'``{e}``' for e in examples)})"
+        type_names = (
+            type_name
+            for example in examples
+            for pattern, type_name in _TYPES_BY_EXAMPLE.items()
+            if re.fullmatch(pattern, str(example))
+        )
+        return (
+            f"{' or '.join(dict.fromkeys(type_names)) or kind} "
+            f"({', '.join(f'``{example}``' for example in examples)})"
+        )
     return _container(field, topics) if kind in ("array", "object") else str(kind)
 
 
 def _union(names: list[str]) -> str:
+    """Join the names of alternative types, shortening node selectors and "X or list of X"."""
     if _SELECTOR in names:
         return f"amount or {_SELECTOR}" if "integer" in names else _SELECTOR
     if names and names[-1] == f"list of {' or '.join(names[:-1])}":
@@ -85,13 +99,14 @@ def _union(names: list[str]) -> str:
 
 
 def _container(field: Mapping[str, Any], topics: Mapping[str, str]) -> str:
+    """Name an array or object type, together with the type of its items."""
     items = (
         field.get("items"),
         *field.get("prefixItems", ()),
         field.get("additionalProperties"),
         *field.get("patternProperties", {}).values(),
     )
-    inner = next((_type_name(item, topics) for item in items if isinstance(item, dict)), "")
+    item_type = next((_type_name(item, topics) for item in items if isinstance(item, dict)), "")
     if field["type"] == "array":
-        return f"list of {inner}" if inner else "list"
-    return f"name → {inner}" if inner else "mapping"
+        return f"list of {item_type}" if item_type else "list"
+    return f"name → {item_type}" if item_type else "mapping"

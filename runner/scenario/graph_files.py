@@ -39,23 +39,24 @@ def parse_graph(text: str, names: Collection[str]) -> GraphFile:
         if re.search(pattern, text):
             raise ValueError(f"the file is in {name} format: export it as GraphML, GML or an edge list")
     if text.lstrip().startswith("<"):
-        return _read("GraphML", _graphml, text)
+        return _parse_with_networkx("GraphML", _parse_graphml, text)
     if re.match(r'\s*(\{|\[\s*[\[{"])', text) or re.search(r'"nodes"\s*:\s*\[', text):
-        return _read("node-link JSON", _node_link, text)
+        return _parse_with_networkx("node-link JSON", _parse_node_link, text)
     if _GML.search(text):
-        return _read("GML", _gml, text)
+        return _parse_with_networkx("GML", _parse_gml, text)
     return GraphFile(parse_table(text, names), {})
 
 
-def _read(format_name: str, parse: Callable[[str], nx.Graph[Any]], text: str) -> GraphFile:
+def _parse_with_networkx(format_name: str, parse: Callable[[str], nx.Graph[Any]], text: str) -> GraphFile:
+    """Parse a graph with ``parse``, and extract its edges and vertex labels. Raises ValueError."""
     try:
         graph = parse(text)
     except Exception as error:  # networkx passes on arbitrary errors from malformed attributes
         cause = f"{error} is missing" if isinstance(error, KeyError) else str(error)
         raise ValueError(f"the file is not valid {format_name}: {cause[:200]}") from None
     edges: Edges = {str(vertex): [] for vertex in graph}
-    for a, b in graph.edges():
-        edges[str(a)].append(str(b))
+    for source, target in graph.edges():
+        edges[str(source)].append(str(target))
     labels: dict[str, dict[str, str]] = {}
     for vertex, attributes in graph.nodes(data=True):
         for key, value in attributes.items():
@@ -64,7 +65,7 @@ def _read(format_name: str, parse: Callable[[str], nx.Graph[Any]], text: str) ->
     return GraphFile(edges, labels)
 
 
-def _graphml(text: str) -> nx.Graph[Any]:
+def _parse_graphml(text: str) -> nx.Graph[Any]:
     import networkx as nx
 
     if "<!ENTITY" in text:
@@ -74,7 +75,7 @@ def _graphml(text: str) -> nx.Graph[Any]:
     return nx.parse_graphml(text.lstrip())
 
 
-def _gml(text: str) -> nx.Graph[Any]:
+def _parse_gml(text: str) -> nx.Graph[Any]:
     import networkx as nx
 
     # networkx rejects parallel edges and non-ASCII labels, and published graphs have both.
@@ -82,7 +83,7 @@ def _gml(text: str) -> nx.Graph[Any]:
     return nx.parse_gml(_GML.sub("graph [ multigraph 1 ", escaped, count=1), label="id")
 
 
-def _node_link(text: str) -> nx.Graph[Any]:
+def _parse_node_link(text: str) -> nx.Graph[Any]:
     import networkx as nx
 
     data = json.loads(text)

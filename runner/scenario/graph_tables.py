@@ -41,27 +41,29 @@ def parse_table(text: str, names: Collection[str]) -> Edges:
     if cause := _other_layout([row.cells for row in rows], names):
         raise ValueError(f"{cause}, {_NAME_COLUMNS}")
     if rows and (columns := _header_columns(rows, names)):
-        return _edges([_ends(row, columns) for row in rows[1:]])
+        return _edges([_endpoint_cells(row, columns) for row in rows[1:]])
     if _is_adjacency_list(rows, names):
         return _edges(rows)
-    return _edges([_ends(row, (0, 1)) for row in rows])
+    return _edges([_endpoint_cells(row, (0, 1)) for row in rows])
 
 
 def _rows(text: str, names: Collection[str]) -> Iterator[_Row]:
+    """Split the text into rows of cells, skipping comments and arrows such as ``->``."""
     for number, line in enumerate(text.split("\n"), 1):
-        bare = _QUOTED.sub(lambda quoted: "_" * len(quoted[0]), line)
-        if (error := _SPREADSHEET_ERROR.search(bare)) and error.start(1) == bare.index("#"):
+        # Mask quoted text, so that delimiters and comment marks inside it are not seen.
+        masked = _QUOTED.sub(lambda quoted: "_" * len(quoted[0]), line)
+        if (error := _SPREADSHEET_ERROR.search(masked)) and error.start(1) == masked.index("#"):
             # It would pass for a comment, and the rest of the line would be lost.
             raise ValueError(
                 f"line {number} of the file has the spreadsheet error {error[1]}: correct that cell"
             )
-        bare = re.split("[#{]", bare, maxsplit=1)[0].rstrip()  # networkx writes attributes in braces
-        if bare.lstrip().startswith(("%", "//")) or re.fullmatch("sep=.?", bare):
+        masked = re.split("[#{]", masked, maxsplit=1)[0].rstrip()  # networkx writes attributes in braces
+        if masked.lstrip().startswith(("%", "//")) or re.fullmatch("sep=.?", masked):
             continue
-        colon = re.match(r"\s*[^\s,;]+ ?:(?=\s|$)", bare)
+        colon = re.match(r"\s*[^\s,;]+ ?:(?=\s|$)", masked)
         start = colon.end() if colon else 0
         try:
-            cells = _split(line[start : len(bare)], bare[start:], names)
+            cells = _split(line[start : len(masked)], masked[start:], names)
         except csv.Error:
             raise ValueError(f"line {number} of the file has an unclosed or misplaced quote") from None
         if colon:
@@ -74,10 +76,11 @@ def _rows(text: str, names: Collection[str]) -> Iterator[_Row]:
             raise _not_an_edge(number)
 
 
-def _split(line: str, bare: str, names: Collection[str]) -> list[str]:
-    """Split a line at its delimiter. ``bare`` is the line with its quoted text masked."""
-    delimiter = next((one for one in ";\t," if one in bare), " ")
-    words = bare.partition(delimiter)[0].split()
+def _split(line: str, masked: str, names: Collection[str]) -> list[str]:
+    """Split a line at its delimiter. ``masked`` is the line with its quoted text masked."""
+    delimiter = next((candidate for candidate in ";\t," if candidate in masked), " ")
+    words = masked.partition(delimiter)[0].split()
+    # If the text before the delimiter is itself several vertices, the line is separated by spaces.
     if len(words) > 1 and all(word in names or word in _ARROWS or NUMBER.fullmatch(word) for word in words):
         line, delimiter = re.sub(r"[;\t]|,(?!\d)", " ", line), " "
     reader = csv.reader([line.strip(" ")], delimiter=delimiter, skipinitialspace=True, strict=True)
@@ -85,10 +88,12 @@ def _split(line: str, bare: str, names: Collection[str]) -> list[str]:
 
 
 def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, int] | None:
-    """Return the columns of the two ends if the first row is a header."""
+    """Return the source and target columns if the first row is a header, otherwise None."""
     header, body = rows[0].cells, [row.cells for row in rows[1:]]
-    ends = {cell for cells in body for cell in cells[:2]}
-    titles = ["" if cell in ends or cell in names else re.sub(r"[\W_]", "", cell.lower()) for cell in header]
+    endpoints = {cell for cells in body for cell in cells[:2]}
+    titles = [
+        "" if cell in endpoints or cell in names else re.sub(r"[\W_]", "", cell.lower()) for cell in header
+    ]
     source, target = (
         next((index for index, title in enumerate(titles) if pattern.fullmatch(title)), None)
         for pattern in (_SOURCE, _TARGET)
@@ -98,11 +103,12 @@ def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, 
         return source + has_row_names, target + has_row_names
     if not header[0] and len(header) == 3:  # the index column of pandas and R
         return 1, 2
-    others = {cell for cells in body for cell in cells}
-    if not body or any(cell in others or cell in names for cell in header[:2]):
+    body_cells = {cell for cells in body for cell in cells}
+    if not body or any(cell in body_cells or cell in names for cell in header[:2]):
         return None
-    kinds = {_kind(cell, names) for cell in header[:2]}
-    has_same_kind = not kinds.isdisjoint(_kind(cell, names) for cell in ends)
+    # Without known titles, the first row is a header only if its cells differ in kind from the vertices.
+    kinds = {_cell_kind(cell, names) for cell in header[:2]}
+    has_same_kind = not kinds.isdisjoint(_cell_kind(cell, names) for cell in endpoints)
     if has_same_kind and kinds != {"text"}:
         return None
     if has_same_kind or len(header) != 2:
@@ -119,18 +125,21 @@ def _other_layout(rows: Sequence[Sequence[str]], names: Collection[str]) -> str:
         return "the first line may count the vertices and edges; remove it or, if it is an edge"
     if rows and all(len(cells) > 2 for cells in rows):
         first, middle, last = ({cells[column] for cells in rows} for column in range(3))
-        is_relation = middle.isdisjoint(first | last) and {_kind(cell, names) for cell in middle} == {"text"}
+        is_relation = middle.isdisjoint(first | last) and {_cell_kind(cell, names) for cell in middle} == {
+            "text"
+        }
         if is_relation and len(middle) < len(rows) and not first.isdisjoint(last):
             return "the second column looks like a relation, as in SIF; to name the columns"
     return ""
 
 
 def _is_matrix(rows: Sequence[Sequence[str]]) -> bool:
+    """Return whether the rows form a square of at least 3×3 cells with zeros on its diagonal."""
     is_square = len(rows) > 2 and all(len(cells) == len(rows) for cells in rows)
     return is_square and all(re.fullmatch(r"0([.,]0*)?(e\+0+)?", cells[i]) for i, cells in enumerate(rows))
 
 
-def _kind(cell: str, names: Collection[str]) -> str:
+def _cell_kind(cell: str, names: Collection[str]) -> str:
     if cell in names:
         return "node"
     return "integer" if cell.isdecimal() else "number" if NUMBER.fullmatch(cell) else "text"
@@ -138,22 +147,33 @@ def _kind(cell: str, names: Collection[str]) -> str:
 
 def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
     """Decide whether the cells after the second of each row are neighbours, or attributes of an edge."""
-    lists = {row.cells[0]: row.cells[1:] for row in rows}
-    ends = {cell for row in rows for cell in row.cells[:2]}
-    extras = {cell for row in rows for cell in row.cells[2:]}
-    is_keyed, is_ragged = len(lists) == len(rows), len({len(row.cells) for row in rows}) > 1
-    if not extras.isdisjoint(names) or (is_keyed and is_ragged and lists.keys() >= ends | extras):
+    neighbours_by_vertex = {row.cells[0]: row.cells[1:] for row in rows}
+    endpoints = {cell for row in rows for cell in row.cells[:2]}
+    extra_cells = {cell for row in rows for cell in row.cells[2:]}
+    has_unique_first_cells, is_ragged = (
+        len(neighbours_by_vertex) == len(rows),
+        len({len(row.cells) for row in rows}) > 1,
+    )
+    if not extra_cells.isdisjoint(names) or (
+        has_unique_first_cells and is_ragged and neighbours_by_vertex.keys() >= endpoints | extra_cells
+    ):
         return True
-    if not (extras and {_kind(cell, names) for cell in extras} <= {_kind(cell, names) for cell in ends}):
+    if not (
+        extra_cells
+        and {_cell_kind(cell, names) for cell in extra_cells}
+        <= {_cell_kind(cell, names) for cell in endpoints}
+    ):
         return False
-    if extras <= ends and not any(map(NUMBER.fullmatch, extras)):
+    if extra_cells <= endpoints and not any(map(NUMBER.fullmatch, extra_cells)):
         return True
-    if not is_keyed or any(len(set(row.cells)) < len(row.cells) for row in rows):
+    if not has_unique_first_cells or any(len(set(row.cells)) < len(row.cells) for row in rows):
         return False
-    pairs = {(a, b) for a, peers in lists.items() for b in peers}
+    pairs = {(a, peer) for a, peers in neighbours_by_vertex.items() for peer in peers}
+    # Symmetric lists of neighbours are unlikely to be weights.
     if all((b, a) in pairs for a, b in pairs):
         return True
-    fits_lists, fits_edges = len(ends | extras) == len(names), len(ends) == len(names)
+    # As a last resort, choose the reading that gives as many vertices as there are nodes.
+    fits_lists, fits_edges = len(endpoints | extra_cells) == len(names), len(endpoints) == len(names)
     if fits_lists == fits_edges:
         raise ValueError(
             f"cannot tell whether the third column of the file has neighbours or weights: {_NAME_COLUMNS}, "
@@ -162,7 +182,8 @@ def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
     return fits_lists
 
 
-def _ends(row: _Row, columns: tuple[int, int]) -> _Row:
+def _endpoint_cells(row: _Row, columns: tuple[int, int]) -> _Row:
+    """Reduce a row to its source and target cells. Raises ValueError if it is too short."""
     if len(row.cells) <= max(columns):
         raise _not_an_edge(row.line)
     return row._replace(cells=[row.cells[column] for column in columns])
@@ -183,6 +204,7 @@ def _unify_numbers(rows: Sequence[_Row]) -> Sequence[_Row]:
 
 
 def _edges(rows: Sequence[_Row]) -> Edges:
+    """Map every vertex to its neighbours, reading each row as a vertex followed by neighbours."""
     edges: Edges = {}
     for row in _unify_numbers(rows):
         if not all(row.cells):

@@ -136,11 +136,11 @@ def read_groups(
         return (), False
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'nodes' is empty: define at least one group")
-    out: list[ParsedGroup] = []
+    groups: list[ParsedGroup] = []
     complete, total = raw is not None, 0
-    for index, one in enumerate(ensure_list(raw)):
-        where = (*loc, index) if isinstance(raw, list) else loc
-        group = read(one, where)
+    for index, raw_group in enumerate(ensure_list(raw)):
+        group_loc = (*loc, index) if isinstance(raw, list) else loc
+        group = read(raw_group, group_loc)
         if group is None or not group.sure:
             complete = False
         if group is not None:
@@ -149,18 +149,23 @@ def read_groups(
                 text = (
                     f"the network reaches {total:,} nodes here, and the limit is {MAX_NODES:,}: lower 'count'"
                 )
-                context.report.add(where, text)
-                return tuple(out), False
-            out.append(group)
-            _check_helper(group, one, context)
-    if out and len(out) == len(ensure_list(raw)) and all(g.made and g.made.helper for g in out):
+                context.report.add(group_loc, text)
+                return tuple(groups), False
+            groups.append(group)
+            _check_helper(group, raw_group, context)
+    if (
+        groups
+        and len(groups) == len(ensure_list(raw))
+        and all(parsed.made and parsed.made.helper for parsed in groups)
+    ):
         text = "every group is a helper: remove 'helper' from the nodes under test"
-        context.report.add((*out[0].loc, "helper"), text, key=True)
+        context.report.add((*groups[0].loc, "helper"), text, key=True)
         complete = False
-    return tuple(out), complete
+    return tuple(groups), complete
 
 
 def _check_helper(group: ParsedGroup, raw: Mapping[str, Any], context: Context) -> None:
+    """Report a helper group that has no name, or that has a stake."""
     if group.made is None or not group.made.helper:
         return
     if "group" not in raw:
@@ -178,50 +183,67 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
             f"write {{group: miners, names: m, count: 4, use: devnet}}",
         )
         return None
-    starts = driver is None or driver not in DRIVERS or driver_keys(driver).starts_nodes
-    found = reject_attach_keys(raw, loc, context) if starts else set()
-    given = restore_source_text(
-        {k: v for k, v in raw.items() if k not in {*found, "observe"}}, loc, _VERBATIM_KEYS, context
+    starts_nodes = driver is None or driver not in DRIVERS or driver_keys(driver).starts_nodes
+    rejected_keys = reject_attach_keys(raw, loc, context) if starts_nodes else set()
+    verbatim = restore_source_text(
+        {
+            field_name: value
+            for field_name, value in raw.items()
+            if field_name not in {*rejected_keys, "observe"}
+        },
+        loc,
+        _VERBATIM_KEYS,
+        context,
     )
-    if isinstance(given.get("find"), dict):
-        given["find"] = restore_source_text(
-            given["find"], (*loc, "find"), tuple(FindFields.model_fields), context
+    if isinstance(verbatim.get("find"), dict):
+        verbatim["find"] = restore_source_text(
+            verbatim["find"], (*loc, "find"), tuple(FindFields.model_fields), context
         )
-    if isinstance(given.get("ready"), dict):
-        given["ready"] = restore_source_text(given["ready"], (*loc, "ready"), ("http", "log"), context)
-    if isinstance(given.get("versions"), dict):
-        where = (*loc, "versions")
-        given["versions"] = {
-            k: restore_source_text(v, (*where, k), ("run", "env"), context) if isinstance(v, dict) else v
-            for k, v in given["versions"].items()
+    if isinstance(verbatim.get("ready"), dict):
+        verbatim["ready"] = restore_source_text(verbatim["ready"], (*loc, "ready"), ("http", "log"), context)
+    if isinstance(verbatim.get("versions"), dict):
+        versions_loc = (*loc, "versions")
+        verbatim["versions"] = {
+            name: restore_source_text(version, (*versions_loc, name), ("run", "env"), context)
+            if isinstance(version, dict)
+            else version
+            for name, version in verbatim["versions"].items()
         }
-    fields = validate_model(GroupFields, given, loc, context.report, what="a group of nodes")
+    fields = validate_model(GroupFields, verbatim, loc, context.report, what="a group of nodes")
     if fields is None:
         return None
-    collect(fields, given, loc, context)
+    collect(fields, verbatim, loc, context)
     members = _members(fields)
     hosts = assign_hosts(fields.host, len(members), (*loc, "host"), context)
-    if not starts:
-        together = max(Counter(hosts).values(), default=len(members))
+    if not starts_nodes:
+        max_per_host = max(Counter(hosts).values(), default=len(members))
         check_attach_group(
-            fields.find, together, given, loc, context, driver=str(driver), shortage=describe_shortage(hosts)
+            fields.find,
+            max_per_host,
+            verbatim,
+            loc,
+            context,
+            driver=str(driver),
+            shortage=describe_shortage(hosts),
         )
     else:
-        _check_program(fields, given, loc, context)
+        _check_program(fields, verbatim, loc, context)
     check_ready(fields.ready, loc, context)
     for key in ("data", "log") if context.hosts is not None else ():
         if (path := getattr(fields, key)) is not None and not path.startswith("/"):
             text = f"'{path}' is a path on the node's host and must be absolute"
             context.report.add((*loc, key), text)
-    made = _make(fields, given, loc, members, hosts, context)
-    made = with_observe(made, raw, loc, context)
-    sure = all(
+    group = _build_group(fields, verbatim, loc, members, hosts, context)
+    group = with_observe(group, raw, loc, context)
+    are_members_known = all(
         (key not in raw and not misspelt(key, raw, keys_of(GroupFields)))
         or (key in raw and getattr(fields, key) is not None)
         for key in ("group", "names", "count")
     )
     named = fields.group is not None
-    return ParsedGroup(loc, fields.group or "nodes", members, fields.use, fields.layer, made, named, sure)
+    return ParsedGroup(
+        loc, fields.group or "nodes", members, fields.use, fields.layer, group, named, are_members_known
+    )
 
 
 def with_observe(made: Group | None, raw: Mapping[str, Any], loc: Loc, context: Context) -> Group | None:
@@ -233,6 +255,7 @@ def with_observe(made: Group | None, raw: Mapping[str, Any], loc: Loc, context: 
 
 
 def _members(fields: GroupFields) -> tuple[str, ...]:
+    """Return the node names: ``count`` numbered names, or one node named after the group."""
     if fields.count is None:
         return (fields.group or "n1",)
     prefix = fields.names or "n"
@@ -241,13 +264,15 @@ def _members(fields: GroupFields) -> tuple[str, ...]:
 
 def check_ready(ready: Ready | None, loc: Loc, context: Context) -> None:
     """Require a readiness check to have exactly one of ``port``, ``http`` and ``log``."""
-    if ready is not None and sum(x is not None for x in (ready.port, ready.http, ready.log)) != 1:
+    if ready is not None and sum(method is not None for method in (ready.port, ready.http, ready.log)) != 1:
         text = "'ready' needs exactly one of port, http and log"
         context.report.add((*loc, "ready"), text, key=True)
 
 
 def _check_program(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
-    def bad(key: str, message: str) -> None:
+    """Check the fields that say what a started group runs: command or devnet, files, versions and bugs."""
+
+    def report_key(key: str, message: str) -> None:
         context.report.add((*loc, key), message, key=True)
 
     if fields.use is None and fields.run is None and "use" not in raw and "run" not in raw:
@@ -255,16 +280,18 @@ def _check_program(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, contex
     if fields.use is not None:
         for key in ("run", "ready", "files", "lists", "env", "ports"):
             if key in raw:
-                bad(key, f"'{key}' applies only to custom commands: remove it, or remove 'use: {fields.use}'")
+                report_key(
+                    key, f"'{key}' applies only to custom commands: remove it, or remove 'use: {fields.use}'"
+                )
     else:
         for key in ("bugs", "bugs_path", "layer"):
             if key in raw and "use" not in raw:
-                bad(key, f"'{key}' requires 'use: devnet'")
+                report_key(key, f"'{key}' requires 'use: devnet'")
     if fields.layer is not None and (fields.layer.is_protocol or not 0.05 <= fields.layer.seconds() <= 3600):
-        bad("layer", f"'layer' (the block interval) must be 50ms to 1h, not {fields.layer}")
-    for name, one in (fields.lists or {}).items():
-        if one is not None and (one.where is not None or graph_criterion(one.by)):
-            key = "by" if one.where is None else "where"
+        report_key("layer", f"'layer' (the block interval) must be 50ms to 1h, not {fields.layer}")
+    for name, node_list in (fields.lists or {}).items():
+        if node_list is not None and (node_list.where is not None or graph_criterion(node_list.by)):
+            key = "by" if node_list.where is None else "where"
             text = f"'{key}' needs observations, but lists are built before the nodes start: name the nodes"
             context.report.add((*loc, "lists", name, key), text, key=True)
     for name in fields.files or {}:
@@ -274,28 +301,32 @@ def _check_program(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, contex
                 f"'{name}' must be inside the node's data folder: use a relative path without '..'",
                 key=True,
             )
-    own = initial_version(fields.version, fields.use)
-    check_versions(fields.versions, own, fields.use, loc, context)
+    first_version = initial_version(fields.version, fields.use)
+    check_versions(fields.versions, first_version, fields.use, loc, context)
     folder = bugs_folder(fields.bugs_path, loc, context)
     if folder is not None and not folder.is_dir():
         context.report.add((*loc, "bugs_path"), f"'{fields.bugs_path}' is not a folder")
     if folder is None:  # checking custom bug names would mean executing the folder's code
-        _bugs(fields.bugs or (), raw.get("bugs"), loc, context)
+        _check_bug_names(fields.bugs or (), raw.get("bugs"), loc, context)
         for name, version in fields.versions.items():
-            _bugs(version.bugs or (), raw["versions"][name].get("bugs"), (*loc, "versions", name), context)
+            _check_bug_names(
+                version.bugs or (), raw["versions"][name].get("bugs"), (*loc, "versions", name), context
+            )
 
 
-def _bugs(bugs: Sequence[str], raw: Any, loc: Loc, context: Context) -> None:
+def _check_bug_names(bugs: Sequence[str], raw: Any, loc: Loc, context: Context) -> None:
     """Report unknown devnet bug names."""
     if not bugs:
         return
     from runner.devnet.bugs import catalogue
 
-    known = sorted(catalogue())
+    known_bugs = sorted(catalogue())
     for index, bug in enumerate(bugs):
-        if bug not in known:
-            where = (*loc, "bugs", index) if isinstance(raw, list) else (*loc, "bugs")
-            context.report.add(where, f"the built-in network has no bug '{bug}'" + nearest_or_all(bug, known))
+        if bug not in known_bugs:
+            bug_loc = (*loc, "bugs", index) if isinstance(raw, list) else (*loc, "bugs")
+            context.report.add(
+                bug_loc, f"the built-in network has no bug '{bug}'" + nearest_or_all(bug, known_bugs)
+            )
 
 
 def bugs_folder(path: str | None, loc: Loc, context: Context) -> Path | None:
@@ -305,7 +336,7 @@ def bugs_folder(path: str | None, loc: Loc, context: Context) -> Path | None:
     return resolve_path(path, (*loc, "bugs_path"), context)
 
 
-def _make(
+def _build_group(
     fields: GroupFields,
     raw: Mapping[str, Any],
     loc: Loc,
@@ -313,6 +344,7 @@ def _make(
     hosts: tuple[str, ...],
     context: Context,
 ) -> Group | None:
+    """Build the group, assigning stakes and zones to its members; None if either is invalid."""
     stakes = _assign_stakes(fields.stake, members, (*loc, "stake"), context)
     zones = _assign_zones(fields.zones, members, (*loc, "zones"), context)
     folder = bugs_folder(fields.bugs_path, loc, context)
@@ -367,26 +399,27 @@ def _assign_stakes(
     if stake is None:
         return (1.0,) * len(members)
     if isinstance(stake, dict):
-        odd = [k for k in stake if not re.fullmatch(r"\d+(?:\.\d+)?", k)]
-        if odd:
+        invalid = [key for key in stake if not re.fullmatch(r"\d+(?:\.\d+)?", key)]
+        if invalid:
             context.report.add(
-                (*loc, odd[0]),
-                f"'{odd[0]}' is not a valid stake: map stakes to node counts, as in {{40: 1, 10: 3}}",
+                (*loc, invalid[0]),
+                f"'{invalid[0]}' is not a valid stake: map stakes to node counts, as in {{40: 1, 10: 3}}",
                 key=True,
             )
             return None
-        dealt = _assign_by_count({float(k): v for k, v in stake.items()}, members, loc, context)
+        stakes = _assign_by_count({float(key): count for key, count in stake.items()}, members, loc, context)
     else:
-        dealt = _round_robin(ensure_list(stake), members, loc, context)
-    if dealt is not None and any(not 0 < s < 1e15 for s in dealt):
+        stakes = _round_robin(ensure_list(stake), members, loc, context)
+    if stakes is not None and any(not 0 < value < 1e15 for value in stakes):
         context.report.add(loc, "every stake must be more than 0")
         return None
-    return None if dealt is None else tuple(float(s) for s in dealt)
+    return None if stakes is None else tuple(float(value) for value in stakes)
 
 
 def _assign_zones(
     zones: str | list[str] | dict[str, int] | None, members: tuple[str, ...], loc: Loc, context: Context
 ) -> tuple[str, ...] | None:
+    """Assign zones to members: one value, a list round-robin, or node counts per zone."""
     if zones is None:
         return ("",) * len(members)
     if isinstance(zones, dict):
@@ -406,11 +439,12 @@ def _round_robin(
 def _assign_by_count(
     counts: Mapping[Any, int], members: tuple[str, ...], loc: Loc, context: Context
 ) -> tuple[Any, ...] | None:
+    """Repeat each value by its count; report and return None unless that gives one per member."""
     total = sum(counts.values())
-    if total != len(members) or any(c < 1 for c in counts.values()):
-        shares = ", ".join(f"{format_scalar(k)}: {v}" for k, v in counts.items())
+    if total != len(members) or any(count < 1 for count in counts.values()):
+        listing = ", ".join(f"{format_scalar(value)}: {count}" for value, count in counts.items())
         context.report.add(
-            loc, f"{{{shares}}} assigns values to {total} nodes, but the group has {len(members)}"
+            loc, f"{{{listing}}} assigns values to {total} nodes, but the group has {len(members)}"
         )
         return None
-    return tuple(k for k, count in counts.items() for _ in range(count))
+    return tuple(value for value, count in counts.items() for _ in range(count))

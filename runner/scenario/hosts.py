@@ -24,8 +24,8 @@ SOURCES = ("inventory", "terraform", "consul")
 
 def resolve_path(path: str, loc: Loc, context: Context) -> Path:
     """Resolve a path against the file's folder, or the working directory for an override."""
-    given = context.report.where(loc, False)
-    return ((Path(os.getcwd()) if given.file.startswith("--") else context.folder) / path).resolve()
+    position = context.report.where(loc, False)
+    return ((Path(os.getcwd()) if position.file.startswith("--") else context.folder) / path).resolve()
 
 
 def read_hosts(network: dict[str, Any], loc: Loc, place: dict[str, Any], context: Context) -> None:
@@ -69,11 +69,15 @@ def read_hosts(network: dict[str, Any], loc: Loc, place: dict[str, Any], context
 
 def _inventory_hosts(settings: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
     """Return the hosts of an inline list or an Ansible inventory file."""
-    given, where = settings["inventory"], (*loc, "inventory")
-    hosts = _from_file(given, where, context) if isinstance(given, str) else [Host(**one) for one in given]
+    inventory, inventory_loc = settings["inventory"], (*loc, "inventory")
+    hosts = (
+        _read_ansible_inventory(inventory, inventory_loc, context)
+        if isinstance(inventory, str)
+        else [Host(**host_fields) for host_fields in inventory]
+    )
     names = [host.name for host in hosts]
-    for name in sorted({n for n in names if names.count(n) > 1}):
-        context.report.add(where, f"the inventory has two hosts named '{name}'")
+    for name in sorted({other for other in names if names.count(other) > 1}):
+        context.report.add(inventory_loc, f"the inventory has two hosts named '{name}'")
     if "allow" in settings:
         text = (
             "'allow' applies only to 'terraform' and 'consul': with 'inventory', list only the hosts to use"
@@ -88,19 +92,25 @@ def _discover_hosts(source: str, settings: Mapping[str, Any], loc: Loc, context:
     from runner.networks.inventory.allowlist import allowed_hosts, list_names, report_lines
     from runner.networks.inventory.config import ConsulService, TerraformState
 
-    given, where = settings[source], (*loc, source)
+    source_settings, source_loc = settings[source], (*loc, source)
     try:
         if source == "terraform":
-            state = TerraformState(**given)
-            at, machines = state.path, terraform.read(resolve_path(state.path, where, context), state)
+            state = TerraformState(**source_settings)
+            origin, machines = (
+                state.path,
+                terraform.read(resolve_path(state.path, source_loc, context), state),
+            )
         else:
-            service = ConsulService(**given)
-            at, machines = consul.read(service, _token(service, where, context))
+            service = ConsulService(**source_settings)
+            origin, machines = consul.read(service, _consul_token(service, source_loc, context))
     except OSError as error:
-        context.report.add(where, f"'{given['path']}' cannot be read: {error.strerror}")
+        context.report.add(source_loc, f"'{source_settings['path']}' cannot be read: {error.strerror}")
         return ()
     except InventoryError as error:
-        context.report.add(where, f"'{given.get('path') or given['address']}' cannot be used: {error}")
+        context.report.add(
+            source_loc,
+            f"'{source_settings.get('path') or source_settings['address']}' cannot be used: {error}",
+        )
         return ()
     hosts: Sequence[Host] = ()
     if "allow" in settings:
@@ -114,8 +124,8 @@ def _discover_hosts(source: str, settings: Mapping[str, Any], loc: Loc, context:
             "'allow' is missing in the network: list the machines on which Seatrial may inject faults, "
             "such as allow: [testnet-*]"
         )
-        context.report.add(where, f"{text} (available: {list_names(machines)})", key=True)
-    context.report.notes += report_lines(at, machines, hosts)
+        context.report.add(source_loc, f"{text} (available: {list_names(machines)})", key=True)
+    context.report.notes += report_lines(origin, machines, hosts)
     return hosts
 
 
@@ -124,7 +134,7 @@ def _normalize_address(address: str) -> str:
     return address.strip().partition("://")[2 if "://" in address else 0].rstrip("/").lower()
 
 
-def _token(service: ConsulService, loc: Loc, context: Context) -> str:
+def _consul_token(service: ConsulService, loc: Loc, context: Context) -> str:
     """Return the Consul ACL token, or an empty string if none is set. Raises InventoryError."""
     if service.token is None:
         return ""
@@ -132,25 +142,26 @@ def _token(service: ConsulService, loc: Loc, context: Context) -> str:
         text = "the token is sent only to the Consul address in the environment: set CONSUL_HTTP_ADDR="
         raise InventoryError(f"{text}{service.address}")
     if service.token.env is not None:
-        where, value = (
+        origin, value = (
             f"environment variable {service.token.env}",
             os.environ.get(service.token.env, "").strip(),
         )
     else:
         path = resolve_path(str(service.token.file), (*loc, "token", "file"), context)
-        where = str(path)
+        origin = str(path)
         try:
             value = input_files.read_credential(path)
         except OSError as error:
-            raise InventoryError(f"the Consul token in {where} cannot be read: {error.strerror}") from None
+            raise InventoryError(f"the Consul token in {origin} cannot be read: {error.strerror}") from None
     if not value:
-        raise InventoryError(f"the Consul token is missing: {where} is empty or unset")
+        raise InventoryError(f"the Consul token is missing: {origin} is empty or unset")
     if not (value.isascii() and value.isprintable()):
-        raise InventoryError(f"the Consul token in {where} is invalid: expected one line of printable ASCII")
+        raise InventoryError(f"the Consul token in {origin} is invalid: expected one line of printable ASCII")
     return register(value)
 
 
-def _from_file(path: str, loc: Loc, context: Context) -> Sequence[Host]:
+def _read_ansible_inventory(path: str, loc: Loc, context: Context) -> Sequence[Host]:
+    """Return the hosts of an Ansible inventory; report a problem and return none if it is unusable."""
     from runner.networks.inventory import ansible_source
 
     # Variable folders lie beside the inventory's own name, even if that is a symbolic link.
@@ -175,27 +186,33 @@ def _from_file(path: str, loc: Loc, context: Context) -> Sequence[Host]:
 
 
 def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: Context) -> tuple[str, ...]:
-    """Assign hosts to ``count`` nodes round-robin. The result is empty if no host is known."""
+    """Assign hosts to ``count`` nodes round-robin. The result is empty if no host is known.
+
+    ``words`` is the group's ``host`` field: the inventory hosts or groups to use. Default: all hosts.
+    """
     if context.hosts is None:
         if words is not None:
             context.report.add(loc, "'host' is for networks on several hosts (driver: ssh)", key=True)
         return ()
-    found: list[str] = []
-    for word in ensure_list(words) or [ALL]:
-        if word not in context.hosts and context.hosts.get(ALL):
-            text = f"'{word}' is not a host or group in the inventory"
-            context.report.add(loc, text + nearest_or_all(word, list(context.hosts)))
-        found += [host for host in context.hosts.get(word, ()) if host not in found]
-    first_of_each = [host for word in ensure_list(words) for host in context.hosts.get(word, ())[:1]]
-    if unusable := next((h for h in (*found[:count], *first_of_each) if h in context.unusable_hosts), None):
+    selected: list[str] = []
+    for selector in ensure_list(words) or [ALL]:
+        if selector not in context.hosts and context.hosts.get(ALL):
+            text = f"'{selector}' is not a host or group in the inventory"
+            context.report.add(loc, text + nearest_or_all(selector, list(context.hosts)))
+        selected += [host for host in context.hosts.get(selector, ()) if host not in selected]
+    first_of_each = [host for selector in ensure_list(words) for host in context.hosts.get(selector, ())[:1]]
+    if unusable := next(
+        (host for host in (*selected[:count], *first_of_each) if host in context.unusable_hosts), None
+    ):
         context.report.add(loc, f"the inventory cannot be used: {context.unusable_hosts[unusable]}")
-    assigned = tuple(found[i % len(found)] for i in range(count)) if found else ()
-    where = context.report.where(loc[:-1], False)
-    if count < len(found):
+    assigned = tuple(selected[i % len(selected)] for i in range(count)) if selected else ()
+    position = context.report.where(loc[:-1], False)
+    if count < len(selected):
         context.report.notes.append(
-            f"{where.file}:{where.line}: warning: 'count' is {count}, but the group selects {len(found)} "
-            f"hosts, so it has no node on {abbreviate(found[count:], 5, ' …')}; "
-            f"set count: {len(found)}, or narrow 'host'"
+            f"{position.file}:{position.line}: warning: 'count' is {count}, "
+            f"but the group selects {len(selected)} "
+            f"hosts, so it has no node on {abbreviate(selected[count:], 5, ' …')}; "
+            f"set count: {len(selected)}, or narrow 'host'"
         )
     return assigned
 

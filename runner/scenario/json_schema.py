@@ -32,8 +32,8 @@ _PARAMETER: Schema = {"type": "string", "pattern": r"\$[a-z]"}
 
 def schema() -> Schema:
     """Return the full schema. It accepts every scenario that ``load`` accepts."""
-    kinds = faults.fault.catalogue()
-    names = runner.predicates.predicate.catalogue()
+    fault_classes = faults.fault.catalogue()
+    predicate_classes = runner.predicates.predicate.catalogue()
     models: list[type[BaseModel]] = [
         StepFields,
         ExpectationFields,
@@ -43,29 +43,31 @@ def schema() -> Schema:
         ToolkitFields,
         WorkloadFields,
         Is,
-        *kinds.values(),
-        *names.values(),
+        *fault_classes.values(),
+        *predicate_classes.values(),
     ]
     refs, generated = models_json_schema(
-        [(m, "validation") for m in models], by_alias=True, ref_template="#/$defs/{model}"
+        [(model, "validation") for model in models], by_alias=True, ref_template="#/$defs/{model}"
     )
     defs: Schema = generated["$defs"]
-    key = {m: refs[(m, "validation")]["$ref"].rsplit("/", 1)[1] for m in models}
-    _describe(
-        defs, {cls.__name__: cls for cls in _referenced_models(models)} | {name: m for m, name in key.items()}
+    def_names = {model: refs[(model, "validation")]["$ref"].rsplit("/", 1)[1] for model in models}
+    _add_descriptions(
+        defs,
+        {cls.__name__: cls for cls in _referenced_models(models)}
+        | {name: model for model, name in def_names.items()},
     )
-    _short_forms(defs, kinds, names, key)
-    defs["that"] = _condition_schema(names, key)
-    defs["step"] = _step(defs.pop(key[StepFields]), kinds, key)
-    defs["expectation"] = _expectation(defs.pop(key[ExpectationFields]))
-    top = defs.pop(key[TopFields])
+    _allow_short_forms(defs, fault_classes, predicate_classes, def_names)
+    defs["that"] = _condition_schema(predicate_classes, def_names)
+    defs["step"] = _step_schema(defs.pop(def_names[StepFields]), fault_classes, def_names)
+    defs["expectation"] = _expectation_schema(defs.pop(def_names[ExpectationFields]))
+    top = defs.pop(def_names[TopFields])
     document = {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Seatrial scenario",
         "type": "object",
         "required": ["seatrial", "network"],
         "additionalProperties": False,
-        "properties": _top(top, key),
+        "properties": _top_level_properties(top, def_names),
         "$defs": defs,
     }
     cleaned: Schema = _with_parameters(_strip_noise(document))
@@ -75,15 +77,17 @@ def schema() -> Schema:
 def _referenced_models(models: Iterable[type[BaseModel]]) -> Iterator[type[BaseModel]]:
     """Yield these models and all models that their fields reference, transitively."""
     seen: set[type[BaseModel]] = set()
-    left = list(models)
-    while left:
-        if (cls := left.pop()) not in seen:
+    pending = list(models)
+    while pending:
+        if (cls := pending.pop()) not in seen:
             seen.add(cls)
             yield cls
-            left.extend(m for field in cls.model_fields.values() for m in models_in(field.annotation))
+            pending.extend(
+                model for field in cls.model_fields.values() for model in models_in(field.annotation)
+            )
 
 
-def _describe(defs: Schema, classes: Mapping[str, type[BaseModel]]) -> None:
+def _add_descriptions(defs: Schema, classes: Mapping[str, type[BaseModel]]) -> None:
     """Add field descriptions taken from the attribute docstrings."""
     for name, cls in classes.items():
         descriptions = field_descriptions(cls)
@@ -91,76 +95,87 @@ def _describe(defs: Schema, classes: Mapping[str, type[BaseModel]]) -> None:
             field["description"] = descriptions[key].replace("``", "'")
 
 
-def _top(top: Schema, key: dict[type[BaseModel], str]) -> Schema:
-    load = {"$ref": f"#/$defs/{key[WorkloadFields]}"}
-    own = {
+def _top_level_properties(top_schema: Schema, def_names: dict[type[BaseModel], str]) -> Schema:
+    """Build the schema of each top-level key of a scenario, with its description."""
+    workload = {"$ref": f"#/$defs/{def_names[WorkloadFields]}"}
+    overrides = {
         "seatrial": {"const": 1},
         "parameters": {"type": "object", "additionalProperties": {"not": {"type": "object"}}},
         "sweep": {"type": "object"},
-        "network": {"anyOf": [{"type": "string"}, {"$ref": f"#/$defs/{key[NetworkFields]}"}]},
-        KEY: {"$ref": f"#/$defs/{key[ToolkitFields]}"},
-        "workload": {"anyOf": [load, {"type": "array", "items": load, "minItems": 1}]},
+        "network": {"anyOf": [{"type": "string"}, {"$ref": f"#/$defs/{def_names[NetworkFields]}"}]},
+        KEY: {"$ref": f"#/$defs/{def_names[ToolkitFields]}"},
+        "workload": {"anyOf": [workload, {"type": "array", "items": workload, "minItems": 1}]},
         "define": {"type": "object", "additionalProperties": _THAT},
         "timeline": {"type": "array", "items": {"$ref": "#/$defs/step"}},
         "expect": {"type": "array", "items": {"$ref": "#/$defs/expectation"}},
-        "abort": {"type": "array", "items": {"$ref": f"#/$defs/{key[Abort]}"}},
+        "abort": {"type": "array", "items": {"$ref": f"#/$defs/{def_names[Abort]}"}},
     }
-    properties = {**top["properties"], **own}
+    properties = {**top_schema["properties"], **overrides}
     descriptions = field_descriptions(ScenarioFields)
-    return {k: {**properties[k], "description": descriptions[k].replace("``", "'")} for k in TOP_KEYS}
+    return {
+        name: {**properties[name], "description": descriptions[name].replace("``", "'")} for name in TOP_KEYS
+    }
 
 
-def _short_forms(defs: Schema, kinds: Any, names: Any, key: dict[type[BaseModel], str]) -> None:
+def _allow_short_forms(
+    defs: Schema, fault_classes: Any, predicate_classes: Any, def_names: dict[type[BaseModel], str]
+) -> None:
     """Allow a model with a short form to be written as the value of that field alone."""
-    shorts = [(cls.short, key[cls]) for cls in (*kinds.values(), *names.values()) if cls.short]
-    shorts += [(m.short, m.__name__) for m in (Roll, Spread, Flap, ObserveFields, WorkloadFields)]
-    for field, name in shorts:
+    short_forms = [
+        (cls.short, def_names[cls])
+        for cls in (*fault_classes.values(), *predicate_classes.values())
+        if cls.short
+    ]
+    short_forms += [
+        (model.short, model.__name__) for model in (Roll, Spread, Flap, ObserveFields, WorkloadFields)
+    ]
+    for field, name in short_forms:
         if name in defs and field in defs[name].get("properties", {}):
             defs[name] = {"anyOf": [dict(defs[name]["properties"][field]), defs[name]]}
             if "description" in defs[name]["anyOf"][1]:
                 defs[name]["description"] = defs[name]["anyOf"][1].pop("description")
 
 
-def _condition_schema(names: Any, key: dict[type[BaseModel], str]) -> Schema:
+def _condition_schema(predicate_classes: Any, def_names: dict[type[BaseModel], str]) -> Schema:
     """Build the schema of a condition: a bound, name, predicate, ``is``, ``not`` or list."""
-    one: list[Schema] = [
-        _text(names),
-        {"$ref": f"#/$defs/{key[Is]}"},
-        _only("not", _THAT),
-        *(_only(name, _reference(cls, key)) for name, cls in names.items()),
+    alternatives: list[Schema] = [
+        _string_condition_schema(predicate_classes),
+        {"$ref": f"#/$defs/{def_names[Is]}"},
+        _single_key_schema("not", _THAT),
+        *(_single_key_schema(name, _reference(cls, def_names)) for name, cls in predicate_classes.items()),
         {"type": "array", "items": _THAT, "minItems": 1},
     ]
     return {
         "description": "A condition: a comparison, a predicate, or a list of conditions that must all hold.",
-        "anyOf": one,
+        "anyOf": alternatives,
     }
 
 
-def _reference(cls: type[BaseModel], key: Mapping[type[BaseModel], str]) -> Schema:
-    return {"$ref": f"#/$defs/{key[cls]}", "description": first_sentence(docstring(cls))}
+def _reference(cls: type[BaseModel], def_names: Mapping[type[BaseModel], str]) -> Schema:
+    return {"$ref": f"#/$defs/{def_names[cls]}", "description": first_sentence(docstring(cls))}
 
 
-def _text(names: Any) -> Schema:
+def _string_condition_schema(predicate_classes: Any) -> Schema:
     """Build the schema of a string condition: a predicate name, a definition name or a bound."""
     return {
         "type": "string",
-        "anyOf": [{"enum": sorted(names)}, {"pattern": rf"^(?:{BOUND}|[a-z][a-z0-9_-]*)$"}],
+        "anyOf": [{"enum": sorted(predicate_classes)}, {"pattern": rf"^(?:{BOUND}|[a-z][a-z0-9_-]*)$"}],
     }
 
 
-def _only(name: str, value: Schema) -> Schema:
+def _single_key_schema(name: str, value: Schema) -> Schema:
     return {"type": "object", "required": [name], "additionalProperties": False, "properties": {name: value}}
 
 
-def _step(fields: Schema, kinds: Any, key: dict[type[BaseModel], str]) -> Schema:
+def _step_schema(fields: Schema, fault_classes: Any, def_names: dict[type[BaseModel], str]) -> Schema:
     """Build the schema of a step with exactly one fault.
 
     ``for`` is forbidden for momentary faults, optional for persistent faults and otherwise required.
     """
     properties = dict(fields["properties"])
     choices = []
-    for kind, cls in kinds.items():
-        properties[kind] = _reference(cls, key)
+    for kind, cls in fault_classes.items():
+        properties[kind] = _reference(cls, def_names)
         choice: Schema = {"required": [kind] if cls.momentary or cls.stays else [kind, "for"]}
         if cls.momentary:
             choice["properties"] = {"for": False, "until": False}
@@ -175,20 +190,20 @@ def _step(fields: Schema, kinds: Any, key: dict[type[BaseModel], str]) -> Schema
     }
 
 
-def _expectation(fields: Schema) -> Schema:
+def _expectation_schema(fields: Schema) -> Schema:
     """Build the schema of an expectation with exactly one phase."""
-    needs = {"before": ["that"], "during": ["that"], "after": ["that", "within"], "always": []}
-    return {**fields, "oneOf": [{"required": [phase, *needs[phase]]} for phase in PHASES]}
+    required_keys = {"before": ["that"], "during": ["that"], "after": ["that", "within"], "always": []}
+    return {**fields, "oneOf": [{"required": [phase, *required_keys[phase]]} for phase in PHASES]}
 
 
 def _strip_noise(node: Any) -> Any:
     """Remove generated titles, null defaults and the null alternative of optional fields."""
     if isinstance(node, list):
-        return [_strip_noise(n) for n in node]
+        return [_strip_noise(item) for item in node]
     if not isinstance(node, dict):
         return node
     if node.get("title") == "that" and not node.keys() & {"type", "anyOf"}:
-        return {**_THAT, **{k: v for k, v in node.items() if k == "description"}}
+        return {**_THAT, **{key: child for key, child in node.items() if key == "description"}}
     result = {}
     for name, value in node.items():
         if (name == "title" and isinstance(value, str) and "$defs" not in node) or (
@@ -196,38 +211,39 @@ def _strip_noise(node: Any) -> Any:
         ):
             continue
         if name == "properties" and isinstance(value, dict):
-            result[name] = {k: _strip_noise(v) for k, v in value.items()}
+            result[name] = {key: _strip_noise(child) for key, child in value.items()}
             continue
         result[name] = _strip_noise(value)
-    either = result.get("anyOf")
-    if isinstance(either, list):
-        left = [e for e in either if e != {"type": "null"}]
-        if len(left) == 1 and len(left) < len(either):
+    alternatives = result.get("anyOf")
+    if isinstance(alternatives, list):
+        non_null = [alternative for alternative in alternatives if alternative != {"type": "null"}]
+        if len(non_null) == 1 and len(non_null) < len(alternatives):
             del result["anyOf"]
-            result = {**left[0], **result}
+            result = {**non_null[0], **result}
         else:
-            result["anyOf"] = left
+            result["anyOf"] = non_null
     return result
 
 
 def _with_parameters(node: Any) -> Any:
     """Allow a ``$name`` parameter in place of any constrained scalar."""
     if isinstance(node, list):
-        return [_with_parameters(n) for n in node]
+        return [_with_parameters(item) for item in node]
     if not isinstance(node, dict):
         return node
     result = {
-        k: {n: _with_parameters(v) for n, v in value.items()}
-        if k in ("properties", "$defs") and isinstance(value, dict)
+        key: {name: _with_parameters(child) for name, child in value.items()}
+        if key in ("properties", "$defs") and isinstance(value, dict)
         else _with_parameters(value)
-        for k, value in node.items()
+        for key, value in node.items()
     }
-    plain = result.get("type") in ("integer", "number", "boolean") or result.keys() & {
+    is_constrained = result.get("type") in ("integer", "number", "boolean") or result.keys() & {
         "pattern",
         "enum",
         "const",
     }
-    if plain and result != _PARAMETER and "anyOf" not in result and result.get("const") != 1:
-        described = {k: result.pop(k) for k in ("description", "default") if k in result}
-        return {**described, "anyOf": [result, _PARAMETER]}
+    # The constant 1 is the format version (``seatrial: 1``), which cannot be a parameter.
+    if is_constrained and result != _PARAMETER and "anyOf" not in result and result.get("const") != 1:
+        annotations = {key: result.pop(key) for key in ("description", "default") if key in result}
+        return {**annotations, "anyOf": [result, _PARAMETER]}
     return result

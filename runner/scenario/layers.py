@@ -20,6 +20,7 @@ def declarations(network: Network) -> dict[str, Declaration]:
 
 
 def _declaration(queries: Sequence[Observe]) -> Declaration:
+    """Combine the layer, facts and fact units that one group's queries declare."""
     layered = {fact for query in queries if query.layer for fact in _facts([query])}
     units: dict[str, str] = {}
     for query in reversed(queries):  # The first query that reports a fact provides it.
@@ -36,16 +37,16 @@ def _facts(queries: Sequence[Observe]) -> frozenset[str]:
 
 def unit_conflicts(network: Network) -> Iterator[str]:
     """Yield a problem for each fact that groups of one layer report in different units."""
-    groups = [(g.name, queries_of(network, g)) for g in network.groups if not g.helper]
+    groups = [(group.name, queries_of(network, group)) for group in network.groups if not group.helper]
     units = [
         (fact, unit, name, layer_of(queries))
         for name, queries in groups
         for fact, unit in dict.fromkeys(pair for query in queries for pair in query.units.items())
     ]
     for index, (fact, unit, group, layer) in enumerate(units):
-        for other, other_unit, other_group, other_layer in units[:index]:
+        for other_fact, other_unit, other_group, other_layer in units[:index]:
             is_comparable = other_group != group and len({layer, other_layer} - {""}) < 2
-            if other == fact and other_unit != unit and is_comparable:
+            if other_fact == fact and other_unit != unit and is_comparable:
                 yield (
                     f"'{fact}' has the unit '{other_unit}' in the group '{other_group}' and '{unit}' in the "
                     f"group '{group}': rename one of the facts, or give each group its own 'layer'"

@@ -29,19 +29,19 @@ def read_links(raw: Any, loc: Loc, context: Context) -> tuple[Links, ...]:
         )
         return ()
     links: list[Links] = []
-    for index, one in enumerate(ensure_list(raw)):
-        where = item_path(raw, index, loc)
-        if not isinstance(one, dict):
+    for index, raw_item in enumerate(ensure_list(raw)):
+        item_loc = item_path(raw, index, loc)
+        if not isinstance(raw_item, dict):
             context.report.add(
-                where, "an item of 'links' must be a mapping, such as {between: [X, Y], delay: 40ms}"
+                item_loc, "an item of 'links' must be a mapping, such as {between: [X, Y], delay: 40ms}"
             )
             continue
-        item = validate_model(Links, one, where, context.report, what="'links'")
+        item = validate_model(Links, raw_item, item_loc, context.report, what="'links'")
         if item is None:
             continue
-        collect(item, one, where, context)
-        _sets(one, where, context)
-        if item.use is not None and not _use(item.use, where, links, context):
+        collect(item, raw_item, item_loc, context)
+        _check_static_selectors(raw_item, item_loc, context)
+        if item.use is not None and not _check_region_set(item.use, item_loc, links, context):
             continue
         links.append(item)
     return tuple(links)
@@ -52,26 +52,28 @@ def item_path(raw: Any, index: int, loc: Loc) -> Loc:
     return (*loc, index) if isinstance(raw, list) else loc
 
 
-def _sets(raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
+def _check_static_selectors(raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
+    """Report selectors in ``between`` that depend on facts or on the seed."""
     between = raw.get("between")
     for index, side in enumerate(between if isinstance(between, list) else ()):
         for key in side if isinstance(side, dict) else ():
             if key in _RUNTIME_FIELDS:
-                where = (*loc, "between", index, key)
+                key_loc = (*loc, "between", index, key)
                 context.report.add(
-                    where,
+                    key_loc,
                     f"'{key}' is not allowed in 'network.links': select nodes by name, zone, host or label",
                     key=True,
                 )
 
 
-def _use(name: str, loc: Loc, before: Sequence[Links], context: Context) -> bool:
-    known = region_sets()
-    if name not in known:
-        hint = nearest_or_all(name, known)
+def _check_region_set(name: str, loc: Loc, earlier_links: Sequence[Links], context: Context) -> bool:
+    """Return whether the region set exists and is the network's first; otherwise report why not."""
+    known_sets = region_sets()
+    if name not in known_sets:
+        hint = nearest_or_all(name, known_sets)
         context.report.add((*loc, "use"), f"there is no region set '{name}'{hint}")
         return False
-    if any(item.use for item in before):
+    if any(item.use for item in earlier_links):
         context.report.add(
             (*loc, "use"), "a network can use only one region set, because their delays would add up"
         )
@@ -88,7 +90,7 @@ def check_links(
     try:
         baseline_rules(links, nodes)
     except LinksError as error:
-        where = item_path(raw, error.index, loc)
-        where = (*where, "use" if links[error.index].use else "between")
-        if not context.report.found_at(where):
-            context.report.add(where, str(error))
+        problem_loc = item_path(raw, error.index, loc)
+        problem_loc = (*problem_loc, "use" if links[error.index].use else "between")
+        if not context.report.found_at(problem_loc):
+            context.report.add(problem_loc, str(error))

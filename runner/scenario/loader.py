@@ -35,7 +35,7 @@ class Discovery(Protocol):
 class Loaded:
     """The result of loading a file: the scenario, or all its problems in file order.
 
-    ``told`` describes external inventory lookups, and is shown to the user before any host is touched.
+    ``notes`` describes external inventory lookups, and is shown to the user before any host is touched.
     """
 
     scenario: Scenario | None
@@ -67,7 +67,7 @@ def load(
     The files under ``predicates`` are executed only with ``allow_exec``; see ``Scenario.unavailable``.
     """
     problems: list[Problem] = []
-    raw, shown_as, folder = _bytes(path_or_text, file, problems)
+    raw, shown_as, folder = _read_source(path_or_text, file, problems)
     if raw is None:
         return Loaded(None, problems)
     is_data = isinstance(path_or_text, Mapping)
@@ -79,7 +79,7 @@ def load(
         sets=sets,
         network=str(network) if network is not None else None,
     )
-    origin = _origin(assembled)
+    origin = _pop_origin(assembled)
     sha256 = hashlib.sha256(raw).hexdigest()
     notes: list[str] = []
     scenario, errors = _check(assembled, params or {}, origin, sha256, notes=notes, allow_exec=allow_exec)
@@ -99,27 +99,32 @@ def load(
 def _missing_node_problem(missing: Missing, assembly: overrides.Assembly) -> Problem:
     """Convert a missing node to a problem located at the group that selects it."""
     network = assembly.document.data["network"]
-    mark = assembly.document.where(("network", *discovery.group_path(network, missing.group), missing.key))
-    return Problem(mark.file, mark.line, mark.column, str(missing))
+    position = assembly.document.where(
+        ("network", *discovery.group_path(network, missing.group), missing.key)
+    )
+    return Problem(position.file, position.line, position.column, str(missing))
 
 
-def _bytes(
-    given: str | Path | bytes | Mapping[str, Any], file: str | None, problems: list[Problem]
+def _read_source(
+    source: str | Path | bytes | Mapping[str, Any], file: str | None, problems: list[Problem]
 ) -> tuple[bytes | None, str, Path]:
     """Return the input bytes, the file name shown in problems, and the base of relative paths."""
-    if isinstance(given, Mapping):
-        given = json.dumps(given)
-    if isinstance(given, str) and not ("\n" in given or given.lstrip().startswith("{") or not given.strip()):
-        given = Path(given)
-    if isinstance(given, Path):
-        shown_as = file or str(given)
-        return overrides.read_file(given, shown_as, problems), shown_as, given.parent
+    if isinstance(source, Mapping):
+        source = json.dumps(source)
+    # A one-line string that is not a JSON mapping is a path.
+    if isinstance(source, str) and not (
+        "\n" in source or source.lstrip().startswith("{") or not source.strip()
+    ):
+        source = Path(source)
+    if isinstance(source, Path):
+        shown_as = file or str(source)
+        return overrides.read_file(source, shown_as, problems), shown_as, source.parent
     name = file or "scenario"
     folder = Path(file).parent if file else Path()
-    return (given if isinstance(given, bytes) else given.encode("utf-8", "surrogatepass")), name, folder
+    return (source if isinstance(source, bytes) else source.encode("utf-8", "surrogatepass")), name, folder
 
 
-def _origin(assembly: overrides.Assembly) -> Mapping[str, Any]:
+def _pop_origin(assembly: overrides.Assembly) -> Mapping[str, Any]:
     """Remove and return a resolved document's source metadata, and restore its base folders."""
     data = assembly.document.data
     if not isinstance(data, dict) or not isinstance(data.get(RESOLVED), dict):
@@ -156,7 +161,9 @@ def _check(
     """Run all checks. ``discovered`` has the discovered nodes; inventory lookups are added to ``notes``."""
     document = assembly.document
     report = Report(document.where, found=document.problems, notes=[] if notes is None else notes)
-    report.settled.update(Position(p.file, p.line, p.column) for p in document.problems)
+    report.settled.update(
+        Position(problem.file, problem.line, problem.column) for problem in document.problems
+    )
     report.places.update(report.settled)
     if not isinstance(document.data, dict):
         if document.data is not None:
@@ -176,33 +183,36 @@ def _check(
         return None, report.found
     if document.problems and document.data == {}:
         return None, report.found
-    put = _substitute(assembly, params, report)
-    data = put.document(document.data)
-    report.note = partial(_note, data, put)
-    _report_unused(assembly, put, report)
+    substitution = _build_substitution(assembly, params, report)
+    data = substitution.document(document.data)
+    report.note = partial(_value_hint, data, substitution)
+    _report_unused(assembly, substitution, report)
     report_null_values(data, (), report)
     if discovered is not None:
         data["network"] = discovery.insert_discovered(data["network"], discovered)
-    checker = Checker(assembly, data, report, dict(put.values), origin, sha256, spellings=put.spellings)
+    checker = Checker(
+        assembly, data, report, dict(substitution.values), origin, sha256, spellings=substitution.spellings
+    )
     return checker.scenario(allow_exec=allow_exec), report.found
 
 
-def _note(data: Any, put: parameters.Substitution, loc: Loc) -> str:
+def _value_hint(data: Any, substitution: parameters.Substitution, loc: Loc) -> str:
     """Return a hint for an invalid value: its source parameter, or hard-to-spot characters in it."""
-    if loc in put.came_from:
-        return f" (the value of ${put.came_from[loc]})"
+    if loc in substitution.came_from:
+        return f" (the value of ${substitution.came_from[loc]})"
     return typo_hint_at(data, loc)
 
 
-def _substitute(
+def _build_substitution(
     assembly: overrides.Assembly, params: Mapping[str, Any], report: Report
 ) -> parameters.Substitution:
+    """Validate the parameters, with their overrides, and return the substitution that applies them."""
     raw = assembly.document.data.get("parameters")
     if raw is not None and not isinstance(raw, dict):
         report.add(("parameters",), "'parameters' must be a mapping, such as {lasting: 30s}")
-    values, marks = overrides.parameters_of(assembly, params)
+    values, positions = overrides.parameters_of(assembly, params)
     for name, value in values.items():
-        mark = marks[name]
+        position = positions[name]
         if not re.fullmatch(r"[a-z][a-z0-9_-]*", name):
             report.add(
                 ("parameters", name),
@@ -217,20 +227,27 @@ def _substitute(
         if isinstance(value, dict):
             report.found.append(
                 Problem(
-                    mark.file, mark.line, mark.column, f"parameter '{name}' must be one value, not a mapping"
+                    position.file,
+                    position.line,
+                    position.column,
+                    f"parameter '{name}' must be one value, not a mapping",
                 )
             )
         elif isinstance(value, str) and re.search(r"\$[a-z{]", value.replace("$$", "")):
             report.found.append(
                 Problem(
-                    mark.file,
-                    mark.line,
-                    mark.column,
+                    position.file,
+                    position.line,
+                    position.column,
                     f"parameter '{name}' cannot refer to another parameter: write its value",
                 )
             )
-    put = {k: _unescape_dollars(v) for k, v in values.items() if v is not None}
-    return parameters.Substitution(put, report, _parameter_texts(assembly, params, values))
+    unescaped = {
+        parameter: _unescape_dollars(raw_value)
+        for parameter, raw_value in values.items()
+        if raw_value is not None
+    }
+    return parameters.Substitution(unescaped, report, _parameter_texts(assembly, params, values))
 
 
 def _unescape_dollars(value: Any) -> Any:
@@ -242,15 +259,19 @@ def _parameter_texts(
 ) -> dict[str, str]:
     """Return the parameters' values as written, before YAML converted them to numbers."""
     texts = {name: assembly.document.words.get(("parameters", name)) for name in values}
-    return {n: w for n, w in {**texts, **params}.items() if n in values and isinstance(w, str)}
+    return {
+        name: text for name, text in {**texts, **params}.items() if name in values and isinstance(text, str)
+    }
 
 
-def _report_unused(assembly: overrides.Assembly, put: parameters.Substitution, report: Report) -> None:
+def _report_unused(
+    assembly: overrides.Assembly, substitution: parameters.Substitution, report: Report
+) -> None:
     """Report unused parameters, unless an override or another network may have removed the use."""
     if assembly.swapped or assembly.overridden:
         return
-    for name in put.values:
-        if name not in put.used:
+    for name in substitution.values:
+        if name not in substitution.used:
             report.add(("parameters", name), f"parameter '{name}' is never used", key=True)
 
 
@@ -260,10 +281,14 @@ def report_null_values(data: Any, loc: Loc, report: Report) -> None:
         return
     items = data.items() if isinstance(data, dict) else enumerate(data) if isinstance(data, list) else ()
     for key, value in items:
-        where = (*loc, key)
-        if value is None and not report.found_at(where):
+        child_loc = (*loc, key)
+        if value is None and not report.found_at(child_loc):
             message = f"'{key}' has no value" if isinstance(key, str) else "this list item has no value"
-            report.add(where, message, key=True)
-            report.settled.update((report.where(where, False), report.where(where, True)))
-        elif isinstance(value, dict | list) and where != ("sweep",) and not is_toolkit_syntax(where, value):
-            report_null_values(value, where, report)
+            report.add(child_loc, message, key=True)
+            report.settled.update((report.where(child_loc, False), report.where(child_loc, True)))
+        elif (
+            isinstance(value, dict | list)
+            and child_loc != ("sweep",)
+            and not is_toolkit_syntax(child_loc, value)
+        ):
+            report_null_values(value, child_loc, report)

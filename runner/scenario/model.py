@@ -137,6 +137,7 @@ def _parse_duration_or_rest(value: Any) -> Any:
 
 
 def _parse_time(value: Any) -> Any:
+    """Parse a step's start time, with a specific error for a sum of two durations."""
     if isinstance(value, str) and value[:1].isdigit() and (" + " in value or " - " in value):
         raise problem(
             "moment",
@@ -304,8 +305,13 @@ class Abort(Values):
 
 
 def _percent(value: Any) -> float:
-    if isinstance(value, str) and (m := re.fullmatch(rf"({NUMBER})%", value)) and 0 < float(m[1]) <= 100:
-        return float(m[1]) / 100
+    """Convert a percentage above 0% and up to 100% to a fraction."""
+    if (
+        isinstance(value, str)
+        and (match := re.fullmatch(rf"({NUMBER})%", value))
+        and 0 < float(match[1]) <= 100
+    ):
+        return float(match[1]) / 100
     raise problem(
         "percent", "{v} is not a valid percentage of nodes: write a value such as 40%", v=format_value(value)
     )

@@ -60,29 +60,35 @@ def collect_names(
 ) -> Names:
     """Collect node and group names, and report collisions."""
     names = Names(units=units, complete=complete)
-    seen: dict[str, str] = {}
+    kind_by_name: dict[str, str] = {}
     by_group: dict[str, tuple[str, ...]] = {}
     for group in groups:
-        where = (*group.loc, "group") if group.named else group.loc
+        group_loc = (*group.loc, "group") if group.named else group.loc
         if group.named:
-            _claim(group.name, "group", where, seen, names, context)
+            _register_name(group.name, "group", group_loc, kind_by_name, names, context)
         by_group[group.name] = (*by_group.get(group.name, ()), *group.members)
-        clash = [m for m in group.members if m in seen and not (group.named and m == group.name)]
-        if clash and group.made is not None and group.made.find:
-            _report_duplicate(clash[0], seen[clash[0]], (*group.loc, "find"), context)
-        elif clash:
-            more = f" and {len(clash) - 1} more" if len(clash) > 1 else ""
+        clashes = [
+            member
+            for member in group.members
+            if member in kind_by_name and not (group.named and member == group.name)
+        ]
+        if clashes and group.made is not None and group.made.find:
+            _report_duplicate(clashes[0], kind_by_name[clashes[0]], (*group.loc, "find"), context)
+        elif clashes:
+            others = f" and {len(clashes) - 1} more" if len(clashes) > 1 else ""
             context.report.add(
                 (*group.loc, "names"),
-                f"node '{clash[0]}'{more} would have the name of a {seen[clash[0]]}: give 'names' a "
-                "prefix of its own",
+                f"node '{clashes[0]}'{others} would have the name of a {kind_by_name[clashes[0]]}: "
+                "give 'names' a prefix of its own",
             )
         elif group.members and (group.members[0] in RESERVED | AMOUNTS or group.members[0] in CLOCK_UNITS):
             context.report.add((*group.loc, "names"), f"'{group.members[0]}' is a reserved word")
-        seen.update({m: "node" for m in group.members if m not in seen})
+        kind_by_name.update({member: "node" for member in group.members if member not in kind_by_name})
     names.groups = by_group
-    names.nodes = frozenset(m for members in by_group.values() for m in members)
-    names.zones = frozenset(zone for g in groups if g.made is not None for zone in g.made.zones if zone)
+    names.nodes = frozenset(member for members in by_group.values() for member in members)
+    names.zones = frozenset(
+        zone for group in groups if group.made is not None for zone in group.made.zones if zone
+    )
     return names
 
 
@@ -95,33 +101,40 @@ def _report_duplicate(name: str, subject: str, loc: Loc, context: Context) -> No
     context.report.add(loc, text, key=True)
 
 
-def _claim(name: str, subject: str, loc: Loc, seen: dict[str, str], names: Names, context: Context) -> bool:
+def _register_name(
+    name: str, subject: str, loc: Loc, kind_by_name: dict[str, str], names: Names, context: Context
+) -> bool:
+    """Record the name of a group or step; report it and return False if it is reserved or taken."""
     if name in RESERVED or name in AMOUNTS or name in CLOCK_UNITS or name in _unit_words(names.units):
         context.report.add(loc, f"'{name}' is a reserved word and cannot name a {subject}")
         return False
-    if name in seen:
+    if name in kind_by_name:
         context.report.add(
             loc,
-            f"'{name}' is already the name of a {seen[name]}: nodes, groups and steps need distinct names",
+            f"'{name}' is already the name of a {kind_by_name[name]}: "
+            "nodes, groups and steps need distinct names",
         )
         return False
-    seen[name] = subject
+    kind_by_name[name] = subject
     return True
 
 
 def _unit_words(units: Mapping[str, float]) -> set[str]:
-    return {w for u in units for w in (u, u + "s")}
+    """Return the protocol time units in singular and plural."""
+    return {spelling for unit in units for spelling in (unit, unit + "s")}
 
 
 def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
     """Return a name for each step, by default from its fault kind and position (``kill-3``)."""
     items = raw if isinstance(raw, list) else []
-    seen = dict.fromkeys(names.nodes, "node") | {g: "group" for g in names.groups if g != "nodes"}
+    kind_by_name = dict.fromkeys(names.nodes, "node") | {
+        group: "group" for group in names.groups if group != "nodes"
+    }
     explicit: dict[int, str] = {}
     for index, item in enumerate(items):
         name = item.get("name") if isinstance(item, dict) else None
         if isinstance(name, str) and re.fullmatch(NAME, name):
-            _claim(name, "step", ("timeline", index, "name"), seen, names, context)
+            _register_name(name, "step", ("timeline", index, "name"), kind_by_name, names, context)
             explicit[index] = name
     step_names = []
     for index, item in enumerate(items):
@@ -131,9 +144,9 @@ def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
         kind = next(iter(faults_in(item, context)), "step") if isinstance(item, dict) else "step"
         name = base = f"{kind}-{index + 1}"
         number = 2
-        while name in seen:
+        while name in kind_by_name:
             name, number = f"{base}-{number}", number + 1
-        seen[name] = "step"
+        kind_by_name[name] = "step"
         step_names.append(name)
     return step_names
 
@@ -141,76 +154,80 @@ def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
 def check_mentions(names: Names, context: Context) -> None:
     """Check that every node, step, unit and fact that the scenario references exists."""
     checks = {
-        "target": _target,
-        "step": _step,
-        "moment": _resolve_time,
-        "duration": _duration,
-        "fact": _fact,
-        "graph": _graph,
+        "target": _check_target,
+        "step": _check_step,
+        "moment": _check_time,
+        "duration": _check_duration,
+        "fact": _check_fact,
+        "graph": _check_graph,
     }
     for mention in context.mentions:
         checks[mention.kind](mention, names, context)
 
 
-def _target(mention: Mention, names: Names, context: Context) -> None:
-    word = mention.value
-    if not isinstance(word, str):
-        context.report.add(mention.loc, f"{word!r} is not a name")
-    elif word == "nodes" or word in names.groups or word in names.nodes:
+def _check_target(mention: Mention, names: Names, context: Context) -> None:
+    """Report a node selector that names no node, group, name pattern or step."""
+    selector = mention.value
+    if not isinstance(selector, str):
+        context.report.add(mention.loc, f"{selector!r} is not a name")
+    elif selector == "nodes" or selector in names.groups or selector in names.nodes:
         return
-    elif "*" in word or "?" in word:
-        if not re.fullmatch(r"[a-z][a-z0-9_-]*\*|\*", word):
+    elif "*" in selector or "?" in selector:
+        if not re.fullmatch(r"[a-z][a-z0-9_-]*\*|\*", selector):
             context.report.add(
-                mention.loc, f"'{word}': a pattern must be a name prefix followed by '*', such as v*"
+                mention.loc, f"'{selector}': a pattern must be a name prefix followed by '*', such as v*"
             )
-        elif names.complete and not fnmatch.filter(names.nodes, word):
-            context.report.add(mention.loc, f"no node's name begins with '{word[:-1]}'")
-    elif word.split(".")[0] in names.steps:
-        _part_of_step(word, mention, names, context)
-    elif word in ("rest", "faults"):
+        elif names.complete and not fnmatch.filter(names.nodes, selector):
+            context.report.add(mention.loc, f"no node's name begins with '{selector[:-1]}'")
+    elif selector.split(".")[0] in names.steps:
+        _check_step_target(selector, mention, names, context)
+    elif selector in ("rest", "faults"):
         context.report.add(
             mention.loc,
-            f"'{word}' alone is not a set of nodes: write STEP.{word} for a step that has that side"
-            if word == "rest"
+            f"'{selector}' alone is not a set of nodes: write STEP.{selector} for a step that has that side"
+            if selector == "rest"
             else "'faults' is not a set of nodes: name the step",
         )
     elif names.complete:
-        context.report.add(mention.loc, f"there is no node, group or step '{word}'{_name_hint(word, names)}")
+        context.report.add(
+            mention.loc, f"there is no node, group or step '{selector}'{_name_hint(selector, names)}"
+        )
 
 
-def _name_hint(word: str, names: Names) -> str:
+def _name_hint(unknown: str, names: Names) -> str:
     """Suggest a fix for an unknown name: a zone, a node name prefix or a similar name."""
-    if word in names.zones:
-        return f": it is a zone, write {{zone: {word}}}"
-    if any(name.startswith(word) and name[len(word) :].isdigit() for name in names.nodes):
-        return f": nodes are called {word}1 and so on; write '{word}*', or give them 'group: {word}'"
-    return spelling_hint(word, names.all())
+    if unknown in names.zones:
+        return f": it is a zone, write {{zone: {unknown}}}"
+    if any(name.startswith(unknown) and name[len(unknown) :].isdigit() for name in names.nodes):
+        return f": nodes are called {unknown}1 and so on; write '{unknown}*', or give them 'group: {unknown}'"
+    return spelling_hint(unknown, names.all())
 
 
-def _part_of_step(word: str, mention: Mention, names: Names, context: Context) -> None:
+def _check_step_target(selector: str, mention: Mention, names: Names, context: Context) -> None:
     """Validate a target of the form ``STEP``, ``STEP.SIDE``, ``STEP.2`` or ``STEP.2.SIDE``."""
-    name, *rest = word.split(".")
+    name, *suffixes = selector.split(".")
     parsed = names.steps[name]
     if parsed.index == mention.step and mention.step >= 0:
         context.report.add(mention.loc, f"step '{name}' cannot refer to itself in its targets")
         return
-    if rest and rest[0].isdigit():
-        _check_occurrence(parsed, int(rest.pop(0)), mention.loc, context)
+    if suffixes and suffixes[0].isdigit():
+        _check_occurrence(parsed, int(suffixes.pop(0)), mention.loc, context)
     if parsed.step is not None and parsed.kind == "activity":
         context.report.add(
             mention.loc, f"step '{name}' has no targets: '{parsed.kind}' does not select nodes"
         )
         return
-    if not rest or parsed.step is None:
+    if not suffixes or parsed.step is None:
         return
     sides = parsed.step.fault.side_names()
-    if len(rest) > 1 or (sides is not None and rest[0] not in sides):
-        side = ".".join(rest)
+    if len(suffixes) > 1 or (sides is not None and suffixes[0] not in sides):
+        side = ".".join(suffixes)
         hint = nearest_or_all(side, sorted(sides)) if sides else f": '{parsed.kind}' has none"
         context.report.add(mention.loc, f"step '{name}' has no side '{side}'{hint}")
 
 
 def _check_occurrence(parsed: ParsedStep, number: int, loc: Loc, context: Context) -> None:
+    """Report an occurrence number that the step's ``repeat`` does not produce."""
     if parsed.step is None:
         return
     repeat = parsed.step.repeat
@@ -220,8 +237,9 @@ def _check_occurrence(parsed: ParsedStep, number: int, loc: Loc, context: Contex
         context.report.add(loc, f"step '{parsed.name}' has occurrences 1 to {repeat.times}, not {number}")
 
 
-def _named_step(word: str, loc: Loc, names: Names, context: Context) -> ParsedStep | None:
-    name, occurrence = split_occurrence(word)
+def _named_step(reference: str, loc: Loc, names: Names, context: Context) -> ParsedStep | None:
+    """Return the step that ``STEP`` or ``STEP.N`` refers to, and report an unknown step or occurrence."""
+    name, occurrence = split_occurrence(reference)
     parsed = names.steps.get(name)
     if parsed is None:
         context.report.add(
@@ -235,21 +253,23 @@ def _named_step(word: str, loc: Loc, names: Names, context: Context) -> ParsedSt
 def step_names(drafts: Iterable[ParsedStep]) -> list[str]:
     """Return the explicit step names, or the generated names if no step has an explicit name."""
     drafts = list(drafts)
-    return [d.name for d in drafts if "name" in d.raw] or [d.name for d in drafts]
+    return [step.name for step in drafts if "name" in step.raw] or [step.name for step in drafts]
 
 
-def _step(mention: Mention, names: Names, context: Context) -> None:
-    word = mention.value
-    if word == "faults":
+def _check_step(mention: Mention, names: Names, context: Context) -> None:
+    """Report a reference to an unknown step, or to ``faults`` in an empty timeline."""
+    reference = mention.value
+    if reference == "faults":
         if not names.steps:
             context.report.add(mention.loc, "there are no faults: the timeline is empty")
         return
-    _named_step(word, mention.loc, names, context)
+    _named_step(reference, mention.loc, names, context)
 
 
-def _resolve_time(mention: Mention, names: Names, context: Context) -> None:
+def _check_time(mention: Mention, names: Names, context: Context) -> None:
+    """Report a start time that refers to an unknown unit or step, or to its own step."""
     time_spec: Moment = mention.value
-    _duration(Mention("duration", time_spec.plus, mention.loc), names, context)
+    _check_duration(Mention("duration", time_spec.plus, mention.loc), names, context)
     if time_spec.anchor in ("next", "nth"):
         if time_spec.name not in names.units:
             hint = spelling_hint(time_spec.name, names.units) or (
@@ -262,37 +282,42 @@ def _resolve_time(mention: Mention, names: Names, context: Context) -> None:
             context.report.add(mention.loc, f"step '{parsed.name}' cannot refer to itself in 'at'")
 
 
-def _duration(mention: Mention, names: Names, context: Context) -> None:
+def _check_duration(mention: Mention, names: Names, context: Context) -> None:
+    """Report a duration in a protocol time unit that the network does not define."""
     duration: Duration = mention.value
     if not duration.is_protocol:
         return
     if duration.unit not in names.units and duration.unit.removesuffix("s") not in names.units:
-        known = sorted(_unit_words(names.units) | set(CLOCK_UNITS))
+        known_units = sorted(_unit_words(names.units) | set(CLOCK_UNITS))
         hint = (
-            spelling_hint(duration.unit, known) or f" (available: {', '.join([*CLOCK_UNITS, *names.units])})"
+            spelling_hint(duration.unit, known_units)
+            or f" (available: {', '.join([*CLOCK_UNITS, *names.units])})"
         )
         context.report.add(mention.loc, f"'{duration}': there is no unit '{duration.unit}'{hint}")
 
 
-def _graph(mention: Mention, names: Names, context: Context) -> None:
-    known = [*OBSERVED_GRAPHS, *sorted(context.graphs)]
-    if context.facts is not None and mention.value not in known:
+def _check_graph(mention: Mention, names: Names, context: Context) -> None:
+    """Report a graph that is neither built in nor reported by an observer."""
+    known_graphs = [*OBSERVED_GRAPHS, *sorted(context.graphs)]
+    if context.facts is not None and mention.value not in known_graphs:
         hint = (
-            spelling_hint(mention.value, known) or f" ({', '.join(known)}): add it to 'graphs' in 'observe'"
+            spelling_hint(mention.value, known_graphs)
+            or f" ({', '.join(known_graphs)}): add it to 'graphs' in 'observe'"
         )
         context.report.add(mention.loc, f"'{mention.value}' is not a known graph{hint}")
 
 
-def _fact(mention: Mention, names: Names, context: Context) -> None:
+def _check_fact(mention: Mention, names: Names, context: Context) -> None:
+    """Report a fact that no observer provides, or that is compared with a value of the wrong type."""
     bound = mention.value if isinstance(mention.value, Bound) else Bound(mention.value)
     fact, value = bound.fact, bound.value
     if isinstance(value, Duration):
-        _duration(Mention("duration", value, mention.loc), names, context)
+        _check_duration(Mention("duration", value, mention.loc), names, context)
     if context.facts is not None and fact not in context.facts:
         if fact in names.units and not isinstance(mention.value, Bound):
             return  # the name refers to a protocol time unit
-        known = sorted(context.facts)
-        hint = spelling_hint(fact, known) or f" (available: {', '.join(known)})"
+        known_facts = sorted(context.facts)
+        hint = spelling_hint(fact, known_facts) or f" (available: {', '.join(known_facts)})"
         context.report.add(mention.loc, f"no observer provides the fact '{fact}'{hint}")
         return
     if bound.op is None:
@@ -316,17 +341,17 @@ def check_definitions(context: Context, *, whole: bool = True) -> None:
     Unused definitions are allowed if ``whole`` is False, because parts of the document may have been removed.
     """
     for name in context.defined:
-        where = ("define", name)
+        definition_loc = ("define", name)
         if not re.fullmatch(NAME, name):
             context.report.add(
-                where,
+                definition_loc,
                 f"'{name}' is not a valid name: use lowercase letters, digits, _ and -, starting with a "
                 "letter",
                 key=True,
             )
         elif context.reserves(name) or name in ("not", "is"):
-            context.report.add(where, f"'{name}' is already the name of a predicate", key=True)
+            context.report.add(definition_loc, f"'{name}' is already the name of a predicate", key=True)
         elif name in (context.facts or ()) or name in COUNT_FACTS | TIME_FACTS:
-            context.report.add(where, f"'{name}' is already the name of a fact", key=True)
+            context.report.add(definition_loc, f"'{name}' is already the name of a fact", key=True)
         elif whole and name not in context.used_definitions:
-            context.report.add(where, f"'{name}' is defined and never used", key=True)
+            context.report.add(definition_loc, f"'{name}' is defined and never used", key=True)

@@ -81,7 +81,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
                 loc, "'network' must be a mapping (driver, nodes, …) or the path of a network file"
             )
         return ParsedNetwork(None)
-    driver = _driver(raw, loc, context)
+    driver = _read_driver(raw, loc, context)
     settings = (
         driver_settings.read_driver_settings(raw, loc, driver, context)
         if driver and driver in DRIVERS
@@ -91,25 +91,25 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     deploy = read_deploy(raw, loc, driver, context)
     group_model = group_of(driver or "")
 
-    def read(raw_group: Any, group_loc: Loc) -> ParsedGroup | None:
+    def read_one_group(raw_group: Any, group_loc: Loc) -> ParsedGroup | None:
         if group_model is not None:
             return discovery.read_discovered(raw_group, group_loc, group_model, raw, context)
         return read_group(raw_group, group_loc, driver, context)
 
-    groups, all_read = read_groups(raw.get("nodes"), (*loc, "nodes"), read, context)
+    groups, all_read = read_groups(raw.get("nodes"), (*loc, "nodes"), read_one_group, context)
     groups = read_participants(raw, loc, groups, context)
-    units = _units(raw.get("units"), (*loc, "units"), groups, context)
-    observe, facts = _observe(raw.get("observe"), (*loc, "observe"), groups, driver, context)
+    units = _read_units(raw.get("units"), (*loc, "units"), groups, context)
+    observe, facts = _read_observers(raw.get("observe"), (*loc, "observe"), groups, driver, context)
     setup = read_setup(raw.get("setup"), (*loc, "setup"), context)
     if driver and not driver_keys(driver).starts_nodes and "setup" in raw and "deploy" not in raw:
         text = "'setup' applies only to networks that Seatrial starts, not to an existing network"
         context.report.add((*loc, "setup"), text, key=True)
     genesis = read_genesis(raw.get("genesis"), (*loc, "genesis"), setup, facts, context)
-    quorum = _quorum(raw, loc, context)
+    quorum = _read_quorum(raw, loc, context)
     links = read_links(raw.get("links"), (*loc, "links"), context)
-    udp = _udp(raw.get("udp"), (*loc, "udp"), groups, context)
+    udp = _read_udp(raw.get("udp"), (*loc, "udp"), groups, context)
     operations = read_operations(raw.get("operations"), (*loc, "operations"), context)
-    _keys(raw, loc, driver or "", context)
+    _check_keys(raw, loc, driver or "", context)
     if group_model is not None:
         discovery.check_groups(groups, context)
     complete = driver in DRIVERS and all_read and bool(groups)
@@ -117,7 +117,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     if (
         (complete or (group_model is not None and groups))
         and observe is not None
-        and all(g.made is not None for g in groups)
+        and all(group.made is not None for group in groups)
     ):
         node_groups = members(groups)
         network = Network(
@@ -147,71 +147,77 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     )
 
 
-def _driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | None:
+def _read_driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | None:
+    """Return the driver's name, or report it as missing or unknown. A misspelt ``local`` is assumed."""
     driver = raw.get("driver")
     if driver is None:
         if "driver" not in raw and not misspelt("driver", raw, NETWORK_KEYS):
             context.report.add(loc, "'driver' is missing in the network: write driver: local")
         return None
     if str(driver) not in DRIVERS:
-        known = list(DRIVERS)
+        known_drivers = list(DRIVERS)
         context.report.add(
             (*loc, "driver"),
             context.plugins.problem(DRIVERS, str(driver))
-            or f"'{driver}' is not a known driver ({', '.join(known)}){spelling_hint(str(driver), known)}",
+            or f"'{driver}' is not a known driver ({', '.join(known_drivers)}){spelling_hint(str(driver), known_drivers)}",
         )
-        return "local" if closest_name(str(driver), known) == "local" else None
+        return "local" if closest_name(str(driver), known_drivers) == "local" else None
     context.plugins.add(DRIVERS.plugin(str(driver)))
     return str(driver)
 
 
-def _keys(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context) -> None:
+def _check_keys(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context) -> None:
     """Report a missing ``nodes``, unknown keys, and keys that belong to other drivers."""
     if "nodes" not in raw and not misspelt("nodes", raw, NETWORK_KEYS):
         context.report.add(loc, "'nodes' is missing in the network: write nodes: {count: 9, use: devnet}")
-    known = [*NETWORK_KEYS, *driver_settings.setting_keys(driver)]
+    known_keys = [*NETWORK_KEYS, *driver_settings.setting_keys(driver)]
     for key in raw:
-        if key not in known:
+        if key not in known_keys:
             if not (owners := driver_settings.drivers_with_key(key)):
-                message = f"unknown key '{key}' in the network{nearest_or_all(key, known, limit=len(known))}"
+                message = f"unknown key '{key}' in the network{nearest_or_all(key, known_keys, limit=len(known_keys))}"
                 context.report.add((*loc, key), message, key=True)
             elif driver in DRIVERS:
                 message = f"'{key}' belongs to driver {' and '.join(owners)}, not to {driver}"
                 context.report.add((*loc, key), message, key=True)
 
 
-def _units(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Context) -> dict[str, float]:
+def _read_units(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Context) -> dict[str, float]:
     """Resolve protocol units, which may reference each other, to seconds. Devnet adds ``layer``."""
     units: dict[str, float] = {}
-    if any(g.use == "devnet" for g in groups):
+    if any(group.use == "devnet" for group in groups):
         units["layer"] = next(
-            (g.layer.seconds() for g in groups if g.layer and not g.layer.is_protocol), DEFAULT_LAYER_S
+            (group.layer.seconds() for group in groups if group.layer and not group.layer.is_protocol),
+            DEFAULT_LAYER_S,
         )
     if raw is None:
         return units
     fields = validate_model(_UnitFields, {"units": raw}, loc[:-1], context.report)
-    written = dict(fields.units) if fields is not None else {}
-    for name in list(written):
+    unresolved = dict(fields.units) if fields is not None else {}
+    for name in list(unresolved):
         if name in ("ms", "s", "m", "h", "min", "sec") or name.rstrip("s") in ("block", "height"):
             context.report.add(
                 (*loc, name), f"'{name}' is reserved and cannot name a protocol time unit", key=True
             )
-            del written[name]
-        elif written[name].value <= 0:
+            del unresolved[name]
+        elif unresolved[name].value <= 0:
             context.report.add(
-                (*loc, name), f"a protocol time unit must be longer than 0s, not {written[name]}"
+                (*loc, name), f"a protocol time unit must be longer than 0s, not {unresolved[name]}"
             )
-            del written[name]
-    while written:
-        ready = {n: d for n, d in written.items() if not d.is_protocol or _unit(d, units) is not None}
-        if not ready:
-            for name, duration in written.items():
-                hint = spelling_hint(duration.unit, [*units, *written])
+            del unresolved[name]
+    while unresolved:
+        resolvable = {
+            unit: length
+            for unit, length in unresolved.items()
+            if not length.is_protocol or _seconds_if_known(length, units) is not None
+        }
+        if not resolvable:
+            for name, duration in unresolved.items():
+                hint = spelling_hint(duration.unit, [*units, *unresolved])
                 context.report.add((*loc, name), f"'{duration}': there is no unit '{duration.unit}'{hint}")
             break
-        for name, duration in ready.items():
+        for name, duration in resolvable.items():
             units[name] = duration.seconds(units)
-            del written[name]
+            del unresolved[name]
     return units
 
 
@@ -219,23 +225,32 @@ class _UnitFields(Values):
     units: dict[Annotated[str, Field(pattern=r"^[a-z][a-z_]+$")], DurationField]
 
 
-def _unit(duration: Duration, units: Mapping[str, float]) -> float | None:
+def _seconds_if_known(duration: Duration, units: Mapping[str, float]) -> float | None:
     try:
         return duration.seconds(units)
     except KeyError:
         return None
 
 
-def _observe(
+def _read_observers(
     raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], driver: str | None, context: Context
 ) -> tuple[tuple[Observe, ...] | None, frozenset[str] | None]:
     """Return the network's queries and the available facts. Either is None if unknown."""
-    ports = next((dict(g.made.ports) for g in groups if g.made and g.made.ports and not g.made.helper), {})
+    ports = next(
+        (
+            dict(group.made.ports)
+            for group in groups
+            if group.made and group.made.ports and not group.made.helper
+        ),
+        {},
+    )
     queries = () if raw is None else read_observe(raw, loc, ports, context)
-    per_group = [g.made.observe for g in groups if g.made is not None and g.made.observe is not None]
+    per_group = [
+        group.made.observe for group in groups if group.made is not None and group.made.observe is not None
+    ]
     if queries is None:
         return None, None
-    built_in = raw is None and any(g.use == "devnet" for g in groups)
+    built_in = raw is None and any(group.use == "devnet" for group in groups)
     if not (queries or per_group or built_in):
         return (), KERNEL_FACTS if driver in DRIVERS else None
     all_queries = [
@@ -246,37 +261,38 @@ def _observe(
     return queries, _available_facts(facts_of(all_queries))
 
 
-def _available_facts(own: frozenset[str]) -> frozenset[str]:
-    """Return all available facts, given that nodes report the facts in ``own``."""
-    counted = frozenset({*COMPUTED_FACTS, "height"}) if own & BASE_FACTS else frozenset()
-    return own | KERNEL_FACTS | counted
+def _available_facts(reported: frozenset[str]) -> frozenset[str]:
+    """Return all available facts, given the facts that the nodes report."""
+    derived = frozenset({*COMPUTED_FACTS, "height"}) if reported & BASE_FACTS else frozenset()
+    return reported | KERNEL_FACTS | derived
 
 
-def _udp(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Context) -> UdpPeering | None:
+def _read_udp(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Context) -> UdpPeering | None:
+    """Parse the ``udp`` settings, and report a too short ``idle`` and undeclared port names."""
     udp = None if raw is None else validate_model(UdpPeering, raw, loc, context.report, what="'udp'")
     if udp is None:
         return None
     if udp.idle is not None and (udp.idle.is_protocol or udp.idle.seconds() < 1):
         context.report.add((*loc, "idle"), f"'idle' must be a time of at least 1s, not {udp.idle}")
     declared = sorted({name for group in members(groups) for name in group.ports})
-    for i, port in enumerate(udp.ports or ()):
+    for index, port in enumerate(udp.ports or ()):
         if isinstance(port, str) and port not in declared and all(group.made for group in groups):
             context.report.add(
-                (*loc, "ports", i), f"no group declares a port '{port}'{nearest_or_all(port, declared)}"
+                (*loc, "ports", index), f"no group declares a port '{port}'{nearest_or_all(port, declared)}"
             )
     return udp
 
 
-def _quorum(raw: Mapping[str, Any], loc: Loc, context: Context) -> float:
-    written = raw.get("quorum", "2/3")
-    if written not in ("2/3", "1/2"):
+def _read_quorum(raw: Mapping[str, Any], loc: Loc, context: Context) -> float:
+    quorum = raw.get("quorum", "2/3")
+    if quorum not in ("2/3", "1/2"):
         context.report.add(
             (*loc, "quorum"),
             "'quorum' must be 2/3 or 1/2: a decision needs more than this fraction of the stake",
         )
-    return 1 / 2 if written == "1/2" else 2 / 3
+    return 1 / 2 if quorum == "1/2" else 2 / 3
 
 
 def members(groups: tuple[ParsedGroup, ...]) -> tuple[Group, ...]:
     """Return the network's node groups that parsed without errors."""
-    return tuple(g.made for g in groups if g.made is not None)
+    return tuple(group.made for group in groups if group.made is not None)

@@ -35,9 +35,11 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
     """Report the first node of each group for which a list, a partner or an expression is undefined."""
     pool = Pool(describe_nodes(network), random.Random(0))
     group_by_node = {name: group for group in network.groups for name in group.members}
-    saved = {step.save: "1" for step in network.setup if step.save}
+    saved_placeholders = {step.save: "1" for step in network.setup if step.save}
     all_nodes = {
-        node.name: node_variables(node, run="", data="", ports=group_by_node[node.name].ports, saved=saved)
+        node.name: node_variables(
+            node, run="", data="", ports=group_by_node[node.name].ports, saved=saved_placeholders
+        )
         for node in pool.nodes
     }
     for name, values in all_nodes.items():
@@ -45,8 +47,10 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
             [*group_by_node[name].lists, *([topology.VARIABLE] if network.topology else [])], ""
         )
     for parsed, group in zip(groups, network.groups, strict=True):
-        for key, text in _texts(group):
-            problems = (_problem(text, group, all_nodes[name], all_nodes, pool) for name in group.members)
+        for key, text in _texts_with_variables(group):
+            problems = (
+                _variable_problem(text, group, all_nodes[name], all_nodes, pool) for name in group.members
+            )
             if problem := next(filter(None, problems), None):
                 context.report.add((*parsed.loc, *key), problem)
         for key, problem in _list_problems(group, all_nodes, pool):
@@ -67,19 +71,26 @@ def check_templates(network: Network, groups: Sequence[ParsedGroup], context: Co
         for name, source in group.files.items():
             with suppress(UnknownVariable):  # the path is known only during the run
                 paths = (substitute(source, all_nodes[node], all_nodes) for node in group.members)
-                if missing := next((p for p in paths if not os.path.exists(context.folder / p)), None):
+                if missing := next(
+                    (path for path in paths if not os.path.exists(context.folder / path)), None
+                ):
                     text = f"there is no template {format_value(missing)}: give the path of a file"
                     context.report.add((*parsed.loc, "files", name), f"{text}, not its content")
 
 
-def _texts(group: Group) -> Iterator[tuple[Loc, str]]:
-    yield from ((("run", index), word) for index, word in enumerate(group.run) if "$" in word)
+def _texts_with_variables(group: Group) -> Iterator[tuple[Loc, str]]:
+    """Yield each ``run`` argument and ``env`` value that contains a ``$``, with its path in the group."""
+    yield from ((("run", index), argument) for index, argument in enumerate(group.run) if "$" in argument)
     yield from ((("env", name), text) for name, text in group.env.items() if "$" in text)
 
 
-def _problem(
+def _variable_problem(
     text: str, group: Group, values: Mapping[str, str], all_nodes: Mapping[str, Mapping[str, str]], pool: Pool
 ) -> str | None:
+    """Return why an expression or partner variable in the text is undefined for one node, or None.
+
+    ``values`` has that node's variables. Its key ``GROUP.`` gives the name of the node's partner in GROUP.
+    """
     for match in _TOKEN.finditer(text):
         tree, name = arithmetic.parse(match["arithmetic"] or ""), match["name"]
         if tree is not None:
@@ -95,8 +106,10 @@ def _problem(
         elif name in pool.participants.layers and f"{name}." not in values:
             return f"{values['name']} has no single partner in '{name}': use 'lists', or a node's name"
         elif name in pool.participants.layers and match["part"] not in all_nodes[values[f"{name}."]]:
-            known = [f"${name}.{key}" for key in all_nodes[values[f"{name}."]] if not key.endswith(".")]
-            return f"unknown variable '{match[0]}'{nearest_or_all(match[0], known)}"
+            partner_variables = [
+                f"${name}.{key}" for key in all_nodes[values[f"{name}."]] if not key.endswith(".")
+            ]
+            return f"unknown variable '{match[0]}'{nearest_or_all(match[0], partner_variables)}"
         elif name == "participant" and pool.participants.declared:
             return f"{values['name']} belongs to no participant: add '{group.name}' to 'participants'"
     return None
@@ -105,11 +118,12 @@ def _problem(
 def _list_problems(
     group: Group, all_nodes: Mapping[str, Mapping[str, str]], pool: Pool
 ) -> Iterator[tuple[Loc, str]]:
+    """Yield, for each node-dependent list, the first node for which it cannot be built."""
     choose = partial(select, pool=pool)
-    for key, one in group.lists.items():
-        for name in group.members if differs_by_node(one) else ():
+    for key, node_list in group.lists.items():
+        for name in group.members if differs_by_node(node_list) else ():
             try:
-                listed_nodes(one, name, all_nodes, choose)
+                listed_nodes(node_list, name, all_nodes, choose)
             except (ChoiceError, UnknownVariable) as error:
                 yield ("lists", key), f"list '{key}' of {name}: {error}"
                 break

@@ -68,7 +68,7 @@ def read_observe(
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'observe' is an empty list: add a preset or a query, or remove 'observe'")
     parsed = [
-        _read_one(item, (*loc, index) if isinstance(raw, list) else loc, ports, context)
+        _read_item(item, (*loc, index) if isinstance(raw, list) else loc, ports, context)
         for index, item in enumerate(ensure_list(raw))
     ]
     all_queries = _with_layer(
@@ -110,16 +110,19 @@ def _with_layer(
 
 def _check_one_chain(items: Iterable[Any], loc: Loc, context: Context) -> None:
     """Report presets for different programs that would mix their blocks in one node's ``head``."""
-    first = ""
+    first_preset = ""
     for index, item in enumerate(items):
         use = item.get("use") if isinstance(item, dict) else item
         if use not in presets() or "head" not in points_in(preset(use).asks):
             continue
-        first = first or use
-        if use.partition("-")[0] != first.partition("-")[0]:  # a suffix names another API of one program
+        first_preset = first_preset or use
+        if (
+            use.partition("-")[0] != first_preset.partition("-")[0]
+        ):  # a suffix names another API of one program
             text = (
-                f"the presets '{first}' and '{use}' both report 'height' and 'head', for different chains: "
-                "give each program its own node group, or write queries with other fact names"
+                f"the presets '{first_preset}' and '{use}' both report 'height' and 'head', "
+                "for different chains: give each program its own node group, "
+                "or write queries with other fact names"
             )
             context.report.add((*loc, index), text)
 
@@ -130,26 +133,27 @@ def _check_fact_parameters(
     """Report a ``$fact.NAME`` that no earlier query provides. This also rules out cycles."""
     for index, query in enumerate(queries):
         for name in facts_in([query.http, query.prometheus, query.sent, query.params, query.command]):
-            if name not in (known := sorted(facts_of([*earlier, *queries[:index]]))):
+            if name not in (earlier_facts := sorted(facts_of([*earlier, *queries[:index]]))):
                 text = (
                     f"'$fact.{name}' is not a fact of an earlier item in 'observe': add a query for it above"
                 )
-                context.report.add(loc, text + spelling_hint(name, known))
+                context.report.add(loc, text + spelling_hint(name, earlier_facts))
 
 
-def _read_one(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -> tuple[Observe, ...] | None:
-    given = restore_source_text(raw, loc, ("command", "env"), context) if isinstance(raw, dict) else raw
-    fields = validate_model(ObserveFields, given, loc, context.report, what="'observe'")
+def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -> tuple[Observe, ...] | None:
+    """Parse one item of ``observe``: a preset, derived facts or a query. None if it is invalid."""
+    verbatim = restore_source_text(raw, loc, ("command", "env"), context) if isinstance(raw, dict) else raw
+    fields = validate_model(ObserveFields, verbatim, loc, context.report, what="'observe'")
     if fields is None:
         return None
-    collect(fields, given, loc, context)
+    collect(fields, verbatim, loc, context)
     if fields.use is not None:
-        return _of_preset(fields, raw, loc, context)
-    kind = next((k for k in QUERY_KINDS if getattr(fields, k) is not None), None)
+        return _read_preset_item(fields, raw, loc, context)
+    kind = next((candidate for candidate in QUERY_KINDS if getattr(fields, candidate) is not None), None)
     if kind is None and fields.facts and raw.keys() <= {"facts", "layer", "units"}:
         return (_to_observe(fields, raw),)
     if kind is None:
-        # otherwise already reported
+        # Stay silent if a query key is invalid or misspelt: that has been reported already.
         if not (raw.keys() & QUERY_KINDS or misspelt("http", raw, keys_of(ObserveFields))):
             text = f"'observe' needs a preset ('use') or a query ({', '.join(QUERY_KINDS)}) with 'facts'"
             context.report.add(loc, text)
@@ -163,11 +167,11 @@ def _read_one(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) ->
     return (query,)
 
 
-def _record_program(ask: Observe, loc: Loc, context: Context) -> None:
+def _record_program(query: Observe, loc: Loc, context: Context) -> None:
     """Record that a query runs an external program."""
-    line = " ".join(ask.command).replace("$$", "$")
+    command_line = " ".join(query.command).replace("$$", "$")
     context.programs.append(
-        ForeignProgram("question", ask.command[0], line, context.report.where(loc, False))
+        ForeignProgram("question", query.command[0], command_line, context.report.where(loc, False))
     )
 
 
@@ -180,7 +184,7 @@ def _to_observe(fields: ObserveFields, raw: Mapping[str, Any]) -> Observe:
         messages=fields.messages,
         prometheus=fields.prometheus,
         log=fields.log and fields.log.replace("$$", "$"),
-        facts=(observe_fields.facts_of(fields, raw) or _groups(fields.log)) | _peer_facts(fields),
+        facts=(observe_fields.facts_of(fields, raw) or _log_facts(fields.log)) | _peer_facts(fields),
         every=fields.every,
         timeout=fields.timeout,
         random=tuple(fields.random or ()),
@@ -196,7 +200,7 @@ def _peer_facts(fields: ObserveFields) -> dict[str, str]:
 
 def request_of(fields: ObserveFields | RequestFields) -> Observe:
     """Extract the request that an observer query or a workload sends to a node."""
-    secret = {
+    credentials = {
         key: value and value.model_dump(exclude_none=True)
         for key in ("login", "token")
         for value in (getattr(fields, key),)
@@ -209,21 +213,22 @@ def request_of(fields: ObserveFields | RequestFields) -> Observe:
         command=tuple(fields.command or ()),
         ports=fields.ports or {},
         at_address=fields.on is not None,
-        headers=_values(fields.headers),
-        env=_values(fields.env),
+        headers=_plain_values(fields.headers),
+        env=_plain_values(fields.env),
         tls=fields.tls,
-        **secret,
+        **credentials,
     )
 
 
-def _values(written: Mapping[str, str | SecretFields] | None) -> dict[str, Any]:
+def _plain_values(fields: Mapping[str, str | SecretFields] | None) -> dict[str, Any]:
+    """Convert headers or environment variables to plain data; a secret becomes its source mapping."""
     return {
         name: value if isinstance(value, str) else value.model_dump(exclude_none=True)
-        for name, value in (written or {}).items()
+        for name, value in (fields or {}).items()
     }
 
 
-def _groups(pattern: str | None) -> dict[str, str]:
+def _log_facts(pattern: str | None) -> dict[str, str]:
     """Return a log pattern's named groups as facts, or no facts if the pattern is invalid."""
     try:
         return {name: name for name in groups((pattern or "").replace("$$", "$"))}
@@ -231,7 +236,10 @@ def _groups(pattern: str | None) -> dict[str, str]:
         return {}
 
 
-def _of_preset(fields: ObserveFields, raw: Any, loc: Loc, context: Context) -> tuple[Observe, ...] | None:
+def _read_preset_item(
+    fields: ObserveFields, raw: Any, loc: Loc, context: Context
+) -> tuple[Observe, ...] | None:
+    """Return a preset's queries with the item's overrides, and report keys that a preset cannot take."""
     for key in (*QUERY_KINDS, "post", "params", "messages"):
         if key in fields.model_fields_set:
             text = f"'use' and '{key}' cannot be combined in one query: make 'observe' a list of two items"
@@ -257,24 +265,34 @@ def _preset_queries(use: str, loc: Loc, context: Context) -> tuple[Observe, ...]
     if use in presets():
         return preset(use).asks
     if is_external(use, context):
-        found = read_external(use, loc, context, parse_preset)
-        return found.asks if found else None
-    known = sorted([*_builtin_observers(), *presets(), *INSTALLED])
-    unknown = f"'{use}' is not a known observer ({', '.join(known)}){spelling_hint(use, known)}"
-    context.report.add(loc, INSTALLED.problem(use) or unknown)
+        external = read_external(use, loc, context, parse_preset)
+        return external.asks if external else None
+    known_presets = sorted([*_builtin_observers(), *presets(), *INSTALLED])
+    message = (
+        f"'{use}' is not a known observer ({', '.join(known_presets)}){spelling_hint(use, known_presets)}"
+    )
+    context.report.add(loc, INSTALLED.problem(use) or message)
     return None
 
 
 def apply_overrides(ask: Observe, asks: Collection[Observe], given: Observe) -> Observe:
-    """Apply the scenario's overrides, such as ports, interval and credentials, to a preset query."""
-    name = next(iter(ask.ports), None)
+    """Return one query of a preset with the scenario's overrides, such as ports and credentials.
+
+    ``ask`` is that query, ``asks`` are all of the preset's queries, and ``given`` holds the overrides. An
+    ``every`` in clock time can only lengthen the query's own interval.
+    """
     ports: Mapping[str, int] = given.ports
-    if name is not None:
-        has_one_port = len({next(iter(one.ports), name) for one in asks}) == 1
-        ports = {name: ports[name]} if name in ports else ports if ports and has_one_port else ask.ports
-    every, requested = ask.every, given.every
-    if requested and (every is None or requested.is_protocol or every.seconds() < requested.seconds()):
-        every = requested
+    port_name = next(iter(ask.ports), None)  # a query is sent to its first port
+    if port_name is not None:
+        preset_has_one_port = len({next(iter(query.ports), port_name) for query in asks}) == 1
+        if port_name in given.ports:
+            ports = {port_name: given.ports[port_name]}
+        elif not (given.ports and preset_has_one_port):
+            # A port with another name replaces the preset's only if the preset uses a single port.
+            ports = ask.ports
+    every = ask.every
+    if given.every and (every is None or given.every.is_protocol or every.seconds() < given.every.seconds()):
+        every = given.every
     return replace(
         ask,
         ports=dict(ports),
@@ -332,20 +350,24 @@ def queries_of(network: Network, group: Group) -> tuple[Observe, ...]:
 def facts_of(asks: Iterable[Observe]) -> frozenset[str]:
     """Return all facts that the queries can produce."""
     return frozenset(
-        f
-        for ask in asks
-        for f in (_builtin_observers()[ask.use].facts if ask.use else ask.facts)
-        if not is_peer_fact(f)
+        fact
+        for query in asks
+        for fact in (_builtin_observers()[query.use].facts if query.use else query.facts)
+        if not is_peer_fact(fact)
     )
 
 
 def graphs_of(asks: Iterable[Observe]) -> frozenset[str]:
     """Return the names of the graphs that the queries report."""
-    return frozenset(f.removeprefix(PREFIX) for ask in asks for f in ask.facts if f.startswith(PREFIX))
+    return frozenset(
+        fact.removeprefix(PREFIX) for query in asks for fact in query.facts if fact.startswith(PREFIX)
+    )
 
 
 def points_in(asks: Iterable[Observe]) -> frozenset[str]:
     """Return the queries' facts that are points (height and hash)."""
     return frozenset(
-        f for ask in asks for f in (_builtin_observers()[ask.use].points if ask.use else points_of(ask.facts))
+        fact
+        for query in asks
+        for fact in (_builtin_observers()[query.use].points if query.use else points_of(query.facts))
     )

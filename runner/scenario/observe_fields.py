@@ -80,8 +80,10 @@ class FactFields(Values):
 
     @model_validator(mode="after")
     def _one_meaning(self) -> FactFields:
-        given = self.model_fields_set
-        if given not in ({"not_"}, {"set_"}, {"each", "point"}) or not all(getattr(self, f) for f in given):
+        set_fields = self.model_fields_set
+        if set_fields not in ({"not_"}, {"set_"}, {"each", "point"}) or not all(
+            getattr(self, name) for name in set_fields
+        ):
             raise ValueError("write {not: PATH}, {set: LIST}, or {each: LIST, point: [HEIGHT, HASH]}")
         return self
 
@@ -246,53 +248,59 @@ def check(
     *,
     needs_facts: bool = True,
 ) -> None:
-    """Check the fields of one query against each other."""
+    """Check the fields of one query against each other.
 
-    def bad(message: str, *keys: str, key: bool = True) -> None:
+    ``way`` is the query's kind, one of ``QUERY_KINDS``, and ``ports`` are the nodes' declared ports.
+    """
+
+    def report(message: str, *keys: str, key: bool = True) -> None:
         context.report.add((*loc, *keys), message, key=key)
 
-    others = [k for k in QUERY_KINDS if k in raw and k != way and not (way == "rpc" and k == "http")]
+    other_kinds = [
+        kind for kind in QUERY_KINDS if kind in raw and kind != way and not (way == "rpc" and kind == "http")
+    ]
     remedy = "make 'observe' a list of two items" if needs_facts else "make two steps"
-    for other in others:
-        bad(f"'{way}' and '{other}' cannot be combined in one query: {remedy}", other)
+    for other in other_kinds:
+        report(f"'{way}' and '{other}' cannot be combined in one query: {remedy}", other)
     for key, kinds in _KINDS_BY_KEY.items():
-        if key in raw and way not in kinds and key not in others:
-            bad(f"'{key}' cannot be used with '{way}', only with {' or '.join(kinds)}", key)
-    _check_graphs(fields, way, bad)
+        if key in raw and way not in kinds and key not in other_kinds:
+            report(f"'{key}' cannot be used with '{way}', only with {' or '.join(kinds)}", key)
+    _check_graphs(fields, way, report)
     for fact in (fact for fact in fields.units or () if way != "log" and fact not in (fields.facts or ())):
-        bad(f"'{fact}' is not a fact of this query: declare its unit beside its definition", "units", fact)
+        report(f"'{fact}' is not a fact of this query: declare its unit beside its definition", "units", fact)
     if needs_facts and way != "log" and not any(raw.get(key) for key in ("facts", "graphs", "id")):
-        bad(
+        report(
             f"'{way}' needs 'facts': map each fact to its path in the response, such as {_EXAMPLES[way]}",
             key=False,
         )
     if way not in ("log", "command") and not (raw.get("ports") or ports):
-        bad(f"'{way}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}", key=False)
+        report(f"'{way}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}", key=False)
     if way == "log":
-        _check_pattern(fields.log or "", bad)
+        _check_pattern(fields.log or "", report)
     if way == "grpc":
-        _check_grpc(fields, bad)
+        _check_grpc(fields, report)
     if way == "prometheus":
-        _check_series(fields.facts or {}, bad)
+        _check_series(fields.facts or {}, report)
     request_parts = [fields.http, fields.post, fields.params, fields.command]
     if QUERIED_HEIGHT in json.dumps(request_parts, default=str) and not points_of(facts_of(fields, raw)):
-        bad(
+        report(
             f"'{QUERIED_HEIGHT}' queries a block, so one fact must be its "
             f"height and hash, such as head: [{QUERIED_HEIGHT}, "
             "hash]",
             way,
         )
-    check_headers(fields, bad)
+    check_headers(fields, report)
 
 
-def _check_grpc(fields: ObserveFields, bad: Callable[..., None]) -> None:
+def _check_grpc(fields: ObserveFields, report: Callable[..., None]) -> None:
     if not re.fullmatch(r"\w+(\.\w+)*/\w+", fields.grpc or "", re.ASCII):
-        bad(f"{fields.grpc!r} is not a valid gRPC method: write package.Service/Method", "grpc", key=False)
+        report(f"{fields.grpc!r} is not a valid gRPC method: write package.Service/Method", "grpc", key=False)
     if isinstance(fields.params, list):
-        bad("'params' of a gRPC query must be a mapping of request fields, such as {height: 1}", "params")
+        report("'params' of a gRPC query must be a mapping of request fields, such as {height: 1}", "params")
 
 
 def _check_graphs(fields: ObserveFields, kind: str, report: Callable[..., None]) -> None:
+    """Report ``graphs`` or ``id`` in a query that returns no JSON, and graph names that are built in."""
     for key in ("graphs", "id") if kind in ("log", "prometheus") else ():
         if getattr(fields, key):
             report(f"'{key}' cannot be used with '{kind}': move it to a query that returns JSON", key)
@@ -318,7 +326,10 @@ class Credentials(Protocol):
 
 
 def check_headers(fields: Credentials, bad: Callable[..., None]) -> None:
-    """Report headers that cannot be sent, and secrets that are written into the scenario."""
+    """Report headers that cannot be sent, and secrets that are written into the scenario.
+
+    The callback ``bad`` takes a message and the keys that lead to the problem.
+    """
     for name, value in (fields.headers or {}).items():
         if not _HEADER_NAME.fullmatch(name):
             bad(f"{name!r} is not a valid header name: use letters, digits and '-'", "headers", name)
@@ -335,28 +346,32 @@ def check_headers(fields: Credentials, bad: Callable[..., None]) -> None:
         bad("'login' and 'token' cannot be combined: use one authentication method", "token")
 
 
-def _check_pattern(pattern: str, bad: Callable[..., None]) -> None:
+def _check_pattern(pattern: str, report: Callable[..., None]) -> None:
+    """Report a ``log`` pattern that is invalid, or whose named groups give no valid facts."""
     try:
-        found = groups(pattern.replace("$$", "$"))
+        group_names = groups(pattern.replace("$$", "$"))
     except re.error as error:
-        bad(f"invalid regular expression: {error}", "log", key=False)
+        report(f"invalid regular expression: {error}", "log", key=False)
         return
-    if not found:
-        bad(
+    if not group_names:
+        report(
             "the 'log' pattern captures no fact: add a named group, such as (?P<height>[0-9]+)",
             "log",
             key=False,
         )
-    for name in found:
+    for name in group_names:
         if not re.fullmatch(r"[a-z][a-z0-9_]*", name):
-            bad(f"'{name}' is not a valid fact name: use lowercase letters, digits and _", "log", key=False)
+            report(
+                f"'{name}' is not a valid fact name: use lowercase letters, digits and _", "log", key=False
+            )
 
 
-def _check_series(facts: Mapping[str, Any], bad: Callable[..., None]) -> None:
-    for name, place in facts.items():
+def _check_series(facts: Mapping[str, Any], report: Callable[..., None]) -> None:
+    """Report Prometheus facts that are not valid series selectors."""
+    for name, selector in facts.items():
         try:
-            if not isinstance(place, str):
+            if not isinstance(selector, str):
                 raise InvalidSelector("a Prometheus fact must be a single series: write the metric name")
-            parse_selector(place)
+            parse_selector(selector)
         except InvalidSelector as error:
-            bad(str(error), "facts", name, key=False)
+            report(str(error), "facts", name, key=False)

@@ -50,10 +50,10 @@ def assemble(
         return assembly
     if network is not None:
         assembly.swapped = True
-        _network_file(assembly, Path(network), Position("--network"))
-    for one in sets:
-        _override(assembly, one)
-    _named_network(assembly)
+        _include_network_file(assembly, Path(network), Position("--network"))
+    for override in sets:
+        _apply_override(assembly, override)
+    _include_named_network(assembly)
     return assembly
 
 
@@ -83,7 +83,7 @@ def read_file(path: Path, shown: str, problems: list[Problem], at: Position | No
     return None
 
 
-def _named_network(assembly: Assembly) -> None:
+def _include_named_network(assembly: Assembly) -> None:
     """Read the file that ``network`` names, if any.
 
     Only YAML and JSON extensions are accepted: an untrusted scenario could name any file, and error messages
@@ -92,37 +92,40 @@ def _named_network(assembly: Assembly) -> None:
     data = assembly.document.data
     if isinstance(data, dict) and isinstance(data.get("network"), str):
         name = data["network"]
-        at = assembly.document.where(("network",))
+        position = assembly.document.where(("network",))
         if "$" in name:
             return
         if not name.endswith(NETWORK_FILES):
             assembly.problem(
-                at, f"'{name}' is not a network file: the name must end in {' or '.join(NETWORK_FILES)}"
+                position, f"'{name}' is not a network file: the name must end in {' or '.join(NETWORK_FILES)}"
             )
             data["network"] = None
             return
-        _network_file(assembly, assembly.folder / os.path.expanduser(name), at, name)
+        _include_network_file(assembly, assembly.folder / os.path.expanduser(name), position, name)
 
 
-def _network_file(assembly: Assembly, path: Path, at: Position, shown: str | None = None) -> None:
+def _include_network_file(
+    assembly: Assembly, path: Path, position: Position, shown_as: str | None = None
+) -> None:
+    """Read a network file into the document's ``network``, which becomes None if the file is invalid."""
     name = str(path)
-    raw = read_file(path, shown or name, assembly.document.problems, at)
-    inner = read(raw, name) if raw is not None else Document()
-    if raw is not None and not inner.problems and not isinstance(inner.data, dict):
-        inner.problems.append(Problem(name, 1, 1, "a network must be a mapping: driver, nodes, …"))
-    assembly.document.problems.extend(inner.problems)
-    _graft(assembly.document, ("network",), inner)
-    assembly.document.keys.setdefault(("network",), at)
+    raw = read_file(path, shown_as or name, assembly.document.problems, position)
+    network = read(raw, name) if raw is not None else Document()
+    if raw is not None and not network.problems and not isinstance(network.data, dict):
+        network.problems.append(Problem(name, 1, 1, "a network must be a mapping: driver, nodes, …"))
+    assembly.document.problems.extend(network.problems)
+    _graft(assembly.document, ("network",), network)
+    assembly.document.keys.setdefault(("network",), position)
     assembly.folder = path.parent
     assembly.network_file = name
-    if not isinstance(inner.data, dict) or inner.problems:
+    if not isinstance(network.data, dict) or network.problems:
         assembly.document.data.pop("network", None)
         assembly.document.data["network"] = None
 
 
 def _graft(document: Document, loc: Loc, inner: Document) -> None:
     """Insert another document's data and positions at ``loc``, whose parent must exist."""
-    _forget(document, loc)
+    _drop_positions(document, loc)
     parent = document.data
     for part in loc[:-1]:
         parent = parent[part]
@@ -130,33 +133,34 @@ def _graft(document: Document, loc: Loc, inner: Document) -> None:
         parent.append(inner.data)
     else:
         parent[loc[-1]] = inner.data
-    document.values.update({loc + where: mark for where, mark in inner.values.items()})
-    document.keys.update({loc + where: mark for where, mark in inner.keys.items()})
-    document.words.update({loc + where: word for where, word in inner.words.items()})
-    document.cut.update({loc + where: text for where, text in inner.cut.items()})
+    document.values.update({loc + inner_loc: position for inner_loc, position in inner.values.items()})
+    document.keys.update({loc + inner_loc: position for inner_loc, position in inner.keys.items()})
+    document.words.update({loc + inner_loc: source_text for inner_loc, source_text in inner.words.items()})
+    document.cut.update({loc + inner_loc: text for inner_loc, text in inner.cut.items()})
 
 
-def _forget(document: Document, loc: Loc) -> None:
-    size = len(loc)
-    all_places: tuple[dict[Loc, Any], ...] = (document.values, document.keys, document.words, document.cut)
-    for positions in all_places:
-        for known in [k for k in positions if k[:size] == loc]:
-            del positions[known]
+def _drop_positions(document: Document, loc: Loc) -> None:
+    """Drop the source positions and texts that are recorded at or below ``loc``."""
+    depth = len(loc)
+    tables: tuple[dict[Loc, Any], ...] = (document.values, document.keys, document.words, document.cut)
+    for table in tables:
+        for path in [recorded for recorded in table if recorded[:depth] == loc]:
+            del table[path]
 
 
 def value_of(text: str, place: str) -> Document:
-    """Parse an option's value as YAML, attributing all positions to the option."""
-    inner = read(text, place)
-    mark = Position(place)
-    inner.values = dict.fromkeys(inner.values, mark)
-    inner.values[()] = mark
-    inner.keys = dict.fromkeys(inner.keys, mark)
-    inner.cut = {}
-    inner.problems = [Problem(place, 0, 0, p.message) for p in inner.problems]
-    return inner
+    """Parse an option's value as YAML, attributing all positions to the option named ``place``."""
+    document = read(text, place)
+    position = Position(place)
+    document.values = dict.fromkeys(document.values, position)
+    document.values[()] = position
+    document.keys = dict.fromkeys(document.keys, position)
+    document.cut = {}
+    document.problems = [Problem(place, 0, 0, problem.message) for problem in document.problems]
+    return document
 
 
-def _override(assembly: Assembly, text: str) -> None:
+def _apply_override(assembly: Assembly, text: str) -> None:
     """Apply one ``PATH=VALUE`` override."""
     path, equals, value = text.partition("=")
     source = f"--set {path.strip()}"
@@ -169,7 +173,7 @@ def _override(assembly: Assembly, text: str) -> None:
         return
     parts = path.strip().split(".")
     if len(parts) > 1 and parts[0] == "network":
-        _named_network(assembly)
+        _include_named_network(assembly)
     for expanded in _expand_path(assembly.document.data, parts):
         loc = _resolve_path(assembly, expanded, Position(source))
         if loc is not None:
@@ -180,47 +184,49 @@ def _override(assembly: Assembly, text: str) -> None:
 
 def _expand_path(data: Any, parts: list[str]) -> list[list[str]]:
     """Expand an override path over lists: ``network.nodes.bugs`` applies to every group."""
-    here = data
-    for number, part in enumerate(parts):
-        if isinstance(here, list):
-            if here and re.fullmatch(NAME, part):
-                items = range(len(here))
+    current = data
+    for depth, part in enumerate(parts):
+        if isinstance(current, list):
+            if current and re.fullmatch(NAME, part):
+                indices = range(len(current))
                 return [
-                    [*parts[:number], str(i), *rest]
-                    for i in items
-                    for rest in _expand_path(here[i], parts[number:])
+                    [*parts[:depth], str(index), *rest]
+                    for index in indices
+                    for rest in _expand_path(current[index], parts[depth:])
                 ]
-            here = here[int(part)] if part.isdigit() and int(part) < len(here) else None
+            current = current[int(part)] if part.isdigit() and int(part) < len(current) else None
         else:
-            here = here.get(part) if isinstance(here, dict) else None
+            current = current.get(part) if isinstance(current, dict) else None
     return [parts]
 
 
-def _resolve_path(assembly: Assembly, parts: list[str], at: Position) -> Loc | None:
+def _resolve_path(assembly: Assembly, parts: list[str], position: Position) -> Loc | None:
     """Resolve an override path, creating mappings for missing keys.
 
     If the path is invalid, record a problem and return None.
     """
-    here: Any = assembly.document.data
+    current: Any = assembly.document.data
     loc: Loc = ()
-    for number, part in enumerate(parts):
-        last = number == len(parts) - 1
-        shown = ".".join(parts[:number]) or "the scenario"
-        if isinstance(here, list):
-            if not part.isdigit() or int(part) > len(here) or (int(part) == len(here) and not last):
-                have = f"0 to {len(here) - 1}" if here else "none"
-                assembly.problem(at, f"'{shown}' is a list: '{part}' is not a valid index ({have})")
+    for depth, part in enumerate(parts):
+        is_last = depth == len(parts) - 1
+        parent_path = ".".join(parts[:depth]) or "the scenario"
+        if isinstance(current, list):
+            if not part.isdigit() or int(part) > len(current) or (int(part) == len(current) and not is_last):
+                valid_range = f"0 to {len(current) - 1}" if current else "none"
+                assembly.problem(
+                    position, f"'{parent_path}' is a list: '{part}' is not a valid index ({valid_range})"
+                )
                 return None
             loc = (*loc, int(part))
-            here = here[int(part)] if int(part) < len(here) else None
-        elif isinstance(here, dict):
+            current = current[int(part)] if int(part) < len(current) else None
+        elif isinstance(current, dict):
             loc = (*loc, part)
-            if here.get(part) is None and not last:
-                here[part] = {}
-                assembly.document.values[loc] = assembly.document.keys[loc] = at
-            here = here.get(part)
+            if current.get(part) is None and not is_last:
+                current[part] = {}
+                assembly.document.values[loc] = assembly.document.keys[loc] = position
+            current = current.get(part)
         else:
-            assembly.problem(at, f"'{shown}' is not a mapping or a list, so it has no '{part}'")
+            assembly.problem(position, f"'{parent_path}' is not a mapping or a list, so it has no '{part}'")
             return None
     return loc
 
@@ -230,20 +236,20 @@ def parameters_of(whole: Assembly, given: Mapping[str, Any]) -> tuple[dict[str, 
     data = whole.document.data
     raw = data.get("parameters") if isinstance(data, dict) else None
     values = dict(raw) if isinstance(raw, dict) else {}
-    marks = {name: whole.document.where(("parameters", name)) for name in values}
+    positions = {name: whole.document.where(("parameters", name)) for name in values}
     for name, text in given.items():
-        position = f"--param {name}"
+        option = f"--param {name}"
         if name not in values:
             whole.problem(
-                Position(position), f"the scenario has no parameter '{name}'{spelling_hint(name, values)}"
+                Position(option), f"the scenario has no parameter '{name}'{spelling_hint(name, values)}"
             )
             continue
         if isinstance(text, str):
-            inner = value_of(text, position)
-            whole.document.problems.extend(inner.problems)
-            if inner.data is None and not inner.problems:
-                whole.problem(Position(position), "no value: write NAME=VALUE")
-            text = inner.data
+            parsed = value_of(text, option)
+            whole.document.problems.extend(parsed.problems)
+            if parsed.data is None and not parsed.problems:
+                whole.problem(Position(option), "no value: write NAME=VALUE")
+            text = parsed.data
         if text is not None:
-            values[name], marks[name] = text, Position(position)
-    return values, marks
+            values[name], positions[name] = text, Position(option)
+    return values, positions

@@ -69,7 +69,7 @@ class Substitution:
     command_names: set[str] = field(default_factory=set)
     spellings: dict[str, str] = field(default_factory=dict)
     """The numbers that were substituted as text and would print differently, such as ``1.10``."""
-    _expanded: int = 0
+    _expanded_bytes: int = 0
 
     def document(self, data: Any) -> Any:
         """Return a copy of the document with all parameters substituted."""
@@ -77,45 +77,59 @@ class Substitution:
             return data
         self.command_names = names_in_commands(data.get("network"))
         return {
-            k: v if k in _UNSUBSTITUTED else self._substitute(v, (k,), k in _PER_NODE_SECTIONS, False)
-            for k, v in data.items()
+            key: section
+            if key in _UNSUBSTITUTED
+            else self._substitute(section, (key,), key in _PER_NODE_SECTIONS, False)
+            for key, section in data.items()
         }
 
-    def _substitute(self, value: Any, loc: Loc, network: bool, command: bool) -> Any:
+    def _substitute(self, value: Any, loc: Loc, per_node: bool, in_command: bool) -> Any:
+        """Substitute the parameters in a value, recursively.
+
+        In a ``per_node`` section, node variables are left for the driver. In a command, ``$$`` also stays
+        escaped, because the driver expands the text once more.
+        """
         if is_toolkit_syntax(loc, value):
             self.used.update(name for name in variables(value) if name in self.values)
             return value
         if _in_request(loc):
-            network = command = True
+            per_node = in_command = True
         if isinstance(value, dict):
             return {
-                k: self._substitute(v, (*loc, k), network, command or (network and k in _COMMANDS))
-                for k, v in value.items()
+                key: self._substitute(
+                    child, (*loc, key), per_node, in_command or (per_node and key in _COMMANDS)
+                )
+                for key, child in value.items()
             }
         if isinstance(value, list):
-            return [self._substitute(v, (*loc, i), network, command) for i, v in enumerate(value)]
+            return [
+                self._substitute(child, (*loc, index), per_node, in_command)
+                for index, child in enumerate(value)
+            ]
         if isinstance(value, str) and "$" in value:
-            return self._text(value, loc, network, command)
+            return self._substitute_text(value, loc, per_node, in_command)
         return value
 
-    def _text(self, text: str, loc: Loc, network: bool, command: bool) -> Any:
+    def _substitute_text(self, text: str, loc: Loc, per_node: bool, in_command: bool) -> Any:
+        """Substitute the parameters in a string. A lone ``$name`` keeps its type, except in a command."""
+        # Group 3 of ``_REFERENCE`` is the name.
         full_match = _REFERENCE.fullmatch(text)
         if full_match and full_match[3] in self.values and full_match[0] == f"${full_match[3]}":
             self.used.add(full_match[3])
             self.came_from[loc] = full_match[3]
-            if not self._fits(full_match[3], loc):
+            if not self._within_expansion_limit(full_match[3], loc):
                 return ""
             value = self.values[full_match[3]]
             if is_payload(loc):
                 return value
-            return self._source_text(full_match[3]).replace("$", "$$") if command else value
+            return self._source_text(full_match[3]).replace("$", "$$") if in_command else value
 
-        def put(match: re.Match[str]) -> str:
-            inner, dollar, brace, name = match.groups()
-            if inner is not None:
-                return self._arithmetic(inner, loc, network, command)
+        def expand_token(match: re.Match[str]) -> str:
+            expression, dollar, brace, name = match.groups()
+            if expression is not None:
+                return self._substitute_arithmetic(expression, loc, per_node, in_command)
             if dollar:
-                return "$$" if command else "$"
+                return "$$" if in_command else "$"
             if brace:
                 self.report.add(loc, "write $name, not ${name}: YAML cannot read braces there", settle=True)
                 return match[0]
@@ -124,74 +138,84 @@ class Substitution:
                     loc, "'$' is not followed by a name: write $$ for a literal dollar sign", settle=True
                 )
                 return match[0]
-            return self._expand_reference(match[0], name, loc, network, command)
+            return self._expand_reference(match[0], name, loc, per_node, in_command)
 
-        return _TOKEN.sub(put, text)
+        return _TOKEN.sub(expand_token, text)
 
-    def _arithmetic(self, inner: str, loc: Loc, network: bool, command: bool) -> str:
-        """Substitute the parameters in ``$(inner)``, and check the expression, which each node computes."""
+    def _substitute_arithmetic(self, expression: str, loc: Loc, per_node: bool, in_command: bool) -> str:
+        """Substitute the parameters in ``$(expression)``, and check it. Each node computes it later."""
 
-        def put(match: re.Match[str]) -> str:
+        def expand_name(match: re.Match[str]) -> str:
             if match[1] not in self.values:
                 return match[1]
             self.used.add(match[1])
-            return self._source_text(match[1]) if self._fits(match[1], loc) else "1"
+            return self._source_text(match[1]) if self._within_expansion_limit(match[1], loc) else "1"
 
-        text = re.sub(r"\$?\b([a-z][a-z0-9_]*)", put, inner)
-        tree = arithmetic.parse(text) if network and command else None
+        text = re.sub(r"\$?\b([a-z][a-z0-9_]*)", expand_name, expression)
+        tree = arithmetic.parse(text) if per_node and in_command else None
         if tree is None:
             message = "'$' is not followed by a name: write $$ for a literal dollar sign"
-            hint = ", or integer arithmetic such as $(4*(index-1))" if network and command else ""
+            hint = ", or integer arithmetic such as $(4*(index-1))" if per_node and in_command else ""
             self.report.add(loc, message + hint, settle=True)
-            return f"$({inner})"
+            return f"$({expression})"
         for name in arithmetic.variables(tree):
-            self._expand_reference(f"${name}", name, loc, network, command)
+            self._expand_reference(f"${name}", name, loc, per_node, in_command)
         return f"$({text})"
 
-    def _fits(self, name: str, loc: Loc) -> bool:
+    def _within_expansion_limit(self, name: str, loc: Loc) -> bool:
         """Count one parameter substitution toward the expansion limit; report the one that exceeds it."""
-        if self._expanded <= MAX_EXPANDED_BYTES:
-            self._expanded += len(str(self.values[name]))
-            if self._expanded <= MAX_EXPANDED_BYTES:
+        if self._expanded_bytes <= MAX_EXPANDED_BYTES:
+            self._expanded_bytes += len(str(self.values[name]))
+            if self._expanded_bytes <= MAX_EXPANDED_BYTES:
                 return True
             text = f"parameters expand beyond the limit of {MAX_EXPANDED_BYTES >> 20} MiB: shorten '{name}'"
             self.report.add(loc, text, settle=True)
         return False
 
     def _source_text(self, name: str) -> str:
+        """Return a parameter's value as written, and record a number that would print differently."""
         value = self.values[name]
         text = value if isinstance(value, str) else self.texts.get(name) or format_scalar(value)
         if type(value) in (int, float) and text != format_scalar(value):
             self.spellings[name] = text
         return text
 
-    def _expand_reference(self, written: str, name: str, loc: Loc, network: bool, command: bool) -> str:
+    def _expand_reference(self, reference: str, name: str, loc: Loc, per_node: bool, in_command: bool) -> str:
         """Expand one reference in a string. A name ends at a ``-`` if the longer name is unknown."""
-        rest = written[1 + len(name) :]
-        short = name
-        while short not in self.values and "-" in short:
-            short = short.rpartition("-")[0]
-        if short in self.values:
-            self.used.add(short)
-            self.came_from[loc] = short
-            shown = self._source_text(short) if self._fits(short, loc) else ""
-            return (shown.replace("$", "$$") if command else shown) + name[len(short) :] + rest
-        if network:
-            own = {n for n in self.command_names if name == n or name.startswith(n + "-")}
-            own |= {"height"} & {name if "observe" in loc else ""}
-            own |= {"fact"} & {name if rest and _takes_facts(loc) else ""}
-            known = {*self.command_names, *(REQUEST_VARIABLES if loc[0] == "workload" else ())}
-            if not (own or name in known or name.startswith("port_")):
+        suffix = reference[1 + len(name) :]
+        parameter = name
+        while parameter not in self.values and "-" in parameter:
+            parameter = parameter.rpartition("-")[0]
+        if parameter in self.values:
+            self.used.add(parameter)
+            self.came_from[loc] = parameter
+            value_text = self._source_text(parameter) if self._within_expansion_limit(parameter, loc) else ""
+            return (
+                (value_text.replace("$", "$$") if in_command else value_text)
+                + name[len(parameter) :]
+                + suffix
+            )
+        if per_node:
+            matching_variables = {
+                variable
+                for variable in self.command_names
+                if name == variable or name.startswith(variable + "-")
+            }
+            # ``$height`` and ``$fact.NAME`` are valid only in the queries of ``observe``.
+            matching_variables |= {"height"} & {name if "observe" in loc else ""}
+            matching_variables |= {"fact"} & {name if suffix and _takes_facts(loc) else ""}
+            node_variables = {*self.command_names, *(REQUEST_VARIABLES if loc[0] == "workload" else ())}
+            if not (matching_variables or name in node_variables or name.startswith("port_")):
                 self.report.add(
                     loc,
                     f"'${name}' is neither a parameter nor a node variable"
-                    + nearest_or_all(name, sorted({*self.values, *known})),
+                    + nearest_or_all(name, sorted({*self.values, *node_variables})),
                     settle=True,
                 )
-            return written
+            return reference
         hint = nearest_or_all(name, self.values)
         self.report.add(loc, f"there is no parameter '{name}'{hint}", settle=True)
-        return written
+        return reference
 
 
 def recorded(values: Mapping[str, Any], spellings: Mapping[str, str]) -> dict[str, Any]:
@@ -216,12 +240,12 @@ def names_in_commands(network: Any) -> set[str]:
     if network.get("topology") is not None:
         names.add(topology.VARIABLE)
     if (layers := network.get("participants")) is not None:
-        listed = ensure_list(layers.get("of") if isinstance(layers, dict) else layers)
-        names.update(["participant", *(name for name in listed if isinstance(name, str))])
+        layer_names = ensure_list(layers.get("of") if isinstance(layers, dict) else layers)
+        names.update(["participant", *(name for name in layer_names if isinstance(name, str))])
     for step in ensure_list(network.get("setup")):
         if isinstance(step, dict) and isinstance(step.get("save"), str):
             names.add(step["save"])
-    total = 0
+    node_count = 0
     for group in ensure_list(network.get("nodes")):
         if not isinstance(group, dict):
             continue
@@ -229,8 +253,8 @@ def names_in_commands(network: Any) -> set[str]:
             names.update(group["lists"])
         count = group.get("count")
         prefix = group.get("names", "n")
-        if isinstance(count, int) and count > 0 and total <= MAX_NODES and isinstance(prefix, str):
-            total += count
+        if isinstance(count, int) and count > 0 and node_count <= MAX_NODES and isinstance(prefix, str):
+            node_count += count
             names.update(f"{prefix}{i}" for i in range(1, min(count, MAX_NODES) + 1))
         elif isinstance(group.get("group"), str):
             names.add(group["group"])
@@ -247,16 +271,24 @@ _VERBATIM_WORKLOAD_KEYS = frozenset({"command", "program", "env", "body"})
 
 
 def with_verbatim_scalars(data: Any, loc: Loc, words: Mapping[Loc, str], inside: bool = False) -> Any:
-    """Return a scenario section with command arguments as strings, exactly as written."""
+    """Return a scenario section with command arguments as strings, exactly as written.
+
+    ``words`` has the source text of each scalar. ``inside`` is true below a key that holds such arguments.
+    """
     keys = _VERBATIM_WORKLOAD_KEYS if loc[0] == "workload" else _VERBATIM_KEYS
     if loc[1:2] == ("operations",):
         keys = frozenset({"command", "env"} if len(loc) == 3 else ())
     if is_payload(loc):
         return data
     if isinstance(data, dict):
-        return {k: with_verbatim_scalars(v, (*loc, k), words, inside or k in keys) for k, v in data.items()}
+        return {
+            key: with_verbatim_scalars(child, (*loc, key), words, inside or key in keys)
+            for key, child in data.items()
+        }
     if isinstance(data, list):
-        return [with_verbatim_scalars(v, (*loc, i), words, inside) for i, v in enumerate(data)]
+        return [
+            with_verbatim_scalars(child, (*loc, index), words, inside) for index, child in enumerate(data)
+        ]
     if inside and isinstance(data, bool | int | float):
         return words.get(loc, format_scalar(data))
     return data
@@ -282,12 +314,13 @@ def escape_dollars(data: Any, loc: Loc, command: bool = False) -> Any:
     if is_toolkit_syntax(loc, data) or _in_request(loc):
         return data
     if isinstance(data, dict):
-        network = loc[0] in _PER_NODE_SECTIONS
+        per_node = loc[0] in _PER_NODE_SECTIONS
         return {
-            k: escape_dollars(v, (*loc, k), command or (network and k in _COMMANDS)) for k, v in data.items()
+            key: escape_dollars(child, (*loc, key), command or (per_node and key in _COMMANDS))
+            for key, child in data.items()
         }
     if isinstance(data, list):
-        return [escape_dollars(v, (*loc, i), command) for i, v in enumerate(data)]
+        return [escape_dollars(child, (*loc, index), command) for index, child in enumerate(data)]
     if isinstance(data, str) and not command:
         return data.replace("$", "$$")
     return data

@@ -121,26 +121,28 @@ def _reads_graph(model: BaseModel, graph: str) -> bool:
 
 def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
     """Record all references in a model's field values."""
-    for name, value, written, where in fields_of(model, raw, loc):
+    for name, value, raw_value, field_loc in fields_of(model, raw, loc):
         if isinstance(model, Targets) and name in _NAME_FIELDS and value is not None:
-            _names(value, written, where, context)
+            _collect_targets(value, raw_value, field_loc, context)
         elif name in _FACT_FIELDS and isinstance(value, str) and isinstance(model, Predicate):
-            context.mention("fact", value, where)
+            context.mention("fact", value, field_loc)
         elif name == "graph" and isinstance(value, str) and _reads_graph(model, value):
-            context.mention("graph", value, where)
+            context.mention("graph", value, field_loc)
         elif name == "by" and isinstance(model, Targets) and (criterion := graph_criterion(value)):
-            context.mention("graph", criterion[1], where)
+            context.mention("graph", criterion[1], field_loc)
         else:
-            _value(value, written, where, context)
+            _collect_in_value(value, raw_value, field_loc, context)
 
 
-def _names(value: tuple[str, ...], written: Any, loc: Loc, context: Context) -> None:
-    for index, one in enumerate(value):
-        if not ("lists" in loc and "$" in str(one)):  # ``node_variables`` checks these for each node
-            context.mention("target", one, (*loc, index) if isinstance(written, list) else loc)
+def _collect_targets(names: tuple[str, ...], raw: Any, loc: Loc, context: Context) -> None:
+    """Record each name in a node selector as a reference."""
+    for index, name in enumerate(names):
+        if not ("lists" in loc and "$" in str(name)):  # ``node_variables`` checks these for each node
+            context.mention("target", name, (*loc, index) if isinstance(raw, list) else loc)
 
 
-def _value(value: Any, written: Any, loc: Loc, context: Context) -> None:
+def _collect_in_value(value: Any, raw_value: Any, loc: Loc, context: Context) -> None:
+    """Record the references in one field value; ``raw_value`` is its form in the document."""
     if isinstance(value, That):
         return  # recorded when the condition was parsed
     if isinstance(value, Duration):
@@ -149,17 +151,17 @@ def _value(value: Any, written: Any, loc: Loc, context: Context) -> None:
         context.mention("moment", value, loc)
     elif isinstance(value, Bound):
         context.mention("fact", value, loc)
-    elif isinstance(value, Targets) and not isinstance(written, dict):
-        _names(value.of or (), written, loc, context)
+    elif isinstance(value, Targets) and not isinstance(raw_value, dict):
+        _collect_targets(value.of or (), raw_value, loc, context)
     elif isinstance(value, BaseModel):
-        collect(value, written, loc, context)
-    elif isinstance(value, tuple | list) and isinstance(written, list):
-        for index, (one, raw) in enumerate(zip(value, written, strict=False)):
-            _value(one, raw, (*loc, index), context)
-    elif isinstance(value, Mapping) and isinstance(written, list):
-        for index, (one, raw) in enumerate(zip(value.values(), written, strict=False)):
-            _value(one, raw, (*loc, index), context)
-    elif isinstance(value, Mapping) and isinstance(written, dict):
-        for key, one in value.items():
-            if key in written:
-                _value(one, written[key], (*loc, key), context)
+        collect(value, raw_value, loc, context)
+    elif isinstance(value, tuple | list) and isinstance(raw_value, list):
+        for index, (item, raw_item) in enumerate(zip(value, raw_value, strict=False)):
+            _collect_in_value(item, raw_item, (*loc, index), context)
+    elif isinstance(value, Mapping) and isinstance(raw_value, list):
+        for index, (item, raw_item) in enumerate(zip(value.values(), raw_value, strict=False)):
+            _collect_in_value(item, raw_item, (*loc, index), context)
+    elif isinstance(value, Mapping) and isinstance(raw_value, dict):
+        for key, item in value.items():
+            if key in raw_value:
+                _collect_in_value(item, raw_value[key], (*loc, key), context)

@@ -59,37 +59,50 @@ def read_participants(
     raw, loc = network.get("participants"), (*loc, "participants")
     if raw is None:
         return groups
-    given = raw if isinstance(raw, dict) else {"of": raw}
-    fields = validate_model(ParticipantFields, given, loc, context.report, what="'participants'")
-    if fields is None or not groups or any(g.made is None for g in groups):
+    mapping = raw if isinstance(raw, dict) else {"of": raw}
+    fields = validate_model(ParticipantFields, mapping, loc, context.report, what="'participants'")
+    if fields is None or not groups or any(group.made is None for group in groups):
         return groups
-    layers = {g.name: g.made for g in groups if g.made is not None and g.name in fields.of}
-    staked = [g.get("group", "nodes") for g in ensure_list(network.get("nodes")) if _has_stake(g)]
-    staked = [name for name in staked if name in layers]
+    layers = {
+        group.name: group.made for group in groups if group.made is not None and group.name in fields.of
+    }
+    staked_groups = [
+        raw_group.get("group", "nodes")
+        for raw_group in ensure_list(network.get("nodes"))
+        if _has_stake(raw_group)
+    ]
+    staked_groups = [name for name in staked_groups if name in layers]
     try:
-        _check(fields, groups, staked)
+        _check_declaration(fields, groups, staked_groups)
         if not all(group.members for group in layers.values()):
             return groups
-        numbers = _by_label(layers, fields.label) if fields.label else _by_position(layers, fields.of)
-        assigned = _assign(layers, numbers, staked, fields.consensus)
+        numbers = (
+            _participants_by_label(layers, fields.label)
+            if fields.label
+            else _participants_by_position(layers, fields.of)
+        )
+        assigned = _assign(layers, numbers, staked_groups, fields.consensus)
     except _Invalid as error:
         context.report.add(loc, str(error), key=True)
         return groups
-    return tuple(replace(g, made=assigned.get(g.name, g.made)) for g in groups)
+    return tuple(replace(group, made=assigned.get(group.name, group.made)) for group in groups)
 
 
 def _has_stake(group: Any) -> bool:
     return isinstance(group, dict) and "stake" in group
 
 
-def _check(fields: ParticipantFields, groups: Sequence[ParsedGroup], staked: Sequence[str]) -> None:
-    known = [group.name for group in groups]
+def _check_declaration(
+    fields: ParticipantFields, groups: Sequence[ParsedGroup], staked_groups: Sequence[str]
+) -> None:
+    """Raise _Invalid if the listed groups cannot form participants."""
+    group_names = [group.name for group in groups]
     for name in fields.of:
-        if name not in known:
+        if name not in group_names:
             raise _Invalid(
-                f"'participants' lists '{name}', which is not a group{nearest_or_all(name, known)}"
+                f"'participants' lists '{name}', which is not a group{nearest_or_all(name, group_names)}"
             )
-        if known.count(name) > 1:
+        if group_names.count(name) > 1:
             raise _Invalid(f"several groups are called '{name}': give each a name of its own")
         if any(group.name == name and group.made and group.made.helper for group in groups):
             raise _Invalid(f"group '{name}' is a helper, which belongs to no participant: remove 'helper'")
@@ -97,24 +110,36 @@ def _check(fields: ParticipantFields, groups: Sequence[ParsedGroup], staked: Seq
         raise _Invalid("a participant has at least two clients: list their groups, such as [el, cl]")
     if fields.consensus is not None and fields.consensus not in fields.of:
         raise _Invalid(f"'consensus' is '{fields.consensus}': expected one of {', '.join(fields.of)}")
-    if len(staked) > 1:
-        raise _Invalid(f"{' and '.join(staked)} set 'stake', but a participant has one stake: keep one")
+    if len(staked_groups) > 1:
+        raise _Invalid(
+            f"{' and '.join(staked_groups)} set 'stake', but a participant has one stake: keep one"
+        )
 
 
-def _by_position(layers: Mapping[str, Group], listed: Sequence[str]) -> dict[str, tuple[str, ...]]:
-    each = Counter(listed)
-    count = len(layers[listed[0]].members) // each[listed[0]] or 1
+def _participants_by_position(
+    layers: Mapping[str, Group], listed: Sequence[str]
+) -> dict[str, tuple[str, ...]]:
+    """Number each group's nodes by position; a group listed k times has k nodes per participant."""
+    nodes_per_participant = Counter(listed)
+    participant_count = len(layers[listed[0]].members) // nodes_per_participant[listed[0]] or 1
     for name, group in layers.items():
-        if len(group.members) != count * each[name]:
+        if len(group.members) != participant_count * nodes_per_participant[name]:
             raise _Invalid(
-                f"group '{name}' has {len(group.members)} nodes, but {count} participants need "
-                f"{count * each[name]}: give the groups equal sizes, or list a group once for each of its "
-                "nodes in a participant"
+                f"group '{name}' has {len(group.members)} nodes, but {participant_count} participants need "
+                f"{participant_count * nodes_per_participant[name]}: give the groups equal sizes, "
+                "or list a group once for each of its nodes in a participant"
             )
-    return {name: tuple(str(i // each[name] + 1) for i in range(count * each[name])) for name in layers}
+    return {
+        name: tuple(
+            str(i // nodes_per_participant[name] + 1)
+            for i in range(participant_count * nodes_per_participant[name])
+        )
+        for name in layers
+    }
 
 
-def _by_label(layers: Mapping[str, Group], label: str) -> dict[str, tuple[str, ...]]:
+def _participants_by_label(layers: Mapping[str, Group], label: str) -> dict[str, tuple[str, ...]]:
+    """Return, by group, the participant that each node's label names. Raises _Invalid."""
     for group in layers.values():
         for index, name in enumerate(group.members):
             if not (group.labels and group.labels[index].get(label)):
@@ -122,36 +147,46 @@ def _by_label(layers: Mapping[str, Group], label: str) -> dict[str, tuple[str, .
                     f"{name} has no label '{label}' to read its participant from: add the label, or remove "
                     "'label' to pair the nodes by position"
                 )
-    return {name: tuple(participant_name(of[label]) for of in group.labels) for name, group in layers.items()}
+    return {
+        name: tuple(participant_name(labels[label]) for labels in group.labels)
+        for name, group in layers.items()
+    }
 
 
 def _assign(
     layers: Mapping[str, Group],
     numbers: Mapping[str, tuple[str, ...]],
-    staked: Sequence[str],
+    staked_groups: Sequence[str],
     consensus: str | None,
 ) -> dict[str, Group]:
     """Give each client its participant's number and stake, and its zone unless the client has its own."""
     stakes: dict[str, float] = {}
-    for name in staked:
+    for name in staked_groups:
         for number, stake in zip(numbers[name], layers[name].stakes, strict=True):
             if stakes.setdefault(number, stake) != stake:
                 raise _Invalid(f"the nodes of '{name}' give participant {number} two stakes: make them equal")
     zones: dict[str, str] = {}
     for name, group in layers.items():
-        zones = {n: zone for n, zone in zip(numbers[name], group.zones, strict=True) if zone} | zones
-        if staked and (missing := [n for n in numbers[name] if n not in stakes]):
+        zones = {
+            participant: zone for participant, zone in zip(numbers[name], group.zones, strict=True) if zone
+        } | zones
+        if staked_groups and (
+            missing := [participant for participant in numbers[name] if participant not in stakes]
+        ):
             raise _Invalid(
-                f"participant {missing[0]} has no node in '{staked[0]}' to read its stake from: set 'stake' "
-                "on a group that all participants have"
+                f"participant {missing[0]} has no node in '{staked_groups[0]}' to read its stake from: "
+                "set 'stake' on a group that all participants have"
             )
     return {
         name: replace(
             group,
             participants=numbers[name],
             consensus=name == consensus,
-            stakes=tuple(stakes.get(n, 1.0) for n in numbers[name]),
-            zones=tuple(zone or zones.get(n, "") for n, zone in zip(numbers[name], group.zones, strict=True)),
+            stakes=tuple(stakes.get(participant, 1.0) for participant in numbers[name]),
+            zones=tuple(
+                zone or zones.get(participant, "")
+                for participant, zone in zip(numbers[name], group.zones, strict=True)
+            ),
         )
         for name, group in layers.items()
     }

@@ -36,7 +36,9 @@ class PluginUsage:
 
     def stored(self, kind: str, name: str) -> Plugin | None:
         """Return the resolved scenario's record of a plug-in, if any."""
-        return next((p for p in self.stored_plugins() if (p.kind, p.name) == (kind, name)), None)
+        return next(
+            (plugin for plugin in self.stored_plugins() if (plugin.kind, plugin.name) == (kind, name)), None
+        )
 
     def problem(self, registry: Registry[Any], name: str) -> str:
         """Explain an unknown name if its plug-in is broken or no longer installed; otherwise return ""."""
@@ -51,9 +53,9 @@ class PluginUsage:
         if plugin is None or plugin in self._used:
             return
         self._used[plugin] = None
-        if (before := self.stored(plugin.kind, plugin.name)) and before != plugin:
-            change = "whose code has changed" if before.source == plugin.source else f"not {plugin.source}"
-            self.warnings.append(f"the run used {plugin.kind} '{plugin.name}' from {before.source}, {change}")
+        if (stored := self.stored(plugin.kind, plugin.name)) and stored != plugin:
+            change = "whose code has changed" if stored.source == plugin.source else f"not {plugin.source}"
+            self.warnings.append(f"the run used {plugin.kind} '{plugin.name}' from {stored.source}, {change}")
 
     def stored_text(self, kind: str, name: str) -> str | None:
         """Return the resolved scenario's copy of a file, if any, and record its use."""
@@ -79,6 +81,7 @@ class PluginUsage:
         return self._add_text(kind, name, source, text)
 
     def _add_text(self, kind: str, name: str, source: str, text: str) -> str:
+        """Record the use of a file, with its hash and text, and return the text."""
         self._used[Plugin(kind, name, source, hashlib.sha256(text.encode(errors="replace")).hexdigest())] = (
             text
         )
@@ -90,5 +93,8 @@ class PluginUsage:
 
     def metadata(self) -> dict[str, Any]:
         """Return the keys to add to the metadata of the resolved scenario."""
-        rows = [p._asdict() | ({} if self._used[p] is None else {"text": self._used[p]}) for p in self.used()]
+        rows = [
+            plugin._asdict() | ({} if self._used[plugin] is None else {"text": self._used[plugin]})
+            for plugin in self.used()
+        ]
         return {"plugins": rows} if rows else {}

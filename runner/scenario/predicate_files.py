@@ -41,7 +41,7 @@ def read_predicate_files(files: str | Sequence[str], context: Context, *, allow_
             if not file.endswith(".py"):
                 raise PluginError(f"'{file}' is not a Python file: its name must end in .py")
             text = context.plugins.read(_KIND, file, context.home / file)
-            names = _declared(file, text, [*classes, *context.unavailable, "is", "not"])
+            names = _declared_predicates(file, text, [*classes, *context.unavailable, "is", "not"])
             context.programs.append(ForeignProgram(_KIND, file, "Python", context.report.where(loc, False)))
             if allow_exec and text not in _executed:
                 _executed[text] = _execute(file, text, names)
@@ -59,7 +59,7 @@ def read_predicate_files(files: str | Sequence[str], context: Context, *, allow_
     context.file_predicates = frozenset({*classes, *context.unavailable})
 
 
-def _declared(file: str, text: str, taken: Sequence[str]) -> dict[str, str]:
+def _declared_predicates(file: str, text: str, taken: Sequence[str]) -> dict[str, str]:
     """Map each predicate name in a file to its class name, without executing the file."""
     try:
         tree = ast.parse(text, file)

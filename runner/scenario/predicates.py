@@ -36,12 +36,12 @@ def read_condition(raw: Any, loc: Loc, context: Context) -> That | None:
         if not raw:
             context.report.add(loc, "the condition is an empty list: add a predicate")
             return None
-        parts = [read_condition(one, (*loc, i), context) for i, one in enumerate(raw)]
-        return All(tuple(p for p in parts if p is not None)) if None not in parts else None
+        parts = [read_condition(item, (*loc, index), context) for index, item in enumerate(raw)]
+        return All(tuple(part for part in parts if part is not None)) if None not in parts else None
     if isinstance(raw, str):
-        return _text(raw, loc, context)
+        return _read_string(raw, loc, context)
     if isinstance(raw, dict):
-        return _mapping(raw, loc, context)
+        return _read_mapping(raw, loc, context)
     context.report.add(
         loc,
         f"{format_value(raw)} is not a predicate: write a comparison such as 'height >= 100', a name, or "
@@ -50,22 +50,23 @@ def read_condition(raw: Any, loc: Loc, context: Context) -> That | None:
     return None
 
 
-def _text(raw: str, loc: Loc, context: Context) -> That | None:
+def _read_string(raw: str, loc: Loc, context: Context) -> That | None:
+    """Parse a string condition: the name of a definition, predicate or fact, or a comparison."""
     if _BARE.match(raw):
         if raw in context.defined:
-            return _defined(raw, loc, context)
+            return _read_definition(raw, loc, context)
         if context.reserves(raw) or (raw not in (context.facts or ()) and _is_predicate(raw, context)):
-            return _named(raw, {}, loc, context, text=raw)
+            return _read_predicate(raw, {}, loc, context, text=raw)
         if not _is_fact(raw, context):
-            context.report.add(loc, _unknown(raw, context))
+            context.report.add(loc, _unknown_name_message(raw, context))
             return None
     elif not _COMPARES.match(raw):
-        context.report.add(loc, _unknown(raw, context))
+        context.report.add(loc, _unknown_name_message(raw, context))
         return None
-    return _bound(raw, loc, context)
+    return _read_bound(raw, loc, context)
 
 
-def _bound(raw: Any, loc: Loc, context: Context) -> That | None:
+def _read_bound(raw: Any, loc: Loc, context: Context) -> That | None:
     try:
         bound = parse_bound(raw)
     except PydanticCustomError as error:
@@ -91,14 +92,21 @@ def _is_fact(name: str, context: Context) -> bool:
     return not difflib.get_close_matches(name, [*context.predicates, *context.defined], 1, 0.8)
 
 
-def _unknown(word: str, context: Context) -> str:
-    if broken := catalogue().problem(word):
-        return broken
-    known = [*context.predicates, *context.unavailable, *context.defined, *(context.facts or ()), "not", "is"]
-    return f"'{word}' is not a known predicate or fact" + nearest_or_all(word, dict.fromkeys(known))
+def _unknown_name_message(word: str, context: Context) -> str:
+    if plugin_problem := catalogue().problem(word):
+        return plugin_problem
+    known_names = [
+        *context.predicates,
+        *context.unavailable,
+        *context.defined,
+        *(context.facts or ()),
+        "not",
+        "is",
+    ]
+    return f"'{word}' is not a known predicate or fact" + nearest_or_all(word, dict.fromkeys(known_names))
 
 
-def _defined(name: str, loc: Loc, context: Context) -> That | None:
+def _read_definition(name: str, loc: Loc, context: Context) -> That | None:
     """Resolve a reference to ``define``. Each definition is parsed once, at its own position."""
     context.used_definitions.add(name)
     if name in context.open_definitions:
@@ -109,20 +117,21 @@ def _defined(name: str, loc: Loc, context: Context) -> That | None:
         if len(context.open_definitions) >= MAX_LEVELS:
             context.report.add(loc, f"definitions are nested more than {MAX_LEVELS} levels deep")
             return None
-        outer, step = context.open_definitions, context.step
-        context.open_definitions, context.step = (*outer, name), -1
+        outer_definitions, outer_step = context.open_definitions, context.step
+        context.open_definitions, context.step = (*outer_definitions, name), -1
         context.definitions[name] = _bounded_definition(
             name, read_condition(context.defined[name], ("define", name), context), context
         )
-        context.open_definitions, context.step = outer, step
+        context.open_definitions, context.step = outer_definitions, outer_step
     return context.definitions[name]
 
 
 def _bounded_definition(name: str, inner: That | None, context: Context) -> That | None:
+    """Wrap a parsed definition under its name; report it and return None if it expands too far."""
     if inner is None:
         return None
     definition = All(inner.parts if isinstance(inner, All) and not inner.name else (inner,), name)
-    leaves, levels = _size(definition, {})
+    leaves, levels = _expanded_size(definition, {})
     if leaves > MAX_LEAVES or levels > MAX_LEVELS:
         excess = (
             f"more than {MAX_LEAVES} predicates" if leaves > MAX_LEAVES else f"more than {MAX_LEVELS} levels"
@@ -134,23 +143,24 @@ def _bounded_definition(name: str, inner: That | None, context: Context) -> That
     return definition
 
 
-def _size(expression: That, known: dict[int, tuple[int, int]]) -> tuple[int, int]:
+def _expanded_size(expression: That, cache: dict[int, tuple[int, int]]) -> tuple[int, int]:
     """Return an expression's expanded leaf count and depth, memoizing shared subexpressions."""
-    if id(expression) not in known:
-        inner = (
+    if id(expression) not in cache:
+        children = (
             expression.parts
             if isinstance(expression, All)
             else (expression.inner,)
             if isinstance(expression, Not)
             else ()
         )
-        sizes = [_size(part, known) for part in inner]
-        leaves = sum(size[0] for size in sizes) if inner else 1
-        known[id(expression)] = leaves, 1 + max((size[1] for size in sizes), default=0)
-    return known[id(expression)]
+        sizes = [_expanded_size(part, cache) for part in children]
+        leaves = sum(size[0] for size in sizes) if children else 1
+        cache[id(expression)] = leaves, 1 + max((size[1] for size in sizes), default=0)
+    return cache[id(expression)]
 
 
-def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
+def _read_mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
+    """Parse a mapping condition: ``{is: …}``, ``{not: …}`` or a predicate with its fields."""
     if "is" in raw:
         fields = validate_model(Is, raw, loc, context.report, what="'is'")
         if fields is None:
@@ -169,49 +179,52 @@ def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
     if len(raw) != 1:
         _report_key_count(raw, loc, context)
         return None
-    ((name, inner),) = raw.items()
-    where = (*loc, name)
+    ((name, value),) = raw.items()
+    value_loc = (*loc, name)
     if name == "not":
-        part = read_condition(inner, where, context)
-        return None if part is None else Not(part)
+        negated = read_condition(value, value_loc, context)
+        return None if negated is None else Not(negated)
     if name in context.defined:
         context.used_definitions.add(name)
-        context.report.add(where, f"'{name}' is a definition and takes no fields: write it alone", key=True)
+        context.report.add(
+            value_loc, f"'{name}' is a definition and takes no fields: write it alone", key=True
+        )
         return None
     if _is_predicate(name, context):
-        return _named(name, inner, where, context, text=_as_written(name, inner))
+        return _read_predicate(name, value, value_loc, context, text=_as_written(name, value))
     if _BARE.match(name) and name in (context.facts or ()):
         message = f"'{name}' is a fact: write a comparison, '{name} >= 3', or {{is: {name} >= 3, of: …}}"
     else:
-        message = _unknown(name, context)
-    context.report.add(where, message, key=True)
+        message = _unknown_name_message(name, context)
+    context.report.add(value_loc, message, key=True)
     return None
 
 
 def _report_key_count(raw: dict[str, Any], loc: Loc, context: Context) -> None:
-    known = [k for k in raw if _is_predicate(k, context) or k in ("not", "is")]
+    """Report a condition mapping that does not have exactly one key, with the most likely mistake."""
+    predicate_keys = [key for key in raw if _is_predicate(key, context) or key in ("not", "is")]
     if not raw:
         context.report.add(loc, "the condition is an empty mapping: add a predicate")
-    elif len(known) > 1:
+    elif len(predicate_keys) > 1:
         context.report.add(
-            (*loc, known[1]),
-            f"an item takes one predicate, but has {' and '.join(known)}: make a list of them",
+            (*loc, predicate_keys[1]),
+            f"an item takes one predicate, but has {' and '.join(predicate_keys)}: make a list of them",
             key=True,
         )
-    elif known:
-        other = next(k for k in raw if k != known[0])
+    elif predicate_keys:
+        other = next(key for key in raw if key != predicate_keys[0])
         context.report.add(
             (*loc, other),
-            f"'{other}' is outside '{known[0]}': put the predicate's fields inside it, as in "
-            f"{{{known[0]}: {{…}}}}",
+            f"'{other}' is outside '{predicate_keys[0]}': put the predicate's fields inside it, as in "
+            f"{{{predicate_keys[0]}: {{…}}}}",
             key=True,
         )
     else:
         first = next(iter(raw))
-        context.report.add((*loc, first), _unknown(first, context), key=True)
+        context.report.add((*loc, first), _unknown_name_message(first, context), key=True)
 
 
-def _unavailable(name: str, context: Context) -> Predicate:
+def _placeholder_predicate(name: str, context: Context) -> Predicate:
     """Return the placeholder for a predicate whose file was not executed or whose package is missing."""
     from runner.predicates.custom import placeholder
 
@@ -222,15 +235,18 @@ def _unavailable(name: str, context: Context) -> Predicate:
     return placeholder(name, context.unavailable[name])
 
 
-def _named(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> That | None:
+def _read_predicate(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> That | None:
+    """Validate a predicate's fields, and record the facts, programs and workloads that it uses."""
     if name in context.unavailable or name not in context.predicates:
-        return Named(_unavailable(name, context), text)
+        return Named(_placeholder_predicate(name, context), text)
     cls = context.predicates[name]
     if name not in context.file_predicates:
         context.plugins.add(catalogue().plugin(name))
     if raw is None or not (isinstance(raw, dict) or cls.short):
-        needed = [f.alias or n for n, f in cls.model_fields.items() if f.is_required()]
-        usage = f": {{{', '.join(needed)}, …}}" if needed else f", or nothing: write '{name}' alone"
+        required = [
+            field.alias or field_name for field_name, field in cls.model_fields.items() if field.is_required()
+        ]
+        usage = f": {{{', '.join(required)}, …}}" if required else f", or nothing: write '{name}' alone"
         context.report.add(loc, f"'{name}' takes a mapping of fields{usage}")
         return None
     validated = validate_model(cls, raw, loc, context.report, what=f"'{name}'")
@@ -259,9 +275,9 @@ def _as_written(name: str, raw: Any) -> str:
 def format_flow_yaml(raw: Any) -> str:
     """Format plain data as one line of flow-style YAML, for display only."""
     if isinstance(raw, dict):
-        return "{" + ", ".join(f"{k}: {format_flow_yaml(v)}" for k, v in raw.items()) + "}"
+        return "{" + ", ".join(f"{key}: {format_flow_yaml(item)}" for key, item in raw.items()) + "}"
     if isinstance(raw, list):
-        return "[" + ", ".join(format_flow_yaml(v) for v in raw) + "]"
+        return "[" + ", ".join(format_flow_yaml(item) for item in raw) + "]"
     if isinstance(raw, bool):
         return "true" if raw else "false"
     return str(raw)

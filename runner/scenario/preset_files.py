@@ -105,5 +105,5 @@ def read_external(
     context.report.found.extend(file.report.found)
     if loc[0] == "workload":  # the caller records observer commands, also those of bundled presets
         context.programs.extend(file.context.programs)
-    context.mentions.extend(replace(m, loc=loc) for m in file.context.mentions)
+    context.mentions.extend(replace(mention, loc=loc) for mention in file.context.mentions)
     return None if file.report.found else parsed

@@ -60,14 +60,14 @@ class Report:
 
     def add(self, loc: Loc, message: str, *, key: bool = False, settle: bool = False) -> None:
         """Record a problem with the value or key at ``loc``. ``settle`` suppresses follow-on errors."""
-        mark = self.where(loc, key)
-        if mark in self.settled:
+        position = self.where(loc, key)
+        if position in self.settled:
             return
         if settle:
-            self.settled.add(mark)
-        self.places.add(mark)
+            self.settled.add(position)
+        self.places.add(position)
         self.ways.add(loc)
-        self.found.append(Problem(mark.file, mark.line, mark.column, message + self.note(loc)))
+        self.found.append(Problem(position.file, position.line, position.column, message + self.note(loc)))
 
     def found_within(self, loc: Loc) -> bool:
         """Return whether a problem was reported at or below ``loc``."""
@@ -80,8 +80,8 @@ class Report:
 
 def spelling_hint(word: str, known: Iterable[str]) -> str:
     """Return ``; did you mean 'x'?`` if a known name is similar, otherwise an empty string."""
-    hit = closest_name(word, known)
-    return f"; did you mean '{hit}'?" if hit else ""
+    closest = closest_name(word, known)
+    return f"; did you mean '{closest}'?" if closest else ""
 
 
 def closest_name(word: str, known: Iterable[str]) -> str:
@@ -89,16 +89,19 @@ def closest_name(word: str, known: Iterable[str]) -> str:
     names = list(known)
     if len(names) > MAX_CANDIDATES:
         names = [name for name in names if name[:1] == word[:1].lower()][:MAX_CANDIDATES]
-    for spelt in dict.fromkeys((str(word), str(word).lower())):
-        if hit := difflib.get_close_matches(spelt, names, 1, 0.6):
-            return hit[0]
+    for spelling in dict.fromkeys((str(word), str(word).lower())):
+        if matches := difflib.get_close_matches(spelling, names, 1, 0.6):
+            return matches[0]
     return ""
 
 
 def misspelt(key: str, written: Iterable[str], known: Iterable[str]) -> bool:
     """Return whether an unknown key looks like ``key``, to avoid also reporting ``key`` as missing."""
     names = list(known)
-    return any(w not in names and difflib.get_close_matches(w, names, 1, 0.6) == [key] for w in written)
+    return any(
+        written_key not in names and difflib.get_close_matches(written_key, names, 1, 0.6) == [key]
+        for written_key in written
+    )
 
 
 def nearest_or_all(word: str, known: Iterable[str], *, limit: int = 12) -> str:
@@ -115,14 +118,14 @@ def typo_hint(text: str) -> str:
     if spaced := re.fullmatch(r"([-+]?\d+(?:\.\d+)?) +(ms|s|m|h|%|ppm)", text):
         return f" (without the space: {spaced[1]}{spaced[2]})"
     for character in text:
-        if not character.isascii() and (plain := _PLAIN.get(unicodedata.category(character))):
+        if not character.isascii() and (replacement := _PLAIN.get(unicodedata.category(character))):
             name = unicodedata.name(character, "character").lower()
-            return f" (it has a {name}, U+{ord(character):04X}: type {plain})"
+            return f" (it has a {name}, U+{ord(character):04X}: type {replacement})"
     return ""
 
 
 def typo_hint_at(data: Any, loc: Loc) -> str:
-    """Return the ``typo_hint`` hint for the value at ``loc``, or for its key."""
+    """Return the ``typo_hint`` for the value at ``loc``, or for its key."""
     value = data
     for part in loc:
         exists = isinstance(value, dict) and part in value

@@ -47,14 +47,16 @@ def validate_model(cls: type[Model], raw: Any, loc: Loc, report: Report, *, what
     try:
         model = cls.model_validate(raw)
     except ValidationError as error:
-        if own_key := _own_key(cls, raw):
-            report.add(loc, f"{format_value(raw)} is not valid as the short form: write {{{own_key}: …}}")
+        if accepting_key := _field_accepting_list(cls, raw):
+            report.add(
+                loc, f"{format_value(raw)} is not valid as the short form: write {{{accepting_key}: …}}"
+            )
             return None
         invalid_keys = _report_errors(cls, error, raw, loc, report, what)
         if not isinstance(raw, dict):
             return None
         try:
-            return cls.model_validate({k: v for k, v in raw.items() if k not in invalid_keys})
+            return cls.model_validate({key: value for key, value in raw.items() if key not in invalid_keys})
         except ValidationError:
             return None
     for error_loc, message in _coercion_errors(model, raw, loc):
@@ -62,7 +64,7 @@ def validate_model(cls: type[Model], raw: Any, loc: Loc, report: Report, *, what
     return model
 
 
-def _own_key(cls: type[BaseModel], raw: Any) -> str | None:
+def _field_accepting_list(cls: type[BaseModel], raw: Any) -> str | None:
     """Find the field that would accept a list which was wrongly given in place of a mapping."""
     for key in keys_of(cls) if isinstance(raw, list) and getattr(cls, "short", None) else ():
         with suppress(ValidationError):
@@ -74,35 +76,42 @@ def _own_key(cls: type[BaseModel], raw: Any) -> str | None:
 def _report_errors(
     cls: type[BaseModel], error: ValidationError, raw: Any, loc: Loc, report: Report, subject: str
 ) -> set[str]:
+    """Report each pydantic error at its document path; return the top-level keys that are invalid."""
     invalid_keys: set[str] = set()
     by_loc: dict[tuple[Loc, bool], list[str]] = {}
     incomplete: set[Loc] = set()
-    for e in error.errors(include_url=False):
-        if e["loc"] and isinstance(e["loc"][0], str):
-            invalid_keys.add(e["loc"][0])
-        path = _document_path(raw, e["loc"])
-        key = False
-        if e["type"] == "extra_forbidden":
-            message, key = _unknown_key(str(e["loc"][-1]), _allowed(cls, e["loc"][:-1]), subject), True
-        elif e["type"] == "missing":
-            parent = _at(raw, path)
-            if isinstance(parent, dict) and misspelt(str(e["loc"][-1]), parent, _allowed(cls, e["loc"][:-1])):
+    for detail in error.errors(include_url=False):
+        if detail["loc"] and isinstance(detail["loc"][0], str):
+            invalid_keys.add(detail["loc"][0])
+        path = _document_path(raw, detail["loc"])
+        is_key = False
+        if detail["type"] == "extra_forbidden":
+            message, is_key = (
+                _unknown_key(str(detail["loc"][-1]), _allowed_keys(cls, detail["loc"][:-1]), subject),
+                True,
+            )
+        elif detail["type"] == "missing":
+            parent = _value_at(raw, path)
+            if isinstance(parent, dict) and misspelt(
+                str(detail["loc"][-1]), parent, _allowed_keys(cls, detail["loc"][:-1])
+            ):
                 continue
-            message = _missing(cls, e["loc"], subject)
+            message = _missing_message(cls, detail["loc"], subject)
             incomplete.add(loc + path)
-        elif e["type"] == "union_tag_not_found":
-            path, key, message = _untagged(cls, e["loc"], path, _at(raw, path))
+        elif detail["type"] == "union_tag_not_found":
+            path, is_key, message = _missing_tag_problem(cls, detail["loc"], path, _value_at(raw, path))
         else:
-            message = _format_error(e)
-            value = _at(raw, path)
-            if isinstance(value, dict) and e["type"] in value:
-                path, key = (*path, e["type"]), True
-            elif e["type"] == "union_tag_invalid":
+            message = _format_error(detail)
+            value = _value_at(raw, path)
+            if isinstance(value, dict) and detail["type"] in value:
+                path, is_key = (*path, detail["type"]), True
+            elif detail["type"] == "union_tag_invalid":
                 path = (*path, "type")
-        by_loc.setdefault((loc + path, key), []).append(message)
-    for (error_loc, key), messages in by_loc.items():
+        by_loc.setdefault((loc + path, is_key), []).append(message)
+    for (error_loc, is_key), messages in by_loc.items():
+        # Several messages for one value are the alternatives of a union, unless fields are missing.
         separator = "; " if error_loc in incomplete else "; or "
-        report.add(error_loc, separator.join(dict.fromkeys(messages)), key=key)
+        report.add(error_loc, separator.join(dict.fromkeys(messages)), key=is_key)
     return invalid_keys
 
 
@@ -110,39 +119,45 @@ def _unknown_key(name: str, known: list[str], subject: str) -> str:
     return f"unknown key '{name}'" + (f" in {subject}" if subject else "") + nearest_or_all(name, known)
 
 
-def _missing(cls: type[BaseModel], steps: tuple[Any, ...], subject: str) -> str:
+def _missing_message(cls: type[BaseModel], error_loc: tuple[Any, ...], subject: str) -> str:
     """Format a missing-field error, including the field's description."""
-    if isinstance(steps[-1], int):
-        message = f"the list is too short: item {steps[-1] + 1} is missing"
+    if isinstance(error_loc[-1], int):
+        message = f"the list is too short: item {error_loc[-1] + 1} is missing"
     else:
-        message = f"'{steps[-1]}' is missing"
+        message = f"'{error_loc[-1]}' is missing"
     descriptions = [
         field.description
-        for model in _models_at(cls, steps[:-1])
+        for model in _models_at(cls, error_loc[:-1])
         for name, field in model.model_fields.items()
-        if steps[-1] in (name, field.alias) and field.description
+        if error_loc[-1] in (name, field.alias) and field.description
     ]
     return message + (f" in {subject}" if subject else "") + (f": {descriptions[0]}" if descriptions else "")
 
 
-def _untagged(cls: type[BaseModel], steps: tuple[Any, ...], within: Loc, value: Any) -> tuple[Loc, bool, str]:
+def _missing_tag_problem(
+    cls: type[BaseModel], error_loc: tuple[Any, ...], path: Loc, value: Any
+) -> tuple[Loc, bool, str]:
     """Return (path, is a key, message) for a tagged union member that lacks its ``type``."""
-    kinds = ", ".join(str(tag) for model in _models_at(cls, steps) for tag in _tags(model))
-    known = _allowed(cls, steps)
-    typo = next((k for k in value if misspelt("type", [k], known)), None) if isinstance(value, dict) else None
+    kinds = ", ".join(str(tag) for model in _models_at(cls, error_loc) for tag in _tags(model))
+    allowed_keys = _allowed_keys(cls, error_loc)
+    typo = (
+        next((key for key in value if misspelt("type", [key], allowed_keys)), None)
+        if isinstance(value, dict)
+        else None
+    )
     if typo is not None:
-        return (*within, typo), True, _unknown_key(typo, known, "")
-    return within, False, f"'type' is missing: one of {kinds}"
+        return (*path, typo), True, _unknown_key(typo, allowed_keys, "")
+    return path, False, f"'type' is missing: one of {kinds}"
 
 
-def _format_error(e: Any) -> str:
+def _format_error(detail: Any) -> str:
     """Format a pydantic error with the actual and the expected value."""
-    kind, value, context = e["type"], e.get("input"), e.get("ctx") or {}
+    kind, value, context = detail["type"], detail.get("input"), detail.get("ctx") or {}
     if kind in _EXPECTED:
         expected = _EXPECTED[kind]
         hint = ""
         if expected == "true or false":
-            hint = _legacy(value)
+            hint = _legacy_boolean_hint(value)
         elif expected == "text" and isinstance(value, int | float):
             hint = " (put it in quotes)"
         return f"{format_value(value)} is not {expected}{hint}"
@@ -166,11 +181,11 @@ def _format_error(e: Any) -> str:
         return "this value must not be empty"
     if kind == "string_pattern_mismatch":
         return f"{format_value(value)} is {_pattern_error(str(value), str(context.get('pattern')))}"
-    message: str = e["msg"]
+    message: str = detail["msg"]
     return message.removeprefix("Value error, ").removeprefix("Assertion failed, ")
 
 
-def _legacy(value: Any) -> str:
+def _legacy_boolean_hint(value: Any) -> str:
     """Suggest ``true`` or ``false`` for a YAML 1.1 boolean such as ``yes``."""
     if not isinstance(value, str) or not LEGACY.match(value):
         return ""
@@ -181,30 +196,31 @@ def _pattern_error(value: str, pattern: str) -> str:
     """Describe a pattern mismatch. For names, also suggest a valid spelling."""
     if "a-z" not in pattern:
         return f"invalid: it must match {pattern}"
-    marks = [c for c in "._-" if re.search(pattern, f"ab{c}ab")]
+    # Find out which characters the pattern allows by trying sample names.
+    punctuation = [character for character in "._-" if re.search(pattern, f"ab{character}ab")]
     digits = ["digits"] if re.search(pattern, "ab1") else []
-    *allowed, last = "letters" if re.search(pattern, "Ab") else "lowercase letters", *digits, *marks
-    slug = re.sub(r"[^a-z0-9]+", (marks or [""])[-1], value.lower()).strip("_-")
+    *allowed, last = "letters" if re.search(pattern, "Ab") else "lowercase letters", *digits, *punctuation
+    slug = re.sub(r"[^a-z0-9]+", (punctuation or [""])[-1], value.lower()).strip("_-")
     hint = f"; did you mean '{slug}'?" if re.search(pattern, slug) else ""
     return f"not a valid name: use only {', '.join(allowed)} and {last}{hint}"
 
 
-def _document_path(raw: Any, steps: tuple[Any, ...]) -> Loc:
+def _document_path(raw: Any, error_loc: tuple[Any, ...]) -> Loc:
     """Convert a pydantic error location to a document path.
 
     Union member names and the implicit fields of short forms are dropped.
     """
-    here, path = raw, []
-    for part in steps:
-        if (isinstance(here, dict) and part in here) or (
-            isinstance(here, list) and isinstance(part, int) and part < len(here)
+    current, path = raw, []
+    for part in error_loc:
+        if (isinstance(current, dict) and part in current) or (
+            isinstance(current, list) and isinstance(part, int) and part < len(current)
         ):
             path.append(part)
-            here = here[part]
+            current = current[part]
     return tuple(path)
 
 
-def _at(raw: Any, loc: Loc) -> Any:
+def _value_at(raw: Any, loc: Loc) -> Any:
     for part in loc:
         raw = raw[part]
     return raw
@@ -214,33 +230,33 @@ def models_in(annotation: Any) -> list[type[BaseModel]]:
     """Return the models that a type annotation references."""
     if isinstance(annotation, type) and issubclass(annotation, BaseModel):
         return [annotation]
-    return [m for a in typing.get_args(annotation) for m in models_in(a)]
+    return [model for argument in typing.get_args(annotation) for model in models_in(argument)]
 
 
 def keys_of(cls: type[BaseModel]) -> list[str]:
     """Return a model's keys as written in a scenario, with aliases applied."""
-    return [f.alias or n for n, f in cls.model_fields.items()]
+    return [field.alias or name for name, field in cls.model_fields.items()]
 
 
-def _allowed(cls: type[BaseModel], steps: tuple[Any, ...]) -> list[str]:
+def _allowed_keys(cls: type[BaseModel], error_loc: tuple[Any, ...]) -> list[str]:
     """Return the keys allowed at a pydantic error location."""
-    return list(dict.fromkeys(k for c in _models_at(cls, steps) for k in keys_of(c)))
+    return list(dict.fromkeys(key for model in _models_at(cls, error_loc) for key in keys_of(model)))
 
 
-def _models_at(cls: type[BaseModel], steps: tuple[Any, ...]) -> list[type[BaseModel]]:
+def _models_at(cls: type[BaseModel], error_loc: tuple[Any, ...]) -> list[type[BaseModel]]:
     """Return the candidate models at a pydantic error location, resolving union tags."""
-    at = [cls]
-    for part in steps:
-        inner = [
-            m
-            for c in at
-            for n, f in c.model_fields.items()
-            if part in (n, f.alias)
-            for m in models_in(f.annotation)
+    models = [cls]
+    for part in error_loc:
+        field_models = [
+            nested
+            for model in models
+            for name, field in model.model_fields.items()
+            if part in (name, field.alias)
+            for nested in models_in(field.annotation)
         ]
-        tagged = [c for c in at if "type" in c.model_fields and part in _tags(c)]
-        at = inner or tagged or at
-    return at
+        tagged = [model for model in models if "type" in model.model_fields and part in _tags(model)]
+        models = field_models or tagged or models
+    return models
 
 
 def _tags(cls: type[BaseModel]) -> tuple[Any, ...]:
@@ -252,35 +268,38 @@ def fields_of(model: BaseModel, raw: Any, loc: Loc) -> Iterator[tuple[str, Any, 
 
     A short form has the path of the model itself.
     """
-    short = getattr(type(model), "short", None)
+    short_field = getattr(type(model), "short", None)
     for name, info in type(model).model_fields.items():
         if name not in model.model_fields_set:
             continue
         key = info.alias or name
         value = getattr(model, name)
         if isinstance(raw, Mapping):
-            for written in (key, name):
-                if written in raw:
-                    yield name, value, raw[written], (*loc, written)
+            for written_key in (key, name):
+                if written_key in raw:
+                    yield name, value, raw[written_key], (*loc, written_key)
                     break
-        elif short in (key, name) or (short is None and len(model.model_fields_set) == 1):
+        elif short_field in (key, name) or (short_field is None and len(model.model_fields_set) == 1):
             yield name, value, raw, loc
 
 
 def _coercion_errors(model: BaseModel, raw: Any, loc: Loc) -> Iterator[tuple[Loc, str]]:
     """Report unwanted pydantic coercions, such as a string accepted as a boolean or number."""
-    for _, value, written, where in fields_of(model, raw, loc):
+    for _, value, raw_value, field_loc in fields_of(model, raw, loc):
         if isinstance(value, bool):
-            if not isinstance(written, bool):
-                yield where, f"{format_value(written)} is not true or false{_legacy(written)}"
-        elif isinstance(value, int | float) and isinstance(written, bool):
-            yield where, f"{format_value(written)} is not a number"
-        elif isinstance(value, int | float) and isinstance(written, str):
-            if re.fullmatch(r"[-+]?\d+(?:\.\d+)?", written):
-                yield where, f"{format_value(written)} is text: write the number without quotes"
+            if not isinstance(raw_value, bool):
+                yield (
+                    field_loc,
+                    f"{format_value(raw_value)} is not true or false{_legacy_boolean_hint(raw_value)}",
+                )
+        elif isinstance(value, int | float) and isinstance(raw_value, bool):
+            yield field_loc, f"{format_value(raw_value)} is not a number"
+        elif isinstance(value, int | float) and isinstance(raw_value, str):
+            if re.fullmatch(r"[-+]?\d+(?:\.\d+)?", raw_value):
+                yield field_loc, f"{format_value(raw_value)} is text: write the number without quotes"
         elif isinstance(value, BaseModel):
-            yield from _coercion_errors(value, written, where)
-        elif isinstance(value, list) and isinstance(written, list):
-            for index, (item, one) in enumerate(zip(value, written, strict=False)):
+            yield from _coercion_errors(value, raw_value, field_loc)
+        elif isinstance(value, list) and isinstance(raw_value, list):
+            for index, (item, raw_item) in enumerate(zip(value, raw_value, strict=False)):
                 if isinstance(item, BaseModel):
-                    yield from _coercion_errors(item, one, (*where, index))
+                    yield from _coercion_errors(item, raw_item, (*field_loc, index))

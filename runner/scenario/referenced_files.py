@@ -40,39 +40,57 @@ class Reference:
 
 def references(scenario: Scenario) -> list[Reference]:
     """Return the referenced files that exist now. Credentials (``{file: PATH}``) are not inputs."""
-    found: dict[str, bool] = {}
-    names = [name for group in scenario.network.groups for name in group.members]
+    is_release_by_path: dict[str, bool] = {}
+    node_names = [name for group in scenario.network.groups for name in group.members]
     folders: set[str] = set()
     mentions = list(_mentions(scenario.resolved, ()))
     if deploy := scenario.network.deploy:
         mentions += _deployment_mentions(deploy, scenario.folder)
         mentions.append((("network", "deploy", "files"), _resolved_inputs(scenario)))
     python_path = [path for keys, paths in mentions if keys[-1] == "PYTHONPATH" for path in paths]
-    for keys, written in mentions:
-        release = keys[0] == "network" and "observe" not in keys
-        if release and scenario.network.driver != "local" and not (deploy and {"deploy", "setup"} & {*keys}):
+    for keys, texts in mentions:
+        is_release = keys[0] == "network" and "observe" not in keys
+        if (
+            is_release
+            and scenario.network.driver != "local"
+            and not (deploy and {"deploy", "setup"} & {*keys})
+        ):
             continue  # the driver reports what runs in an existing network
-        words = [word for text in written for word in _expanded(text, names)]
-        for folder in (scenario.folder,) if release else dict.fromkeys((scenario.folder, scenario.home)):
+        words = [word for text in texts for word in _expand_per_node(text, node_names)]
+        for folder in (scenario.folder,) if is_release else dict.fromkeys((scenario.folder, scenario.home)):
             if keys[-1] in _PATHS:
-                paths = [p for word in words if os.path.exists(p := _absolute(word, folder))]
+                paths = [resolved for word in words if os.path.exists(resolved := _absolute(word, folder))]
             else:
-                search = release and keys[-1] == "run"
-                used = CommandFiles(words, folder, search=search, python_path=python_path)
-                paths = sorted(used.files)
+                search_path = is_release and keys[-1] == "run"
+                command_files = CommandFiles(words, folder, search=search_path, python_path=python_path)
+                paths = sorted(command_files.files)
                 # Variables such as PATH also name system folders.
-                if release and {"setup", "deploy"}.isdisjoint(keys):
-                    folders.update(f for f in used.folders if search or f.startswith(f"{folder}/"))
+                if is_release and {"setup", "deploy"}.isdisjoint(keys):
+                    folders.update(
+                        used_folder
+                        for used_folder in command_files.folders
+                        if search_path or used_folder.startswith(f"{folder}/")
+                    )
             for path in paths:
                 # An observer's other arguments name what it observes, which is output.
                 is_input = "observe" not in keys or keys[-1] == "descriptors"
-                if release or (not path.startswith(SYSTEM) and (is_input or is_program(path))):
-                    found[path] = release or found.get(path, False)
+                if is_release or (not path.startswith(SYSTEM) and (is_input or is_program(path))):
+                    is_release_by_path[path] = is_release or is_release_by_path.get(path, False)
     for name in (name for program in scenario.programs for name in program.beside):
         if os.path.exists(path := _absolute(name, scenario.home)):
-            found.setdefault(path, False)
-    named = [Reference(p, found[p], "program" if is_program(p) else "data") for p in sorted(found)]
-    return [*named, *(one for one in _of_folders(folders, scenario) if one.path not in found)]
+            is_release_by_path.setdefault(path, False)
+    direct = [
+        Reference(path, is_release_by_path[path], "program" if is_program(path) else "data")
+        for path in sorted(is_release_by_path)
+    ]
+    return [
+        *direct,
+        *(
+            reference
+            for reference in _folder_references(folders, scenario)
+            if reference.path not in is_release_by_path
+        ),
+    ]
 
 
 def shell_variables(scenario: Scenario) -> list[str]:
@@ -90,12 +108,12 @@ def _deployment_mentions(deploy: Deploy, folder: str) -> Iterator[tuple[tuple[st
     """Yield a deployment's files and commands in the form of ``_mentions``."""
     for key in deploy.backend.files:
         yield from _mentions(getattr(deploy, key), ("network", "deploy", "files"))
-    for written in deploy.manifests or ():
-        yield ("network", "deploy", "files"), kustomization.bases_of(Path(_absolute(written, folder)))
+    for manifest in deploy.manifests or ():
+        yield ("network", "deploy", "files"), kustomization.bases_of(Path(_absolute(manifest, folder)))
     if deploy.compose:
         yield ("network", "deploy", "files"), inputs_of([_absolute(file, folder) for file in deploy.compose])
-    for words in (deploy.up, deploy.down, deploy.logs):
-        yield from _mentions(words, ("network", "deploy", "command"))
+    for argv in (deploy.up, deploy.down, deploy.logs):
+        yield from _mentions(argv, ("network", "deploy", "command"))
 
 
 def _resolved_inputs(scenario: Scenario) -> list[str]:
@@ -106,14 +124,14 @@ def _resolved_inputs(scenario: Scenario) -> list[str]:
         return []  # planning reports it
 
 
-def _of_folders(folders: Iterable[str], scenario: Scenario) -> Iterator[Reference]:
+def _folder_references(folders: Iterable[str], scenario: Scenario) -> Iterator[Reference]:
     """Yield the folders that a command names as arguments, and their first small files.
 
     Top-level folders and those that contain the scenario are skipped: they also hold unrelated output.
     """
-    own = [_absolute(".", folder) + "/" for folder in (scenario.folder, scenario.home)]
+    scenario_folders = [_absolute(".", folder) + "/" for folder in (scenario.folder, scenario.home)]
     for folder in sorted(folders):
-        if folder.count("/") > 1 and not any(path.startswith(f"{folder}/") for path in own):
+        if folder.count("/") > 1 and not any(path.startswith(f"{folder}/") for path in scenario_folders):
             yield Reference(folder, True, "folder")
             for file in sorted(members(folder), key=lambda path: path.count("/"))[:MAX_MEMBERS]:
                 with suppress(OSError):
@@ -126,7 +144,9 @@ def members(path: str) -> list[str]:
 
     def walk() -> Iterator[str]:
         for root, folders, files in os.walk(path):
-            folders[:] = sorted(f for f in folders if f != "__pycache__" and not f.startswith("."))
+            folders[:] = sorted(
+                folder for folder in folders if folder != "__pycache__" and not folder.startswith(".")
+            )
             yield from (os.path.join(root, name) for name in sorted(files))
 
     return list(filter(os.path.isfile, islice(walk(), MAX_FILES) if os.path.isdir(path) else [path]))
@@ -136,20 +156,20 @@ def _mentions(value: Any, keys: tuple[str, ...]) -> Iterator[tuple[tuple[str, ..
     """Yield the strings under each key that may name files, with the keys that lead there."""
     if keys and keys[-1] in (*_COMMANDS, *_PATHS, "env"):
         items = value.values() if isinstance(value, Mapping) else value
-        several = isinstance(value, Mapping | list | tuple)
-        yield keys, [item for item in (items if several else [value]) if isinstance(item, str) and item]
+        is_collection = isinstance(value, Mapping | list | tuple)
+        yield keys, [item for item in (items if is_collection else [value]) if isinstance(item, str) and item]
         if isinstance(value, Mapping) and "PYTHONPATH" in value:
             yield (*keys, "PYTHONPATH"), str(value["PYTHONPATH"]).split(":")
     elif isinstance(value, Mapping):
-        for key, inner in value.items():
+        for key, child in value.items():
             if key not in ("resolved", "parameters", "sweep", "secrets", "found", "facts", "json", "params"):
-                yield from _mentions(inner, (*keys, str(key)))
+                yield from _mentions(child, (*keys, str(key)))
     elif isinstance(value, list | tuple):
-        for inner in value:
-            yield from _mentions(inner, keys)
+        for child in value:
+            yield from _mentions(child, keys)
 
 
-def _expanded(text: str, names: list[str]) -> Iterable[str]:
+def _expand_per_node(text: str, names: list[str]) -> Iterable[str]:
     """Return a per-node path such as ``keys/$name.pem`` once for each node."""
     if "$" not in text:
         return [text]

@@ -23,10 +23,11 @@ from runner.scenario.steps import read_step
 
 def names_in(value: Any) -> frozenset[str]:
     """Return the names that a parsed value references. ``split.a`` counts as ``split``."""
-    return frozenset(word.partition(".")[0] for word in _names(value))
+    return frozenset(word.partition(".")[0] for word in _referenced_names(value))
 
 
-def _names(value: Any) -> Iterator[str]:
+def _referenced_names(value: Any) -> Iterator[str]:
+    """Yield every selector and step name in a parsed value, recursively."""
     if isinstance(value, Moment):
         if value.anchor in ("start", "end"):
             yield value.name
@@ -34,24 +35,24 @@ def _names(value: Any) -> Iterator[str]:
         if isinstance(value, Targets):
             yield from (*(value.of or ()), *(value.but or ()))
         for name in type(value).model_fields:
-            yield from _names(getattr(value, name))
+            yield from _referenced_names(getattr(value, name))
     elif is_dataclass(value):
         if isinstance(value, Expectation):
             yield from (value.of, *value.despite)
         for field in fields(value):
-            yield from _names(getattr(value, field.name))
+            yield from _referenced_names(getattr(value, field.name))
     elif isinstance(value, Mapping):
-        for one in value.values():
-            yield from _names(one)
+        for item in value.values():
+            yield from _referenced_names(item)
     elif isinstance(value, tuple | list):
-        for one in value:
-            yield from _names(one)
+        for item in value:
+            yield from _referenced_names(item)
 
 
 def names_in_step(written: Mapping[str, Any]) -> frozenset[str]:
     """Return the names that a raw step references, or an empty set if it is invalid."""
-    read = read_step(written, (), "", 0, _fragment_context(), 0)
-    return names_in(read and read.step)
+    parsed = read_step(written, (), "", 0, _fragment_context(), 0)
+    return names_in(parsed and parsed.step)
 
 
 def names_in_expectation(written: Mapping[str, Any], defined: Mapping[str, Any]) -> frozenset[str]:
@@ -59,13 +60,16 @@ def names_in_expectation(written: Mapping[str, Any], defined: Mapping[str, Any])
 
     The set is empty if the expectation is invalid.
     """
-    read = read_expectation(written, (), _fragment_context(defined), 0)
-    return names_in(read and read.made)
+    parsed = read_expectation(written, (), _fragment_context(defined), 0)
+    return names_in(parsed and parsed.made)
 
 
 def _fragment_context(defined: Mapping[str, Any] | None = None) -> Context:
     """Create a context for parsing a fragment. Problems are discarded; a full load reports them."""
-    nowhere = Report(lambda loc, key: Position("", 1, 1))
+    discarding_report = Report(lambda loc, key: Position("", 1, 1))
     return Context(
-        nowhere, faults.fault.catalogue(), runner.predicates.predicate.catalogue(), defined=defined or {}
+        discarding_report,
+        faults.fault.catalogue(),
+        runner.predicates.predicate.catalogue(),
+        defined=defined or {},
     )

@@ -25,16 +25,18 @@ def read_operations(raw: Any, loc: Loc, context: Context) -> dict[str, Request]:
         )
         return {}
     declared = {
-        str(name): _operation(str(name), one, (*loc, name), context) for name, one in (raw or {}).items()
+        str(name): _read_operation(str(name), raw_operation, (*loc, name), context)
+        for name, raw_operation in (raw or {}).items()
     }
     context.operations = declared
-    for name, one in declared.items():
-        if one and one.undo and not _undo_of(one, (*loc, name), context):
+    for name, operation in declared.items():
+        if operation and operation.undo and not _undo_of(operation, (*loc, name), context):
             declared[name] = None
-    return {name: one for name, one in declared.items() if one}
+    return {name: operation for name, operation in declared.items() if operation}
 
 
-def _operation(name: str, raw: Any, loc: Loc, context: Context) -> Request | None:
+def _read_operation(name: str, raw: Any, loc: Loc, context: Context) -> Request | None:
+    """Parse one declared operation; report its problems and return None if it is invalid."""
     if not re.fullmatch(NAME, name):
         text = f"'{name}' is not a valid name: use lowercase letters, digits, _ and -, starting with a letter"
         context.report.add(loc, text, key=True)
@@ -44,10 +46,10 @@ def _operation(name: str, raw: Any, loc: Loc, context: Context) -> Request | Non
         text = "an operation cannot refer to another: give it one of http, rpc, grpc and command"
         context.report.add((*loc, "operation"), text, key=True)
     else:
-        given = restore_source_text(raw, loc, Request.verbatim_fields, context)
-        if request := validate_model(Request, given, loc, context.report, what=f"operation '{name}'"):
+        verbatim = restore_source_text(raw, loc, Request.verbatim_fields, context)
+        if request := validate_model(Request, verbatim, loc, context.report, what=f"operation '{name}'"):
             collect(request, raw, loc, context)
-            _check(request, loc, context)
+            _check_request_fields(request, loc, context)
             return None if context.report.found_within(loc) else request
     return None
 
@@ -55,32 +57,35 @@ def _operation(name: str, raw: Any, loc: Loc, context: Context) -> Request | Non
 def read_request(request: Request, lasting: Duration | str | None, loc: Loc, context: Context) -> Request:
     """Complete a step's request with its operation and its ``for``, and check it."""
     if request.operation is not None:
-        if (declared := _declared(request.operation, (*loc, "operation"), context)) is None:
+        if (declared := _declared_operation(request.operation, (*loc, "operation"), context)) is None:
             return request
         request = request.based_on(declared)
-    undo, at_for = _undo_of(request, loc, context), (*loc[:-1], "for")
+    undo, for_loc = _undo_of(request, loc, context), (*loc[:-1], "for")
     if lasting is not None and request.undo is None:
         text = "'request' takes no 'for' without 'undo': it runs until it finishes or reaches its 'timeout'"
-        context.report.add(at_for, text, key=True)
+        context.report.add(for_loc, text, key=True)
     elif isinstance(lasting, Duration) and not lasting.is_protocol:
         request = request.reversed_by(Reversal(undo, lasting.seconds())) if undo else request
     elif lasting is not None:
         text = f"a request cannot last for '{lasting}': write a time such as 10s, or remove 'for' to keep it"
-        context.report.add(at_for, text)
+        context.report.add(for_loc, text)
     check_request(request, loc, context)
     return request
 
 
 def check_request(request: Request, loc: Loc, context: Context) -> None:
     """Report the request's problems, and record its commands as external programs."""
-    _check(request, loc, context)
-    for one in _sent_by(request):
-        if one.command and not context.report.found_within(loc):
+    _check_request_fields(request, loc, context)
+    for sent_request in _with_reversal(request):
+        if sent_request.command and not context.report.found_within(loc):
             position = context.report.where(loc, False)
-            context.programs.append(ForeignProgram("request", str(one.command[0]), one.summary, position))
+            context.programs.append(
+                ForeignProgram("request", str(sent_request.command[0]), sent_request.summary, position)
+            )
 
 
-def _declared(name: str, loc: Loc, context: Context) -> Request | None:
+def _declared_operation(name: str, loc: Loc, context: Context) -> Request | None:
+    """Return the network's operation of this name, and report a name that is not declared."""
     if name not in context.operations:
         hint = nearest_or_all(name, sorted(context.operations)) or ": declare it in 'network.operations'"
         context.report.add(loc, f"the network has no operation '{name}'{hint}")
@@ -88,7 +93,8 @@ def _declared(name: str, loc: Loc, context: Context) -> Request | None:
 
 
 def _undo_of(request: Request, loc: Loc, context: Context) -> Request | None:
-    undo = None if request.undo is None else _declared(request.undo, (*loc, "undo"), context)
+    """Return the operation that undoes a request, if it has a valid one."""
+    undo = None if request.undo is None else _declared_operation(request.undo, (*loc, "undo"), context)
     if undo and request.new_stake is not None and undo.stake is None and not context.report.found_within(loc):
         text = f"'{request.undo}' undoes a membership change, so it needs 'stake': the stake that it restores"
         context.report.add(loc, text)
@@ -96,11 +102,12 @@ def _undo_of(request: Request, loc: Loc, context: Context) -> Request | None:
     return undo
 
 
-def _sent_by(request: Request) -> list[Request]:
+def _with_reversal(request: Request) -> list[Request]:
     return [request, *([request.reversal.request] if request.reversal else [])]
 
 
-def _check(request: Request, loc: Loc, context: Context) -> None:
+def _check_request_fields(request: Request, loc: Loc, context: Context) -> None:
+    """Report contradictory membership fields, and check the request like an ``observe`` query."""
     if request.leaves and request.stake:
         context.report.add(loc, "a node that leaves has no stake: remove 'stake' or 'leaves'")
     elif request.may_fail and request.new_stake is not None:
@@ -120,7 +127,7 @@ def _check(request: Request, loc: Loc, context: Context) -> None:
 def step_queries(scenario: Scenario) -> list[Observe]:
     """Return the queries of all ``request`` steps."""
     requests = filter(None, (step.fault.admin_request() for step in scenario.timeline))
-    return [query_of(one) for request in requests for one in _sent_by(request)]
+    return [query_of(sent_request) for request in requests for sent_request in _with_reversal(request)]
 
 
 def query_of(request: Request) -> Observe:

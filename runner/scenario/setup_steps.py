@@ -16,24 +16,25 @@ from runner.scenario.verbatim_scalars import restore_source_text
 def read_setup(raw: Any, loc: Loc, context: Context) -> tuple[Setup, ...]:
     """Parse the setup steps at ``loc``, and add problems to the context's report."""
     steps = []
-    for index, one in enumerate(ensure_list(raw)):
-        where = (*loc, index) if isinstance(raw, list) else loc
-        if not isinstance(one, dict):
+    for index, raw_step in enumerate(ensure_list(raw)):
+        step_loc = (*loc, index) if isinstance(raw, list) else loc
+        if not isinstance(raw_step, dict):
             context.report.add(
-                where, "a setup step must be a mapping, such as {run: [word, …]} or {copy: FROM, to: PATH}"
+                step_loc, "a setup step must be a mapping, such as {run: [word, …]} or {copy: FROM, to: PATH}"
             )
             continue
-        words = restore_source_text(one, where, ("run", "copy", "to"), context)
-        step = validate_model(Setup, words, where, context.report, what="'setup'")
+        verbatim = restore_source_text(raw_step, step_loc, ("run", "copy", "to"), context)
+        step = validate_model(Setup, verbatim, step_loc, context.report, what="'setup'")
         if step is None:
             continue
-        collect(step, words, where, context)
-        _setup_form(step, one, where, context)
+        collect(step, verbatim, step_loc, context)
+        _check_setup_step(step, raw_step, step_loc, context)
         steps.append(step)
     return tuple(steps)
 
 
-def _setup_form(step: Setup, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
+def _check_setup_step(step: Setup, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
+    """Report a set-up step whose keys do not fit together, or that selects nodes at run time."""
     if (step.run is None) == (step.copy_ is None):
         context.report.add(loc, "a setup step needs either 'run' or 'copy' with 'to'")
     elif step.run is None and step.to is None:

@@ -42,38 +42,38 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
     if not isinstance(raw, dict):
         context.report.add(loc, "a step must be a mapping, such as {at: 10s, for: 20s, partition: halves}")
         return None
-    kind = _one_fault(raw, loc, context)
+    kind = _read_fault_kind(raw, loc, context)
     context.step = index
     fields = validate_model(StepFields, _parse_conditions(raw, loc, context), loc, context.report)
-    cls = context.faults.get(kind)
-    parsed = ParsedStep(index, loc, name, kind, raw, None, cls.momentary if cls else False)
+    fault_class = context.faults.get(kind)
+    parsed = ParsedStep(index, loc, name, kind, raw, None, fault_class.momentary if fault_class else False)
     fault = None
-    if cls is not None:
-        where = (*loc, kind)
-        short = f"fault '{kind}'"
-        if cls.short is None and not isinstance(raw[kind], dict):
-            fault_keys = [key for key in keys_of(cls) if key not in Targets.model_fields]
-            fault_keys = [*(["of"] if issubclass(cls, Targets) else []), *fault_keys]
+    if fault_class is not None:
+        fault_loc = (*loc, kind)
+        subject = f"fault '{kind}'"
+        if fault_class.short is None and not isinstance(raw[kind], dict):
+            fault_keys = [key for key in keys_of(fault_class) if key not in Targets.model_fields]
+            fault_keys = [*(["of"] if issubclass(fault_class, Targets) else []), *fault_keys]
             context.report.add(
-                where, f"'{kind}' takes a mapping of its fields: {{{', '.join(fault_keys)}, …}}"
+                fault_loc, f"'{kind}' takes a mapping of its fields: {{{', '.join(fault_keys)}, …}}"
             )
         else:
-            given = raw[kind]
-            if cls.verbatim_fields:
-                given = restore_source_text(given, where, cls.verbatim_fields, context)
-            fault = validate_model(cls, given, where, context.report, what=short)
+            raw_fault = raw[kind]
+            if fault_class.verbatim_fields:
+                raw_fault = restore_source_text(raw_fault, fault_loc, fault_class.verbatim_fields, context)
+            fault = validate_model(fault_class, raw_fault, fault_loc, context.report, what=subject)
         if fault is not None:
             fault = fault.of_step(name)
             if activity := fault.toolkit_activity():
-                context.record_program("activity", activity, where)
-            collect(fault, raw[kind], where, context)
+                context.record_program("activity", activity, fault_loc)
+            collect(fault, raw[kind], fault_loc, context)
             if request := fault.admin_request():
-                fault = read_request(request, fields.lasting if fields else None, where, context)
+                fault = read_request(request, fields.lasting if fields else None, fault_loc, context)
     if fields is None:
         return parsed
     collect(fields, raw, loc, context)
-    one = len(faults_in(raw, context)) == 1
-    _check_step(fields, raw, loc, kind, cls if one else None, context)
+    has_one_fault = len(faults_in(raw, context)) == 1
+    _check_step(fields, raw, loc, kind, fault_class if has_one_fault else None, context)
     context.step = -1
     if fault is None:
         return parsed
@@ -91,22 +91,26 @@ def faults_in(raw: Mapping[str, Any], context: Context) -> list[str]:
 
     Step fields are filtered out first, because a miss makes the catalogue search for all faults.
     """
-    return [k for k in raw if k not in STEP_KEYS and k in context.faults]
+    return [key for key in raw if key not in STEP_KEYS and key in context.faults]
 
 
-def _one_fault(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
+def _read_fault_kind(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
     """Return the step's fault kind. Report unknown keys and missing or additional faults."""
-    known = faults_in(raw, context)
-    for extra in known[1:]:
+    fault_keys = faults_in(raw, context)
+    for extra in fault_keys[1:]:
         context.report.add(
             (*loc, extra),
-            f"a step takes one fault, but has both {known[0]} and {extra}: make two steps",
+            f"a step takes one fault, but has both {fault_keys[0]} and {extra}: make two steps",
             key=True,
         )
-    odd = [k for k in raw if k not in STEP_KEYS and k not in known]
-    for key in odd:
-        if known:
-            hint = f": a field of '{known[0]}' goes inside it" if _is_field(known[0], key, context) else ""
+    unknown_keys = [name for name in raw if name not in STEP_KEYS and name not in fault_keys]
+    for key in unknown_keys:
+        if fault_keys:
+            hint = (
+                f": a field of '{fault_keys[0]}' goes inside it"
+                if _is_field(fault_keys[0], key, context)
+                else ""
+            )
             context.report.add(
                 (*loc, key),
                 f"unknown key '{key}' in a step" + (hint or nearest_or_all(key, sorted(STEP_KEYS))),
@@ -121,11 +125,11 @@ def _one_fault(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
                 + ("; did you mean 'activity'?" if key in _ACTIVITY else nearest_or_all(key, names)),
                 key=True,
             )
-    if not known and not odd:
+    if not fault_keys and not unknown_keys:
         context.report.add(loc, f"a step needs one fault: {', '.join(context.faults)}")
-    if known:
-        context.plugins.add(catalogue().plugin(known[0]))
-    return known[0] if known else ""
+    if fault_keys:
+        context.plugins.add(catalogue().plugin(fault_keys[0]))
+    return fault_keys[0] if fault_keys else ""
 
 
 def _is_field(kind: str, key: str, context: Context) -> bool:
@@ -138,7 +142,7 @@ def _parse_conditions(raw: Mapping[str, Any], loc: Loc, context: Context) -> dic
     def parse(value: Any, *path: str) -> That | None:
         return None if value is None else read_condition(value, (*loc, *path), context) or INVALID_CONDITION
 
-    fields = {k: v for k, v in raw.items() if k in STEP_KEYS}
+    fields = {name: value for name, value in raw.items() if name in STEP_KEYS}
     for key in fields.keys() & {"when", "until"}:
         fields[key] = parse(fields[key], key)
     if isinstance(roll := fields.get("roll"), dict) and "next" in roll:
@@ -147,14 +151,19 @@ def _parse_conditions(raw: Mapping[str, Any], loc: Loc, context: Context) -> dic
 
 
 def _check_step(
-    fields: StepFields, raw: Mapping[str, Any], loc: Loc, kind: str, cls: type[Fault] | None, context: Context
+    fields: StepFields,
+    raw: Mapping[str, Any],
+    loc: Loc,
+    kind: str,
+    fault_class: type[Fault] | None,
+    context: Context,
 ) -> None:
     """Check the fields of one step against each other and against its fault."""
 
-    def bad(key: str, message: str) -> None:
+    def report_key(key: str, message: str) -> None:
         context.report.add((*loc, key), message, key=True)
 
-    has_unknown_keys = any(k not in STEP_KEYS and k != kind for k in raw)
+    has_unknown_keys = any(name not in STEP_KEYS and name != kind for name in raw)
 
     def is_set(key: str) -> bool:
         return key in raw or (has_unknown_keys and misspelt(key, raw, [*STEP_KEYS, *context.faults]))
@@ -162,58 +171,64 @@ def _check_step(
     if not is_set("at") and not is_set("when"):
         context.report.add(loc, "a step needs 'at' (a start time) or 'when' (a predicate, with 'within')")
     if "when" in raw and not is_set("within"):
-        bad("when", "'when' needs 'within': the maximum time to wait for the condition")
+        report_key("when", "'when' needs 'within': the maximum time to wait for the condition")
     if "within" in raw and "when" not in raw:
-        bad("within", "'within' is the timeout for 'when': add 'when' or remove 'within'")
-    if cls is not None and cls.beside:
-        subject = "it" if issubclass(cls, Targets) else "it has no targets, and"
+        report_key("within", "'within' is the timeout for 'when': add 'when' or remove 'within'")
+    if fault_class is not None and fault_class.beside:
+        subject = "it" if issubclass(fault_class, Targets) else "it has no targets, and"
         for key in ("for", "until", "flap", "onset", "heal", "roll"):
             if key in raw and (kind, key) != ("request", "for"):  # 'read_request' checks that
-                bad(
+                report_key(
                     key,
                     f"'{kind}' takes no '{key}': {subject} runs until it finishes or reaches its 'timeout'",
                 )
-    elif cls is not None and cls.momentary:
+    elif fault_class is not None and fault_class.momentary:
         for key in ("for", "until", "flap", "onset", "heal"):
             if key in raw:
-                bad(key, f"'{kind}' is instantaneous: it takes no '{key}'")
-    elif cls is not None and cls.stays and not is_set("for"):
+                report_key(key, f"'{kind}' is instantaneous: it takes no '{key}'")
+    elif fault_class is not None and fault_class.stays and not is_set("for"):
         for key in ("until", "flap", "heal"):
             if key in raw:
-                bad(key, f"'{key}' requires 'for': without 'for', the '{kind}' is permanent")
-    elif cls is not None and not is_set("for"):
-        more = " as the time limit for 'until'" if "until" in raw else ""
+                report_key(key, f"'{key}' requires 'for': without 'for', the '{kind}' is permanent")
+    elif fault_class is not None and not is_set("for"):
+        until_note = " as the time limit for 'until'" if "until" in raw else ""
         context.report.add(
             (*loc, kind),
-            f"'{kind}' needs a duration: add 'for'{more} ('for: rest' lasts until the end of the run)",
+            f"'{kind}' needs a duration: add 'for'{until_note} ('for: rest' lasts until the end of the run)",
             key=True,
         )
-    if cls is not None and cls.timed:
+    if fault_class is not None and fault_class.timed:
         for key in ("roll", "onset", "heal", "flap"):
             if key in raw:
-                bad(key, f"'{kind}' schedules its own targets: it takes no '{key}'")
-    _check_modifiers(fields, raw, bad)
+                report_key(key, f"'{kind}' schedules its own targets: it takes no '{key}'")
+    _check_modifiers(fields, raw, report_key)
 
 
-def _check_modifiers(fields: StepFields, raw: Mapping[str, Any], bad: Callable[[str, str], None]) -> None:
+def _check_modifiers(
+    fields: StepFields, raw: Mapping[str, Any], report_key: Callable[[str, str], None]
+) -> None:
     """Check modifiers that exclude or require each other."""
-    for one, other in (
+    for modifier, other in (
         ("roll", "onset"),
         ("roll", "heal"),
         ("roll", "flap"),
         ("flap", "onset"),
         ("flap", "heal"),
     ):
-        if one in raw and other in raw:
-            bad(other, f"'{one}' and '{other}' cannot be combined in one step")
+        if modifier in raw and other in raw:
+            report_key(other, f"'{modifier}' and '{other}' cannot be combined in one step")
     if fields.roll is not None:
         if (fields.roll.every is None) == (fields.roll.next is None):
-            bad("roll", "'roll' needs either an interval ('roll: 10s') or 'next' (a predicate) with 'within'")
+            report_key(
+                "roll", "'roll' needs either an interval ('roll: 10s') or 'next' (a predicate) with 'within'"
+            )
         elif fields.roll.next is not None and fields.roll.within is None:
-            bad("roll", "'roll' with 'next' needs 'within': the maximum time to wait for the condition")
+            report_key(
+                "roll", "'roll' with 'next' needs 'within': the maximum time to wait for the condition"
+            )
         elif fields.roll.next is None and fields.roll.within is not None:
-            bad("roll", "'within' in 'roll' is the timeout for 'next': add 'next' or remove 'within'")
+            report_key("roll", "'within' in 'roll' is the timeout for 'next': add 'next' or remove 'within'")
     if fields.lasting == "rest":
         for key in ("heal", "repeat"):
             if key in raw:
-                bad(key, f"'{key}' cannot be used with 'for: rest': the fault never ends")
+                report_key(key, f"'{key}' cannot be used with 'for: rest': the fault never ends")

@@ -17,8 +17,10 @@ MAX_CHECKED_COMBINATIONS = 100
 def cells_to_check(values: Mapping[str, Sequence[str]]) -> list[dict[str, str]]:
     """Return the parameter values to validate: every combination or, in a large grid, each value alone."""
     if values and math.prod(map(len, values.values())) <= MAX_CHECKED_COMBINATIONS:
-        return [dict(zip(values, cell, strict=True)) for cell in itertools.product(*values.values())]
-    return [{name: value} for name, several in values.items() for value in several]
+        return [
+            dict(zip(values, combination, strict=True)) for combination in itertools.product(*values.values())
+        ]
+    return [{name: value} for name, swept_values in values.items() for value in swept_values]
 
 
 def read_sweep(
@@ -35,20 +37,21 @@ def read_sweep(
     values_by_name = {}
     for name, values in raw.items():
         if name not in parameters:
-            known = nearest_or_all(name, parameters) if parameters else ": the scenario has none"
-            report.add(("sweep", name), f"there is no parameter '{name}'{known}", key=True)
+            hint = nearest_or_all(name, parameters) if parameters else ": the scenario has none"
+            report.add(("sweep", name), f"there is no parameter '{name}'{hint}", key=True)
         elif not ensure_list(values):
             report.add(("sweep", name), f"'{name}' has no values to sweep: write a list such as [10s, 30s]")
         else:
-            values_by_name[name] = _values(name, values, words, report)
+            values_by_name[name] = _sweep_texts(name, values, words, report)
     return values_by_name
 
 
-def _values(name: str, values: Any, words: Mapping[Loc, str], report: Report) -> tuple[str, ...]:
+def _sweep_texts(name: str, values: Any, source_texts: Mapping[Loc, str], report: Report) -> tuple[str, ...]:
+    """Return one parameter's swept values as written; report those that are repeated or not scalar."""
     texts: list[str] = []
     for index, value in enumerate(ensure_list(values)):
         loc: Loc = ("sweep", name, index) if isinstance(values, list) else ("sweep", name)
-        text = words.get(loc) or format_scalar(value)
+        text = source_texts.get(loc) or format_scalar(value)
         if value is None or isinstance(value, dict | list):
             report.add(
                 loc,

@@ -22,32 +22,40 @@ from runner.scenario.steps import ParsedStep
 
 
 def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Names, context: Context) -> None:
-    """Run each fault's target selection on the declared nodes and report failures."""
-    if not read.complete or any(g.made is None for g in read.groups):
+    """Run each fault's target selection on the declared nodes and report failures.
+
+    ``drafts`` are the parsed steps, and ``read`` is the parsed network. Steps that select another step's
+    targets are skipped.
+    """
+    if not read.complete or any(group.made is None for group in read.groups):
         return
     nodes = node_infos(read)
-    invalid_steps = {
-        m.step for m in context.mentions if m.kind == "target" and _refers_to_step(m.value, names)
+    dependent_steps = {
+        mention.step
+        for mention in context.mentions
+        if mention.kind == "target" and _refers_to_step(mention.value, names)
     }
-    absent = frozenset(m for g in read.groups if g.made and g.made.waits for m in g.members)
-    started = _any_start(drafts)
-    seen: dict[tuple[str, str, float | None], str | None] = {}
+    absent = frozenset(
+        member for group in read.groups if group.made and group.made.waits for member in group.members
+    )
+    has_start_step = _any_start(drafts)
+    error_cache: dict[tuple[str, str, float | None], str | None] = {}
     for parsed in drafts:
-        if parsed.step is None or parsed.index in invalid_steps:
+        if parsed.step is None or parsed.index in dependent_steps:
             continue
         duration_s = _duration_s(parsed.step, names)
         key = (parsed.kind, repr(parsed.step.fault), duration_s)
-        if key not in seen:
+        if key not in error_cache:
             pool = Pool(
                 nodes=nodes,
                 rng=random.Random(0),
                 quorum=read.quorum,
-                absent=frozenset() if started else absent,
+                absent=frozenset() if has_start_step else absent,
                 units=names.units,
                 lasting_s=duration_s,
             )
-            seen[key] = _selection_error(parsed, pool)
-        message = seen[key]
+            error_cache[key] = _selection_error(parsed, pool)
+        message = error_cache[key]
         if message is not None:
             loc = _error_location(parsed)
             if not context.report.found_at(loc) and not _names_unknown(parsed, names, context):
@@ -55,6 +63,7 @@ def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Name
 
 
 def _selection_error(parsed: ParsedStep, pool: Pool) -> str | None:
+    """Return why a fault cannot select its targets; None if it can, or if only a run can tell."""
     assert parsed.step is not None
     try:
         parsed.step.fault.choose(pool)
@@ -74,7 +83,7 @@ def _duration_s(step: Step, names: Names) -> float | None:
 
 
 def _any_start(parsed_steps: Sequence[ParsedStep]) -> bool:
-    return any(d.kind in ("start", "churn", "twins") for d in parsed_steps)
+    return any(parsed.kind in ("start", "churn", "twins") for parsed in parsed_steps)
 
 
 def _refers_to_step(word: Any, names: Names) -> bool:
@@ -83,26 +92,26 @@ def _refers_to_step(word: Any, names: Names) -> bool:
 
 def _names_unknown(parsed: ParsedStep, names: Names, context: Context) -> bool:
     """Return whether the step names an unknown target, which is reported separately."""
-    known = {"nodes", *names.groups, *names.nodes}
+    known_names = {"nodes", *names.groups, *names.nodes}
     return any(
-        m.step == parsed.index
-        and m.kind == "target"
-        and isinstance(m.value, str)
-        and m.value not in known
-        and "*" not in m.value
-        for m in context.mentions
+        mention.step == parsed.index
+        and mention.kind == "target"
+        and isinstance(mention.value, str)
+        and mention.value not in known_names
+        and "*" not in mention.value
+        for mention in context.mentions
     )
 
 
 def _error_location(parsed: ParsedStep) -> Loc:
     """Locate the fault's ``pick``, ``sides`` or ``of`` key, falling back to the fault itself."""
     raw = parsed.raw.get(parsed.kind)
-    where = (*parsed.loc, parsed.kind)
+    fault_loc = (*parsed.loc, parsed.kind)
     if isinstance(raw, Mapping):
         for key in ("pick", "sides", "of"):
             if key in raw:
-                return (*where, key)
-    return where
+                return (*fault_loc, key)
+    return fault_loc
 
 
 def node_infos(read: ParsedNetwork) -> tuple[NodeInfo, ...]:

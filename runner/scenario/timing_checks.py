@@ -44,15 +44,18 @@ class _TimeResolver:
     def times(self, parsed: ParsedStep) -> Times | None:
         """Return a step's start and end, or None if they cannot be determined."""
         chain = {parsed.name: parsed}
-        last = parsed
-        while (before := self._anchor_step(last)) is not None and before.name not in self.known:
-            if before.name in chain:
-                self._report_cycle(list(chain), before, last)
+        last_step = parsed
+        # Follow the chain of ``at`` references, then resolve it from its far end.
+        while (anchor := self._anchor_step(last_step)) is not None and anchor.name not in self.known:
+            if anchor.name in chain:
+                self._report_cycle(list(chain), anchor, last_step)
                 break
-            chain[before.name] = last = before
-        for one in reversed(chain.values()):
-            if one.name not in self.known:
-                self.known[one.name] = self._times(one, one.step) if one.step is not None else None
+            chain[anchor.name] = last_step = anchor
+        for chained in reversed(chain.values()):
+            if chained.name not in self.known:
+                self.known[chained.name] = (
+                    self._compute_times(chained, chained.step) if chained.step is not None else None
+                )
         return self.known[parsed.name]
 
     def _anchor_step(self, parsed: ParsedStep) -> ParsedStep | None:
@@ -64,15 +67,18 @@ class _TimeResolver:
         return other if other is not parsed else None
 
     def _report_cycle(self, names: list[str], first: ParsedStep, last: ParsedStep) -> None:
+        """Report a cycle of ``at`` references, and mark the times of its steps as unknown."""
         cycle = " → ".join([*names[names.index(first.name) :], first.name])
         self.context.report.add((*last.loc, "at"), f"steps wait for each other in a cycle: {cycle}")
         self.known.update(dict.fromkeys(names[names.index(first.name) :]))
 
-    def _times(self, parsed: ParsedStep, step: Step) -> Times | None:
-        at = self.moment(step.at, parsed) if step.at is not None else (0.0, step.when is None)
-        if at is None:
+    def _compute_times(self, parsed: ParsedStep, step: Step) -> Times | None:
+        """Compute a step's times once its anchor's are known; report a start before the steady state."""
+        resolved = self.moment(step.at, parsed) if step.at is not None else (0.0, step.when is None)
+        if resolved is None:
             return None
-        start, exact = at[0], at[1] and step.when is None
+        # ``resolved`` is (earliest start, whether it is exact).
+        start, exact = resolved[0], resolved[1] and step.when is None
         if start < 0:
             self.context.report.add(
                 (*parsed.loc, "at"),
@@ -101,14 +107,14 @@ class _TimeResolver:
 
     def moment(self, moment: Moment, parsed: ParsedStep) -> tuple[float, bool] | None:
         """Return the earliest value of a scheduled time in seconds, and whether it is exact."""
-        plus = self.seconds(moment.plus)
-        if plus is None:
+        offset_s = self.seconds(moment.plus)
+        if offset_s is None:
             return None
-        plus *= moment.sign
+        offset_s *= moment.sign
         if moment.anchor == "steady":
-            return plus, True
+            return offset_s, True
         if moment.anchor in ("next", "nth"):
-            return max(0.0, plus), False
+            return max(0.0, offset_s), False
         name, occurrence = split_occurrence(moment.name)
         other = self.names.steps.get(name)
         if other is None or other is parsed:
@@ -116,9 +122,9 @@ class _TimeResolver:
         times = self.known.get(name)
         if times is None:
             return None
-        return self._of_step(moment, occurrence, other, times, plus, parsed)
+        return self._relative_to_step(moment, occurrence, other, times, offset_s, parsed)
 
-    def _of_step(
+    def _relative_to_step(
         self,
         time_spec: Moment,
         occurrence: int | None,
@@ -127,6 +133,10 @@ class _TimeResolver:
         plus_s: float,
         parsed: ParsedStep,
     ) -> tuple[float, bool] | None:
+        """Resolve a time relative to the start or end of the step ``other``, which has these ``times``.
+
+        Return the time and whether it is exact, or None after reporting that it cannot be scheduled.
+        """
         offset_s = 0.0
         step = other.step
         if occurrence is not None and step is not None and step.repeat is not None:
@@ -156,65 +166,65 @@ def check_times(
     drafts: Sequence[ParsedStep], names: Names, limits: Limits, context: Context
 ) -> Mapping[str, Times | None]:
     """Report all timing problems, and return each step's start and end."""
-    clock = _TimeResolver(names, context)
-    limit_s = clock.seconds(limits.time)
+    resolver = _TimeResolver(names, context)
+    limit_s = resolver.seconds(limits.time)
     for parsed in drafts:
-        times = clock.times(parsed)
+        times = resolver.times(parsed)
         if parsed.step is None:
             continue
-        _check_durations(parsed, parsed.step, clock)
+        _check_durations(parsed, parsed.step, resolver)
         if times is not None and limit_s is not None and times.start >= limit_s:
             context.report.add(
                 (*parsed.loc, "at" if "at" in parsed.raw else "when"),
                 f"step '{parsed.name}' would begin at {times.start:g}s, and limits.time ends the run "
                 f"at {limits.time}",
             )
-    return clock.known
+    return resolver.known
 
 
-def _check_durations(parsed: ParsedStep, step: Step, clock: _TimeResolver) -> None:
+def _check_durations(parsed: ParsedStep, step: Step, resolver: _TimeResolver) -> None:
     """Check the durations within one step against each other."""
 
-    def bad(key: str, message: str) -> None:
-        clock.context.report.add((*parsed.loc, key), message)
+    def report(key: str, message: str) -> None:
+        resolver.context.report.add((*parsed.loc, key), message)
 
-    duration_s = clock.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
+    duration_s = resolver.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
     if duration_s is not None and duration_s <= 0:
-        bad("for", f"a fault must last longer than {step.lasting}")
+        report("for", f"a fault must last longer than {step.lasting}")
         return
     for key, duration in (("within", step.within), ("repeat", step.repeat.every if step.repeat else None)):
-        if duration is not None and clock.seconds(duration) == 0:
-            bad(key, f"the duration in '{key}' must be longer than {duration}")
+        if duration is not None and resolver.seconds(duration) == 0:
+            report(key, f"the duration in '{key}' must be longer than {duration}")
     if (
         step.onset is not None
         and duration_s is not None
-        and (clock.seconds(step.onset.over) or 0) >= duration_s
+        and (resolver.seconds(step.onset.over) or 0) >= duration_s
     ):
-        bad(
+        report(
             "onset",
             f"'onset' ({step.onset.over}) must be shorter than 'for' ({step.lasting}), or the first target "
             "heals before the last one is faulted",
         )
     if step.flap is not None:
-        every, on = clock.seconds(step.flap.every), clock.seconds(step.flap.lasting)
-        if every is not None and on is not None and not 0 < on < every:
-            bad(
+        every_s, active_s = resolver.seconds(step.flap.every), resolver.seconds(step.flap.lasting)
+        if every_s is not None and active_s is not None and not 0 < active_s < every_s:
+            report(
                 "flap",
                 f"'flap' is active for {step.flap.lasting} of every {step.flap.every}: its 'for' must be "
                 "above 0 and less than 'every'",
             )
-        elif every is not None and duration_s is not None and every > duration_s:
-            bad("flap", f"one flap takes {step.flap.every}, longer than the step ({step.lasting})")
+        elif every_s is not None and duration_s is not None and every_s > duration_s:
+            report("flap", f"one flap takes {step.flap.every}, longer than the step ({step.lasting})")
     if step.repeat is not None and duration_s is not None:
-        heal = (clock.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
-        every = clock.seconds(step.repeat.every)
+        heal_s = (resolver.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
+        every_s = resolver.seconds(step.repeat.every)
         if (
-            every is not None
+            every_s is not None
             and step.repeat.times > 1
-            and 0 < every <= duration_s + heal
+            and 0 < every_s <= duration_s + heal_s
             and step.until is None
         ):
-            bad(
+            report(
                 "repeat",
                 f"repeating a {step.lasting} fault every {step.repeat.every} would overlap its occurrences: "
                 "increase 'every'",
@@ -223,34 +233,40 @@ def _check_durations(parsed: ParsedStep, step: Step, clock: _TimeResolver) -> No
 
 def check_phases(expected: Sequence[ParsedExpectation], names: Names, context: Context) -> None:
     """Require the step of a ``during`` to have a duration, and the step of an ``after`` to end."""
-    clock = _TimeResolver(names, context)
-    for one in expected:
-        if one.phase not in ("during", "after"):
+    resolver = _TimeResolver(names, context)
+    for expectation in expected:
+        if expectation.phase not in ("during", "after"):
             continue
-        word = one.raw.get(one.phase)
-        parsed = names.steps.get(split_occurrence(word)[0]) if isinstance(word, str) else None
-        where = (*one.loc, one.phase)
-        if word == "faults" and one.phase == "after" and names.steps and _all_to_the_end(names):
+        reference = expectation.raw.get(expectation.phase)
+        parsed = names.steps.get(split_occurrence(reference)[0]) if isinstance(reference, str) else None
+        phase_loc = (*expectation.loc, expectation.phase)
+        if (
+            reference == "faults"
+            and expectation.phase == "after"
+            and names.steps
+            and _all_last_to_the_end(names)
+        ):
             context.report.add(
-                where, "every fault lasts to the end of the run ('for: rest'): 'after' can never be checked"
+                phase_loc,
+                "every fault lasts to the end of the run ('for: rest'): 'after' can never be checked",
             )
         if parsed is None or parsed.step is None:
             continue
         step = parsed.step
-        if one.phase == "after" and step.lasting == "rest":
+        if expectation.phase == "after" and step.lasting == "rest":
             context.report.add(
-                where,
+                phase_loc,
                 f"'{parsed.name}' lasts to the end of the run ('for: rest'): 'after' can never be checked",
             )
-        elif one.phase == "during" and step.fault.beside:
+        elif expectation.phase == "during" and step.fault.beside:
             context.report.add(
-                where,
+                phase_loc,
                 f"'{parsed.name}' ({parsed.kind}) has no active period for 'during' to check: use 'after'",
             )
-        elif one.phase == "during" and _is_instantaneous(parsed, step):
-            context.report.add(where, f"'{parsed.name}' ({parsed.kind}) is instantaneous: use 'after'")
-        elif one.phase == "during" and one.made is not None:
-            _during(one, parsed, step, clock, context)
+        elif expectation.phase == "during" and _is_instantaneous(parsed, step):
+            context.report.add(phase_loc, f"'{parsed.name}' ({parsed.kind}) is instantaneous: use 'after'")
+        elif expectation.phase == "during" and expectation.made is not None:
+            _check_during_window(expectation, parsed, step, resolver, context)
 
 
 def _is_instantaneous(parsed: ParsedStep, step: Step) -> bool:
@@ -259,21 +275,22 @@ def _is_instantaneous(parsed: ParsedStep, step: Step) -> bool:
     return (parsed.momentary or stays) and step.roll is None
 
 
-def _all_to_the_end(names: Names) -> bool:
-    return all(d.step is not None and d.step.lasting == "rest" for d in names.steps.values())
+def _all_last_to_the_end(names: Names) -> bool:
+    return all(parsed.step is not None and parsed.step.lasting == "rest" for parsed in names.steps.values())
 
 
-def _during(
-    one: ParsedExpectation, parsed: ParsedStep, step: Step, clock: _TimeResolver, context: Context
+def _check_during_window(
+    expectation: ParsedExpectation, parsed: ParsedStep, step: Step, resolver: _TimeResolver, context: Context
 ) -> None:
-    assert one.made is not None
-    duration_s = clock.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
+    """Report a ``during`` expectation whose ``within`` is as long as its fault, or longer."""
+    assert expectation.made is not None
+    duration_s = resolver.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
     if duration_s is None or step.roll is not None:
         return
-    within = clock.seconds(one.made.within) or 0.0
-    if within >= duration_s:
+    within_s = resolver.seconds(expectation.made.within) or 0.0
+    if within_s >= duration_s:
         context.report.add(
-            (*one.loc, "within"),
-            f"'within: {one.made.within}' leaves no time to check '{parsed.name}', which lasts "
+            (*expectation.loc, "within"),
+            f"'within: {expectation.made.within}' leaves no time to check '{parsed.name}', which lasts "
             f"{step.lasting}: shorten 'within'",
         )

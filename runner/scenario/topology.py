@@ -33,11 +33,11 @@ def read_topology(
 
     ``file`` is replaced with ``edges`` in ``raw``, so a stored run keeps its graph if the file changes.
     """
-    written, loc = raw.get("topology"), (*loc, "topology")
-    if written is None:
+    settings, loc = raw.get("topology"), (*loc, "topology")
+    if settings is None:
         return None
-    written = {"shape": written} if isinstance(written, str) else written
-    topology = validate_model(Topology, written, loc, context.report, what="'topology'")
+    settings = {"shape": settings} if isinstance(settings, str) else settings
+    topology = validate_model(Topology, settings, loc, context.report, what="'topology'")
     if topology is None or network is None:
         return None
     try:
@@ -48,9 +48,13 @@ def read_topology(
             topology = _with_file(
                 topology, _read_file(resolve_path(topology.file, loc, context), names), names
             )
-            raw["topology"] = {k: v for k, v in written.items() if k != "file"} | {"edges": topology.edges}
+            raw["topology"] = {key: value for key, value in settings.items() if key != "file"} | {
+                "edges": topology.edges
+            }
             return topology
-        _check_names((n for a, peers in (topology.edges or {}).items() for n in (a, *peers)), names)
+        _check_names(
+            (name for node, peers in (topology.edges or {}).items() for name in (node, *peers)), names
+        )
     except ValueError as error:
         context.report.add(loc, f"topology: {error}")
         return None
@@ -60,7 +64,9 @@ def read_topology(
 def _check_network(network: Network) -> None:
     if not driver_keys(network.driver).starts_nodes:
         raise ValueError("it applies only to networks that Seatrial starts, not to an existing network")
-    if any(VARIABLE in g.lists for g in network.groups) or any(s.save == VARIABLE for s in network.setup):
+    if any(VARIABLE in group.lists for group in network.groups) or any(
+        step.save == VARIABLE for step in network.setup
+    ):
         raise ValueError(f"'${VARIABLE}' is also defined by 'lists' or 'save': rename that variable")
 
 
@@ -88,25 +94,34 @@ def _read_file(path: Path, names: Sequence[str]) -> GraphFile:
 def _vertex_labels(graph: GraphFile, names: Sequence[str]) -> Mapping[str, str]:
     """Return the label that identifies each vertex: a node name if it has one, else a number or its ID."""
     ids = {vertex: vertex for vertex in graph.edges}
-    named = {key: of for key, of in graph.labels.items() if _has_names(of.values(), names)}
-    for key, labels in named.items():
-        if not _identifies(labels, graph):
+    with_node_names = {
+        key: by_vertex
+        for key, by_vertex in graph.labels.items()
+        if _has_node_names(by_vertex.values(), names)
+    }
+    for key, labels in with_node_names.items():
+        if not _is_unique_per_vertex(labels, graph):
             raise ValueError(f"the attribute '{key}' has node names, so every vertex needs a different one")
-        if labels != next(iter(named.values())):
+        if labels != next(iter(with_node_names.values())):
             raise ValueError(
-                f"the attributes {' and '.join(map(repr, named))} name different nodes: keep one"
+                f"the attributes {' and '.join(map(repr, with_node_names))} name different nodes: keep one"
             )
-    if named or _has_names(ids, names):
-        return next(iter(named.values()), ids)
-    ordered = (of for of in graph.labels.values() if _identifies(of, graph) and _sorted(of.values()))
-    return next(ordered, ids)
+    if with_node_names or _has_node_names(ids, names):
+        return next(iter(with_node_names.values()), ids)
+    sortable = (
+        by_vertex
+        for by_vertex in graph.labels.values()
+        if _is_unique_per_vertex(by_vertex, graph) and _in_numeric_order(by_vertex.values())
+    )
+    return next(sortable, ids)
 
 
-def _identifies(labels: Mapping[str, str], graph: GraphFile) -> bool:
+def _is_unique_per_vertex(labels: Mapping[str, str], graph: GraphFile) -> bool:
     return len(set(labels.values())) == len(graph.edges)
 
 
-def _has_names(labels: Collection[str], names: Sequence[str]) -> bool:
+def _has_node_names(labels: Collection[str], names: Sequence[str]) -> bool:
+    """Return whether the labels include node names, other than the generated IDs n0, n1 and so on."""
     return not set(labels).isdisjoint(names) and set(labels) != set(_generated_ids(len(labels)))
 
 
@@ -115,7 +130,7 @@ def _generated_ids(count: int) -> list[str]:
     return [f"n{index}" for index in range(count)]
 
 
-def _sorted(labels: Collection[str]) -> list[str] | None:
+def _in_numeric_order(labels: Collection[str]) -> list[str] | None:
     """Return numbers or generated IDs in ascending order; None for other labels."""
     if set(labels) == set(generated := _generated_ids(len(labels))):
         return generated
@@ -126,28 +141,33 @@ def _sorted(labels: Collection[str]) -> list[str] | None:
 def _assign_nodes(graph: GraphFile, names: Sequence[str]) -> dict[str, str]:
     """Return the node that each vertex becomes."""
     labels = _vertex_labels(graph, names)
-    if _has_names(labels.values(), names):
+    if _has_node_names(labels.values(), names):
         _check_names(labels.values(), names)
         return dict(labels)
     if len(labels) != len(names):
         remedy = _look_alikes(labels.values()) or "change 'count', or label the vertices with node names"
         raise ValueError(f"the file has {len(labels)} vertices for {len(names)} nodes: {remedy}")
-    node_of = dict(zip(_sorted(labels.values()) or labels.values(), names, strict=True))
+    node_of = dict(zip(_in_numeric_order(labels.values()) or labels.values(), names, strict=True))
     return {vertex: node_of[label] for vertex, label in labels.items()}
 
 
 def _look_alikes(labels: Iterable[str]) -> str:
     """Name two labels that differ only in case, width or surrounding punctuation, if there are any."""
-    seen: dict[str, str] = {}
+    first_by_normalized: dict[str, str] = {}
     for label in labels:
-        plain = unicodedata.normalize("NFKC", label).casefold().strip(" .*_`'\"")
-        if (first := seen.setdefault(plain, label)) != label:
+        normalized = unicodedata.normalize("NFKC", label).casefold().strip(" .*_`'\"")
+        if (first := first_by_normalized.setdefault(normalized, label)) != label:
             return f"if {first[:60]!r} and {label[:60]!r} are one vertex, spell them alike"
     return ""
 
 
 def _with_file(topology: Topology, graph: GraphFile, names: Sequence[str]) -> Topology:
+    """Return the topology with the file's edges between nodes, and the vertex that each node stands for."""
     node_of = _assign_nodes(graph, names)
-    edges = {node_of[a]: [node_of[b] for b in peers] for a, peers in graph.edges.items()}
-    shown = next((of for of in graph.labels.values() if _identifies(of, graph)), {})
-    return topology.with_edges(edges, {node: shown.get(vertex, vertex) for vertex, node in node_of.items()})
+    edges = {node_of[vertex]: [node_of[peer] for peer in peers] for vertex, peers in graph.edges.items()}
+    display_labels = next(
+        (labels for labels in graph.labels.values() if _is_unique_per_vertex(labels, graph)), {}
+    )
+    return topology.with_edges(
+        edges, {node: display_labels.get(vertex, vertex) for vertex, node in node_of.items()}
+    )

@@ -30,15 +30,16 @@ def check_twins(drafts: Iterable[ParsedStep], network: Network, context: Context
 
 
 def _problems(step: Step, twins: Twins, network: Network) -> Iterator[str]:
+    """Yield the reasons why a ``twins`` step cannot run: driver, spares, duration or key paths."""
     if network.driver != "local":
         yield f"'twins' needs 'driver: local', not '{network.driver}'"
-    elif any(g.name == twins.spares and not (g.waits and g.helper) for g in network.groups):
+    elif any(group.name == twins.spares and not (group.waits and group.helper) for group in network.groups):
         yield f"group '{twins.spares}' cannot provide twins: add 'waits: true' and 'helper: true' to it"
     duration = step.lasting
-    short = (
+    is_too_short = (
         isinstance(duration, Duration) and not duration.is_protocol and duration.seconds() <= START_DELAY_S
     )
-    if short or duration == "rest" or step.until:
+    if is_too_short or duration == "rest" or step.until:
         yield f"'twins' needs a fixed duration: set 'for' to more than {START_DELAY_S:g}s, without 'until'"
     paths = [PurePosixPath(key) for key in twins.keys]
     if not paths or any(path.is_absolute() or ".." in path.parts for path in paths):

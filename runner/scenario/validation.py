@@ -81,48 +81,51 @@ class Checker:
 
     def scenario(self, *, allow_exec: bool = False) -> Scenario | None:
         """Return the validated scenario, or None if any problem was reported."""
-        top = self._top()
-        self._predicate_files(top.predicates if top else None, allow_exec=allow_exec)
-        read = read_network(self.data.get("network"), ("network",), self.context)
-        self.context.facts = read.facts
-        names = collect_names(read.groups, read.complete, read.units or {}, self.context)
-        self._define()
-        parsed_steps = self._timeline(names)
-        expected = self._list("expect", self._expectation)
-        aborts = self._list("abort", lambda raw, loc: read_abort(raw, loc, self.context))
-        known = parameters.names_in_commands(self.data.get("network"))
-        workload = self._workload(known)
-        limits = self._limits(top)
-        parameters_ = parameters.recorded_values(self._recorded)
-        toolkit = read_toolkit(self.data.get(KEY), parameters_, self.context)
+        top = self._read_top_level()
+        self._load_predicate_files(top.predicates if top else None, allow_exec=allow_exec)
+        parsed_network = read_network(self.data.get("network"), ("network",), self.context)
+        self.context.facts = parsed_network.facts
+        names = collect_names(
+            parsed_network.groups, parsed_network.complete, parsed_network.units or {}, self.context
+        )
+        self._read_definitions()
+        parsed_steps = self._read_timeline(names)
+        expectations = self._read_list("expect", self._read_expectation)
+        aborts = self._read_list("abort", lambda raw, loc: read_abort(raw, loc, self.context))
+        node_variables = parameters.names_in_commands(self.data.get("network"))
+        workload = self._read_workload(node_variables)
+        limits = self._read_limits(top)
+        parameter_values = parameters.recorded_values(self._recorded)
+        toolkit = read_toolkit(self.data.get(KEY), parameter_values, self.context)
         sweep: Mapping[str, tuple[str, ...]] = {}
         if not self.origin:  # a run's resolved scenario has one value per parameter
             sweep = read_sweep(self.data.get("sweep"), self.values, self.whole.document.words, self.report)
         check_definitions(self.context, whole=not self.origin)
         check_mentions(names, self.context)
         check_times(parsed_steps, names, limits, self.context)
-        check_phases(expected, names, self.context)
+        check_phases(expectations, names, self.context)
         check_workload_predicates(workload, self.context)
-        check_availability(expected, workload, self.context)
-        check_waiting(parsed_steps, expected, aborts, self.context)
-        check_choices(parsed_steps, read, names, self.context)
-        if read.network is not None:
-            check_twins(parsed_steps, read.network, self.context)
-            check_upgrades(parsed_steps, read.network.groups, self.context)
+        check_availability(expectations, workload, self.context)
+        check_waiting(parsed_steps, expectations, aborts, self.context)
+        check_choices(parsed_steps, parsed_network, names, self.context)
+        if parsed_network.network is not None:
+            check_twins(parsed_steps, parsed_network.network, self.context)
+            check_upgrades(parsed_steps, parsed_network.network.groups, self.context)
             if not self.origin:  # stored runs stay readable
-                check_protocol_times(read.network, self.context)
-                check_templates(read.network, read.groups, self.context)
-        self._links(read)
+                check_protocol_times(parsed_network.network, self.context)
+                check_templates(parsed_network.network, parsed_network.groups, self.context)
+        self._check_links(parsed_network)
         self.report.notes += self.context.plugins.warnings
-        if not self.report.found and (read.network is None or top is None):
+        if not self.report.found and (parsed_network.network is None or top is None):
             self.report.add(("network",), "the 'network' section is invalid: see 'seatrial explain network'")
-        if self.report.found or read.network is None:
+        if self.report.found or parsed_network.network is None:
             return None
         return self._build_scenario(
-            top, read, parsed_steps, expected, aborts, limits, toolkit, sweep, workload
+            top, parsed_network, parsed_steps, expectations, aborts, limits, toolkit, sweep, workload
         )
 
-    def _top(self) -> TopFields | None:
+    def _read_top_level(self) -> TopFields | None:
+        """Check the format version and the top-level keys, and parse the simple top-level fields."""
         version = self.data.get("seatrial")
         if "seatrial" not in self.data and not misspelt("seatrial", self.data, TOP_KEYS):
             self.report.add((), "'seatrial: 1' is missing: add it to declare the scenario format version")
@@ -140,70 +143,81 @@ class Checker:
                 hint = nearest_or_all(key, TOP_KEYS, limit=len(TOP_KEYS))
                 self.report.add((key,), f"unknown key '{key}'{hint}", key=True)
         self.context.free_text(("about",))
-        plain = {k: v for k, v in self.data.items() if k in TopFields.model_fields}
-        return validate_model(TopFields, plain, (), self.report)
+        simple_fields = {name: value for name, value in self.data.items() if name in TopFields.model_fields}
+        return validate_model(TopFields, simple_fields, (), self.report)
 
-    def _predicate_files(self, files: str | list[str] | None, *, allow_exec: bool) -> None:
+    def _load_predicate_files(self, files: str | list[str] | None, *, allow_exec: bool) -> None:
         if files:
             from runner.scenario.predicate_files import read_predicate_files
 
             read_predicate_files(files, self.context, allow_exec=allow_exec)
 
-    def _define(self) -> None:
+    def _read_definitions(self) -> None:
+        """Parse every ``define`` entry, so that unused ones are checked too without counting as used."""
         raw = self.data.get("define")
         if raw is not None and not isinstance(raw, dict):
             self.report.add(
                 ("define",), "'define' must be a mapping, such as {healthy: [connected, {agree: head}]}"
             )
         for name in self.context.defined:
-            used = name in self.context.used_definitions
+            was_used = name in self.context.used_definitions
             read_condition(name, ("define", name), self.context)
-            if not used:
+            if not was_used:
                 self.context.used_definitions.discard(name)
 
-    def _timeline(self, names: Names) -> list[ParsedStep]:
-        called = name_steps(self.data.get("timeline"), names, self.context)
+    def _read_timeline(self, names: Names) -> list[ParsedStep]:
+        """Parse the steps and register them in ``names``. A stored run keeps its original line numbers."""
+        step_names = name_steps(self.data.get("timeline"), names, self.context)
         lines = self.origin.get("lines", {}).get("timeline", []) if self.origin else []
 
-        def one(raw: Any, loc: Loc) -> ParsedStep | None:
+        def read_one(raw: Any, loc: Loc) -> ParsedStep | None:
             index = int(loc[1]) if len(loc) > 1 else 0
             line = lines[index] if index < len(lines) else self.report.where(loc, False).line
-            return read_step(raw, loc, called[index], index, self.context, line)
+            return read_step(raw, loc, step_names[index], index, self.context, line)
 
-        parsed_steps = self._list("timeline", one)
+        parsed_steps = self._read_list("timeline", read_one)
         for parsed in parsed_steps:
             names.steps.setdefault(parsed.name, parsed)
         return parsed_steps
 
-    def _expectation(self, raw: Any, loc: Loc) -> ParsedExpectation | None:
+    def _read_expectation(self, raw: Any, loc: Loc) -> ParsedExpectation | None:
+        """Parse one expectation. A stored run keeps its original line numbers."""
         lines = self.origin.get("lines", {}).get("expect", []) if self.origin else []
         index = int(loc[1])
         line = lines[index] if index < len(lines) else self.report.where(loc, False).line
         return read_expectation(raw, loc, self.context, line)
 
-    def _list(self, key: str, read: Any) -> list[Any]:
+    def _read_list(self, key: str, read_item: Any) -> list[Any]:
+        """Parse each item of a top-level list with ``read_item``, leaving out the invalid ones."""
         raw = self.data.get(key)
         if raw is None:
             return []
         if not isinstance(raw, list):
             self.report.add((key,), f"'{key}' must be a list: begin each item with '- '")
             return []
-        items = (read(one, (key, i)) for i, one in enumerate(raw))
-        return [m for m in items if m is not None]
+        items = (read_item(raw_item, (key, index)) for index, raw_item in enumerate(raw))
+        return [item for item in items if item is not None]
 
-    def _workload(self, variables: Collection[str]) -> tuple[Workload, ...]:
+    def _read_workload(self, variables: Collection[str]) -> tuple[Workload, ...]:
         if "workload" not in self.data:
             return ()
         from runner.scenario.workload import read_workload  # its models are slow to import
 
         return read_workload(self.data["workload"], ("workload",), self.context, variables)
 
-    def _links(self, read: ParsedNetwork) -> None:
-        if read.complete and all(g.made is not None for g in read.groups):
+    def _check_links(self, parsed_network: ParsedNetwork) -> None:
+        if parsed_network.complete and all(group.made is not None for group in parsed_network.groups):
             loc = ("network", "links")
-            check_links(read.links, self.data["network"].get("links"), node_infos(read), loc, self.context)
+            check_links(
+                parsed_network.links,
+                self.data["network"].get("links"),
+                node_infos(parsed_network),
+                loc,
+                self.context,
+            )
 
-    def _limits(self, top: TopFields | None) -> Limits:
+    def _read_limits(self, top: TopFields | None) -> Limits:
+        """Return the scenario's limits, and record their durations so that the units are checked."""
         limits = (top and top.limits) or Limits()
         for key in ("time", "blind"):
             value = getattr(limits, key)
@@ -214,30 +228,35 @@ class Checker:
     def _build_scenario(
         self,
         top: TopFields | None,
-        read: ParsedNetwork,
+        parsed_network: ParsedNetwork,
         parsed_steps: list[ParsedStep],
-        expected: list[ParsedExpectation],
+        expectations: list[ParsedExpectation],
         aborts: list[Abort],
         limits: Limits,
         toolkit: Toolkit,
         sweep: Mapping[str, tuple[str, ...]],
         workload: tuple[Workload, ...],
     ) -> Scenario | None:
-        assert read.network is not None
+        """Assemble the validated parts, and the ``resolved`` document that a run stores."""
+        assert parsed_network.network is not None
         if top is None:
             return None
         file = str(self.origin.get("file", self.whole.file))
         name = top.name or _title(file)
-        steps = tuple(d.step for d in parsed_steps if d.step is not None)
+        steps = tuple(parsed.step for parsed in parsed_steps if parsed.step is not None)
         values = dict(parameters.recorded_values(self._recorded))
         folder, home = str(self.whole.folder.absolute()), str(self.whole.home.absolute())
         sha256 = str(self.origin.get("sha256", self.sha256))
-        data = {k: v for k, v in self.data.items() if k not in ("parameters", "sweep")}
+        data = {
+            section: content
+            for section, content in self.data.items()
+            if section not in ("parameters", "sweep")
+        }
         for key in ("network", "workload"):
             if key in data:
                 data[key] = parameters.with_verbatim_scalars(data[key], (key,), self.whole.document.words)
         resolved = {
-            **{k: parameters.escape_dollars(v, (k,)) for k, v in data.items()},
+            **{section: parameters.escape_dollars(content, (section,)) for section, content in data.items()},
             "name": name,
             RESOLVED: {
                 "file": file,
@@ -246,18 +265,18 @@ class Checker:
                 "sha256": sha256,
                 **self._recorded,
                 "lines": {
-                    "timeline": [s.line for s in steps],
-                    "expect": [e.made.line for e in expected if e.made],
+                    "timeline": [step.line for step in steps],
+                    "expect": [expectation.made.line for expectation in expectations if expectation.made],
                 },
                 **self.context.plugins.metadata(),
             },
         }
         return Scenario(
             name=name,
-            network=with_twin_keys(read.network, steps),
+            network=with_twin_keys(parsed_network.network, steps),
             workload=workload,
             timeline=steps,
-            expect=with_default_names(expected),
+            expect=with_default_names(expectations),
             about=top.about,
             seed=top.seed,
             abort=tuple(aborts),
@@ -270,7 +289,7 @@ class Checker:
             folder=folder,
             home=home,
             file=file,
-            programs=tuple(sorted(self.context.programs, key=lambda p: p.at)),
+            programs=tuple(sorted(self.context.programs, key=lambda program: program.at)),
             plugins=self.context.plugins.used(),
             unavailable=tuple(gap.text for gap in self.context.unavailable.values()),
         )

@@ -14,14 +14,17 @@ def restore_source_text(
     raw: Mapping[str, Any], loc: Loc, keys: Sequence[str], context: Context
 ) -> dict[str, Any]:
     """Copy the mapping, restoring all scalars under ``keys`` to their source text."""
-    return {k: _source_text(v, (*loc, k), context) if k in keys else v for k, v in raw.items()}
+    return {
+        key: _source_text(value, (*loc, key), context) if key in keys else value for key, value in raw.items()
+    }
 
 
 def _source_text(value: Any, loc: Loc, context: Context) -> Any:
+    """Replace numbers and booleans by their source text, recursively; report text cut by a comment."""
     if isinstance(value, list):
-        return [_source_text(v, (*loc, i), context) for i, v in enumerate(value)]
+        return [_source_text(item, (*loc, index), context) for index, item in enumerate(value)]
     if isinstance(value, dict):
-        return {k: _source_text(v, (*loc, k), context) for k, v in value.items()}
+        return {key: _source_text(item, (*loc, key), context) for key, item in value.items()}
     context.free_text(loc)
     if isinstance(value, bool | int | float):
         return context.words.get(loc, format_scalar(value))

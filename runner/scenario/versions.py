@@ -28,37 +28,47 @@ def check_versions(
 ) -> None:
     """Report versions that duplicate the initial version or have inapplicable keys.
 
-    ``loc`` is the group's document path.
+    ``own`` is the initial version's name, ``use`` is the group's ``use``, and ``loc`` is its document path.
     """
     for name, version in versions.items():
-        where = (*loc, "versions", name)
+        version_loc = (*loc, "versions", name)
         if name == own:
             context.report.add(
-                where, f"'{name}' is the group's initial version: choose another name", key=True
+                version_loc, f"'{name}' is the group's initial version: choose another name", key=True
             )
         if use is not None:
             for key in ("run", "env"):
                 if key in version.model_fields_set:
                     text = f"'{key}' applies only to custom commands: remove it, or remove 'use: {use}'"
-                    context.report.add((*where, key), text, key=True)
+                    context.report.add((*version_loc, key), text, key=True)
             continue
         if version.bugs is not None:
-            context.report.add((*where, "bugs"), "'bugs' requires 'use: devnet'", key=True)
+            context.report.add((*version_loc, "bugs"), "'bugs' requires 'use: devnet'", key=True)
         if not version.run and not version.env:
             text = (
                 f"version '{name}' is identical to the initial version: give it a 'run' or an 'env' of its "
                 "own"
             )
-            context.report.add(where, text, key=True)
+            context.report.add(version_loc, text, key=True)
 
 
 def check_upgrades(drafts: Sequence[ParsedStep], groups: Sequence[Group], context: Context) -> None:
     """Report upgrades to a version that no group defines."""
-    known = sorted({v for g in groups for v in (*g.versions, *([g.version] if g.version else []))})
-    others = any(g.versions for g in groups)
+    known_versions = sorted(
+        {
+            version
+            for group in groups
+            for version in (*group.versions, *([group.version] if group.version else []))
+        }
+    )
+    has_other_versions = any(group.versions for group in groups)
     for parsed in drafts:
         fault = parsed.step.fault if parsed.step is not None else None
-        if not isinstance(fault, Upgrade) or (others and fault.to in known):
+        if not isinstance(fault, Upgrade) or (has_other_versions and fault.to in known_versions):
             continue
-        hint = nearest_or_all(fault.to, known) if others else ": no group of nodes has 'versions'"
+        hint = (
+            nearest_or_all(fault.to, known_versions)
+            if has_other_versions
+            else ": no group of nodes has 'versions'"
+        )
         context.report.add((*parsed.loc, parsed.kind, "to"), f"there is no version '{fault.to}'{hint}")

@@ -43,8 +43,8 @@ def within_and_hold(
     expectation: Expectation, units: Mapping[str, float], learnt_s: float = HOLD_S
 ) -> tuple[float, float]:
     """Return ``within`` and ``hold`` in seconds. ``learnt_s`` is the default for ``hold``."""
-    usual = BEFORE_WITHIN_S if expectation.phase == "before" else 0.0
-    within = expectation.within.seconds(units) if expectation.within else usual
+    default_within_s = BEFORE_WITHIN_S if expectation.phase == "before" else 0.0
+    within = expectation.within.seconds(units) if expectation.within else default_within_s
     return within, expectation.hold.seconds(units) if expectation.hold else learnt_s
 
 

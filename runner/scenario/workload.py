@@ -79,23 +79,28 @@ def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] =
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'workload' is an empty list: add a workload, or remove 'workload'")
     workloads: list[Workload] = []
-    for index, one in enumerate(ensure_list(raw)):
-        where = (*loc, index) if isinstance(raw, list) else loc
-        workload = _read_one(one, where, context, known)
+    for index, raw_workload in enumerate(ensure_list(raw)):
+        workload_loc = (*loc, index) if isinstance(raw, list) else loc
+        workload = _read_one_workload(raw_workload, workload_loc, context, known)
         if workload is None:
             continue
         if any(workload.name == other.name for other in workloads):
-            if isinstance(one, dict) and "name" in one:
-                context.report.add((*where, "name"), f"there is already a workload named '{workload.name}'")
+            if isinstance(raw_workload, dict) and "name" in raw_workload:
+                context.report.add(
+                    (*workload_loc, "name"), f"there is already a workload named '{workload.name}'"
+                )
                 continue
             workload = replace(workload, name=f"{workload.name}-{index + 1}")
         workloads.append(workload)
     return tuple(workloads)
 
 
-def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> Workload | None:
-    given = _restore_arguments(raw, loc, context)
-    parts = _parts(given, loc, context)
+def _read_one_workload(
+    raw: Any, loc: Loc, context: Context, node_variables: Collection[str]
+) -> Workload | None:
+    """Parse one workload: its ``send`` request or preset, then its register or its read-back requests."""
+    verbatim = _restore_arguments(raw, loc, context)
+    parts = _validate_requests(verbatim, loc, context)
     fields = (
         None
         if parts is None
@@ -103,11 +108,11 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> W
     )
     if fields is None:
         return None
-    collect(fields, given, loc, context)
-    _sets(raw, loc, context)
+    collect(fields, verbatim, loc, context)
+    _check_static_selectors(raw, loc, context)
     preset = None
     if isinstance(fields.send, str) or fields.send.use is not None:
-        preset = _preset(fields.send, raw, loc, context, known)
+        preset = _preset_with_overrides(fields.send, raw, loc, context, node_variables)
         if preset is None:
             return None
         send: RequestTemplate | None = preset.send
@@ -130,9 +135,9 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> W
                 fields.register_ or RegisterFields(), overrides, send, register, loc, context
             )
     else:
-        find = _lookup("find", fields.find, preset.find if preset else None, raw, loc, context)
-        read = _lookup("read", fields.read, preset.read if preset else None, raw, loc, context)
-        reject_register_variables(filter(None, (send, find, read)), known, loc, context)
+        find = _read_lookup("find", fields.find, preset.find if preset else None, raw, loc, context)
+        read = _read_lookup("read", fields.read, preset.read if preset else None, raw, loc, context)
+        reject_register_variables(filter(None, (send, find, read)), node_variables, loc, context)
     if send is None:
         return None
     if (find or read) and send.program == () and preset is None and "$" not in request_text(send):
@@ -154,69 +159,79 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> W
     )
 
 
-def _preset(
-    given: str | SendFields, raw: Any, loc: Loc, context: Context, known: Collection[str]
+def _preset_with_overrides(
+    send: str | SendFields, raw: Any, loc: Loc, context: Context, node_variables: Collection[str]
 ) -> WorkloadPreset | None:
     """Return the named preset with the workload's overrides, or None if it does not exist."""
-    use = given if isinstance(given, str) else str(given.use)
-    at = (*loc, "send") if isinstance(raw, dict) else loc
-    if not isinstance(given, str):
-        for key in sorted(given.model_fields_set - _OF_PRESETS):
+    use = send if isinstance(send, str) else str(send.use)
+    send_loc = (*loc, "send") if isinstance(raw, dict) else loc
+    if not isinstance(send, str):
+        for key in sorted(send.model_fields_set - _OF_PRESETS):
             text = f"'use' and '{key}' cannot be combined in 'send': a preset has its own request"
-            context.report.add((*at, key), text, key=True)
-        check_headers(given, lambda text, *keys, key=True: context.report.add((*at, *keys), text, key=key))
-        at = (*at, "use")
-    preset = _find_preset(use, at, context)
+            context.report.add((*send_loc, key), text, key=True)
+        check_headers(
+            send, lambda text, *keys, key=True: context.report.add((*send_loc, *keys), text, key=key)
+        )
+        send_loc = (*send_loc, "use")
+    preset = _find_preset(use, send_loc, context)
     if preset is None:
         return None
     register = preset.register
     templates = preset.send, preset.find, preset.read, *((register.read, register.cas) if register else ())
-    requests = " ".join(request_text(r) for r in templates if r).replace("$$", "")
-    variables = {name for name in _NAMED.findall(requests) if not name.startswith("port_")}
-    for name in sorted(variables - {*REQUEST_VARIABLES, *NODE_VARIABLES, *known}):
+    request_texts = " ".join(request_text(template) for template in templates if template).replace("$$", "")
+    variables = {name for name in _NAMED.findall(request_texts) if not name.startswith("port_")}
+    for name in sorted(variables - {*REQUEST_VARIABLES, *NODE_VARIABLES, *node_variables}):
         text = f"preset '{use}' needs '${name}' for each node: add a network 'setup' step with 'save: {name}'"
-        context.report.add(at, text)
-    if isinstance(given, str):
+        context.report.add(send_loc, text)
+    if isinstance(send, str):
         return preset
-    template = request_of(given)
+    overrides = request_of(send)
 
-    def mine(request: RequestTemplate) -> RequestTemplate:
-        return replace(request, ask=apply_overrides(request.ask, (request.ask,), template))
+    def with_overrides(request: RequestTemplate) -> RequestTemplate:
+        return replace(request, ask=apply_overrides(request.ask, (request.ask,), overrides))
 
     if register:
-        register = replace(register, read=mine(register.read), cas=register.cas and mine(register.cas))
-    find, read = (request and mine(request) for request in (preset.find, preset.read))
-    return replace(preset, send=mine(preset.send), find=find, read=read, register=register)
+        register = replace(
+            register, read=with_overrides(register.read), cas=register.cas and with_overrides(register.cas)
+        )
+    find, read = (request and with_overrides(request) for request in (preset.find, preset.read))
+    return replace(preset, send=with_overrides(preset.send), find=find, read=read, register=register)
 
 
 def _find_preset(use: str, loc: Loc, context: Context) -> WorkloadPreset | None:
+    """Return a bundled, installed or file preset; report an unknown name and return None."""
     if use in presets():
         return load_preset(use)
     if is_external(use, context):
         return read_external(use, loc, context, _parse_preset)
-    known = [*presets(), *INSTALLED]
-    unknown = f"'{use}' is not a workload preset ({', '.join(known)}){spelling_hint(use, known)}"
-    context.report.add(loc, INSTALLED.problem(use) or unknown)
+    known_presets = [*presets(), *INSTALLED]
+    message = (
+        f"'{use}' is not a workload preset ({', '.join(known_presets)}){spelling_hint(use, known_presets)}"
+    )
+    context.report.add(loc, INSTALLED.problem(use) or message)
     return None
 
 
-def _lookup(
-    key: str, given: ReadFields | None, preset: RequestTemplate | None, raw: Any, loc: Loc, context: Context
+def _read_lookup(
+    key: str, fields: ReadFields | None, preset: RequestTemplate | None, raw: Any, loc: Loc, context: Context
 ) -> RequestTemplate | None:
     """Return ``find`` or ``read``: the workload's own request, or the preset's with adjustments."""
-    if given is None:
+    if fields is None:
         return preset
     if preset is None or raw[key].keys() & {*REQUEST_KINDS}:
-        return _own_lookup(key, given, raw, loc, context) or preset
-    for field in sorted(given.model_fields_set - {"at", "within", "behind"}):
+        return _read_custom_lookup(key, fields, raw, loc, context) or preset
+    for field in sorted(fields.model_fields_set - {"at", "within", "behind"}):
         text = f"'{field}' applies only to a custom request, which needs one of {', '.join(REQUEST_KINDS)}"
         context.report.add((*loc, key, field), text, key=True)
-    if isinstance(given, LookupFields) and "behind" in given.model_fields_set:
-        return replace(preset, behind=given.behind)
+    if isinstance(fields, LookupFields) and "behind" in fields.model_fields_set:
+        return replace(preset, behind=fields.behind)
     return preset
 
 
-def _own_lookup(key: str, fields: ReadFields, raw: Any, loc: Loc, context: Context) -> RequestTemplate | None:
+def _read_custom_lookup(
+    key: str, fields: ReadFields, raw: Any, loc: Loc, context: Context
+) -> RequestTemplate | None:
+    """Parse a custom ``find`` or ``read``, and check its use of ``$key``, ``$hash`` and ``value``."""
     request = parse_request(fields, raw[key], (*loc, key), context)
     if request is not None and ("$hash" in request_text(request)) != (request.hash is not None):
         text = (
@@ -237,26 +252,26 @@ def _own_lookup(key: str, fields: ReadFields, raw: Any, loc: Loc, context: Conte
     return request
 
 
-def _parts(
-    given: Any, loc: Loc, context: Context, requests: Mapping[str, type[RequestFields]] = _REQUESTS
+def _validate_requests(
+    raw: Any, loc: Loc, context: Context, requests: Mapping[str, type[RequestFields]] = _REQUESTS
 ) -> Any:
     """Validate each request separately, so that union types do not duplicate its errors.
 
     Returns the workload with its requests parsed, or None if a request is unusable.
     """
-    parts = given
-    if requests is _REQUESTS and isinstance(given, dict) and isinstance(given.get("register"), dict):
-        register = _parts(given["register"], (*loc, "register"), context, _REGISTER_REQUESTS)
+    with_models = raw
+    if requests is _REQUESTS and isinstance(raw, dict) and isinstance(raw.get("register"), dict):
+        register = _validate_requests(raw["register"], (*loc, "register"), context, _REGISTER_REQUESTS)
         if register is None:
             return None
-        parts = {**parts, "register": register}
+        with_models = {**with_models, "register": register}
     for key, cls in requests.items():
-        if isinstance(given, dict) and isinstance(given.get(key), dict):
-            validated = validate_model(cls, given[key], (*loc, key), context.report, what=f"'{key}'")
+        if isinstance(raw, dict) and isinstance(raw.get(key), dict):
+            validated = validate_model(cls, raw[key], (*loc, key), context.report, what=f"'{key}'")
             if validated is None:
                 return None
-            parts = {**parts, key: validated}
-    return parts
+            with_models = {**with_models, key: validated}
+    return with_models
 
 
 def _restore_arguments(raw: Any, loc: Loc, context: Context) -> Any:
@@ -273,18 +288,22 @@ def _restore_arguments(raw: Any, loc: Loc, context: Context) -> Any:
     }
 
 
-def _sets(raw: Any, loc: Loc, context: Context) -> None:
-    given = raw if isinstance(raw, dict) else {}
-    lookups = [key for key in ("find", "read") if isinstance(given.get(key), dict)]
-    sets = [((*loc, "to"), given.get("to")), *(((*loc, key, "at"), given[key].get("at")) for key in lookups)]
-    for where, chosen in sets:
-        for key in chosen if isinstance(chosen, dict) else ():
+def _check_static_selectors(raw: Any, loc: Loc, context: Context) -> None:
+    """Report node selectors of a workload that depend on facts or on the seed."""
+    fields = raw if isinstance(raw, dict) else {}
+    lookups = [key for key in ("find", "read") if isinstance(fields.get(key), dict)]
+    selectors = [
+        ((*loc, "to"), fields.get("to")),
+        *(((*loc, key, "at"), fields[key].get("at")) for key in lookups),
+    ]
+    for selector_loc, selector in selectors:
+        for key in selector if isinstance(selector, dict) else ():
             if key in _RUNTIME_FIELDS:
                 text = (
                     f"'{key}' is not allowed in a workload, which uses a fixed set of nodes: select them by "
                     "name, zone, host or label"
                 )
-                context.report.add((*where, key), text, key=True)
+                context.report.add((*selector_loc, key), text, key=True)
 
 
 def presets() -> Sequence[str]:
@@ -299,6 +318,7 @@ def load_preset(name: str) -> WorkloadPreset:
 
 
 def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
+    """Parse the requests of a workload preset file; None if they are missing or invalid."""
     if not file.has("send", "register" if "register" in file.data else "find"):
         return None
     data = _restore_arguments(file.data, (), file.context)
@@ -306,7 +326,7 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
     for key, cls in _REQUESTS.items():
         fields = validate_model(cls, data[key], (key,), file.report) if key in data else None
         if isinstance(fields, ReadFields):
-            templates[key] = _own_lookup(key, fields, data, (), file.context)
+            templates[key] = _read_custom_lookup(key, fields, data, (), file.context)
         else:
             templates[key] = (
                 None if fields is None else parse_request(fields, data[key], (key,), file.context)
@@ -331,6 +351,6 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
 
 
 def _preset_register(file: PresetFile, data: Any, send: RequestTemplate) -> Register | None:
-    parts = _parts(data["register"], ("register",), file.context, _REGISTER_REQUESTS)
+    parts = _validate_requests(data["register"], ("register",), file.context, _REGISTER_REQUESTS)
     fields = None if parts is None else validate_model(RegisterFields, parts, ("register",), file.report)
     return None if fields is None else parse_register(fields, data, send, None, (), file.context)

@@ -24,51 +24,59 @@ if TYPE_CHECKING:
 def check_workload_predicates(loads: Sequence[Workload], context: Context) -> None:
     """Check each workload predicate against the declared workloads."""
     for predicate, loc in context.of_loads:
-        named = [load for load in loads if predicate.load in (None, load.name)]
-        chosen = [load for load in named if predicate.selects(load.name, is_register=bool(load.register))]
+        matching = [workload for workload in loads if predicate.load in (None, workload.name)]
+        applicable = [
+            workload
+            for workload in matching
+            if predicate.selects(workload.name, is_register=bool(workload.register))
+        ]
         if not loads:
             context.report.add(loc, f"'{predicate.name}' needs a workload: add a 'workload' section")
-        elif not named:
-            known = nearest_or_all(str(predicate.load), [load.name for load in loads])
-            context.report.add(loc, f"there is no workload '{predicate.load}'{known}")
-        elif not chosen and predicate.registers:
-            text = f"'{predicate.name}' needs a register workload, and '{named[0].name}' is none"
+        elif not matching:
+            hint = nearest_or_all(str(predicate.load), [workload.name for workload in loads])
+            context.report.add(loc, f"there is no workload '{predicate.load}'{hint}")
+        elif not applicable and predicate.registers:
+            text = f"'{predicate.name}' needs a register workload, and '{matching[0].name}' is none"
             context.report.add(loc, f"{text}: use a preset such as etcd-register, or add 'register'")
-        elif not chosen:
-            text = f"'{predicate.name}' needs unique keys, but workload '{named[0].name}' overwrites its keys"
+        elif not applicable:
+            text = (
+                f"'{predicate.name}' needs unique keys, but workload '{matching[0].name}' overwrites its keys"
+            )
             context.report.add(loc, f"{text}: use 'linearizable', or add a workload without 'register'")
-        elif predicate.lookup == "read" and (mute := [load.name for load in chosen if not load.read]):
-            text = f"'no_stale_read' needs a read request for workload '{mute[0]}': give it a 'read'"
+        elif predicate.lookup == "read" and (
+            without_read := [workload.name for workload in applicable if not workload.read]
+        ):
+            text = f"'no_stale_read' needs a read request for workload '{without_read[0]}': give it a 'read'"
             context.report.add(loc, text)
-        elif predicate.lookup == "find" and (why := _unsupported_reason(predicate, chosen)):
-            context.report.add(loc, why)
+        elif predicate.lookup == "find" and (reason := _unsupported_reason(predicate, applicable)):
+            context.report.add(loc, reason)
 
 
 def check_availability(
     expected: Sequence[ParsedExpectation], loads: Sequence[Workload], context: Context
 ) -> None:
     """Require something for ``available`` to examine."""
-    for one in expected if not loads else ():
-        predicates = _predicates(one.made.that) if one.made else ()
-        if any(p.name == "available" and not p.needs().facts for p in predicates):
+    for expectation in expected if not loads else ():
+        predicates = _predicates(expectation.made.that) if expectation.made else ()
+        if any(predicate.name == "available" and not predicate.needs().facts for predicate in predicates):
             context.report.add(
-                one.loc, "'available' needs a workload, or a 'fact' that must rise, such as height"
+                expectation.loc, "'available' needs a workload, or a 'fact' that must rise, such as height"
             )
 
 
-def _unsupported_reason(predicate: WorkloadPredicate, loads: Sequence[Workload]) -> str:
+def _unsupported_reason(predicate: WorkloadPredicate, workloads: Sequence[Workload]) -> str:
     """Return why the workloads' read-back cannot support the predicate, or an empty string."""
-    for load in loads:
-        if load.find is None:
-            return f"the writes of workload '{load.name}' cannot be read back: give it a 'find'"
-        by_program = predicate.name == "nothing_twice" and load.find.program
+    for workload in workloads:
+        if workload.find is None:
+            return f"the writes of workload '{workload.name}' cannot be read back: give it a 'find'"
+        by_program = predicate.name == "nothing_twice" and workload.find.program
         if predicate.name in ("included", "nothing_twice") and not (
-            load.find.by_height or (by_program and load.find.counts)
+            workload.find.by_height or (by_program and workload.find.counts)
         ):
             remedy = "which is read back by key: use a 'find' that reads blocks by their '$height'"
             if by_program:
                 remedy += ", or whose program reports 'KEY twice' ('counts: true')"
-            return f"'{predicate.name}' cannot be evaluated for workload '{load.name}', {remedy}"
+            return f"'{predicate.name}' cannot be evaluated for workload '{workload.name}', {remedy}"
     return ""
 
 
@@ -80,7 +88,9 @@ def check_waiting(
 ) -> None:
     """Reject conditions that wait for a predicate which is only evaluated after the run."""
     for loc, expression in _awaited_conditions(drafts, expected, aborts):
-        if name := next((one.name for one in _predicates(expression) if one.afterwards), None):
+        if name := next(
+            (predicate.name for predicate in _predicates(expression) if predicate.afterwards), None
+        ):
             text = (
                 f"'{name}' is evaluated only after the run, so it cannot be used in a trigger, an abort "
                 "condition or 'before'"
@@ -91,6 +101,7 @@ def check_waiting(
 def _awaited_conditions(
     parsed_steps: Sequence[ParsedStep], expected: Sequence[ParsedExpectation], aborts: Sequence[Abort]
 ) -> Iterator[tuple[Loc, That]]:
+    """Yield each condition that a run waits for, with its path: triggers, ``before`` and aborts."""
     for parsed in parsed_steps:
         if parsed.step is not None:
             loc = ("timeline", parsed.index)

@@ -29,17 +29,21 @@ def json_path(text: str) -> tuple[str | int, ...]:
     """Split ``kvs.0.value`` or ``kvs[0].value`` into keys and indexes. ``.`` is the whole document."""
     if text == ".":
         return ()
-    steps = re.sub(r"\[([0-9]+)\]", r".\1", text).removeprefix(".").split(".")
-    return tuple(int(step) if step.isdecimal() else step for step in steps)
+    parts = re.sub(r"\[([0-9]+)\]", r".\1", text).removeprefix(".").split(".")
+    return tuple(int(part) if part.isdecimal() else part for part in parts)
 
 
 def _value(value: Any) -> Any:
+    """Parse an expected value, such as ``$word`` or ``data.value == $word``."""
     match = re.fullmatch(_VALUE, value) if isinstance(value, str) else None
+    # Group 1 is the optional JSON path, and group 2 the text, which must not be another comparison.
     if match is None or re.match(r"[^$]*(?:!=|[<>]=?| =) ", match[2]):
         text = "invalid 'value' {v}: expected the text that 'send' writes, as in $word or data.value == $word"
         raise problem("value", text, v=format_value(value))
-    if other := re.search(r"\$(?!key|word|number)\S+", match[2].replace("$$", "")):
-        raise problem("value", "'value' cannot use {v}: use $key, $word or $number", v=format_value(other[0]))
+    if variable := re.search(r"\$(?!key|word|number)\S+", match[2].replace("$$", "")):
+        raise problem(
+            "value", "'value' cannot use {v}: use $key, $word or $number", v=format_value(variable[0])
+        )
     return ExpectedValue(json_path(match[1]) if match[1] else (), match[2].strip("'\""))
 
 

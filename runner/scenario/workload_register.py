@@ -28,28 +28,34 @@ def parse_register(
     context: Context,
 ) -> Register | None:
     """Return the register of the workload ``raw`` at ``loc``, or None after reporting its problems."""
-    problems_before, at = len(context.report.found), (*loc, "register")
+    problems_before, register_loc = len(context.report.found), (*loc, "register")
     for key in (key for key in ("find", "read") if raw.get(key) is not None):
         text = f"'{key}' needs unique keys, but a register overwrites its keys: use a second workload"
         context.report.add((*loc, key), text, key=True)
     register = preset or Register(fields.keys, send, send if send.program else None)
     if "keys" in fields.model_fields_set:
         register = replace(register, keys=fields.keys)
-    if fields.read and (read := _request("read", fields.read, raw, send, at, context)):
+    if fields.read and (
+        read := _read_register_request("read", fields.read, raw, send, register_loc, context)
+    ):
         value, revision = (json_path(path or ".") for path in (fields.read.value, fields.read.revision))
         register = replace(
             register, read=replace(read, coded=fields.read.coded), value=value, revision=revision
         )
     elif not (fields.read or preset or send.program):
         context.report.add(
-            at, "'register' needs 'read': the request that returns the value of '$key'", key=True
+            register_loc, "'register' needs 'read': the request that returns the value of '$key'", key=True
         )
     if fields.cas is not None:
-        cas = _request("cas", fields.cas, raw, send, at, context) if fields.cas else None
+        cas = (
+            _read_register_request("cas", fields.cas, raw, send, register_loc, context)
+            if fields.cas
+            else None
+        )
         register = replace(register, cas=cas)
     if not send.program and len(context.report.found) == problems_before:
         _check_variables("send", send, (*loc, "send"), context)
-        _check_comparison(register, at, context)
+        _check_comparison(register, register_loc, context)
     return register if len(context.report.found) == problems_before else None
 
 
@@ -57,13 +63,16 @@ def reject_register_variables(
     requests: Iterable[RequestTemplate], known: Collection[str], loc: Loc, context: Context
 ) -> None:
     """Report a register's variables in a workload that has none. ``known`` has the per-node variables."""
-    for name in sorted({name for one in requests for name in _variables(one)} & {*VARIABLES} - {*known}):
+    for name in sorted(
+        {name for request in requests for name in _variables(request)} & {*VARIABLES} - {*known}
+    ):
         context.report.add(loc, f"'${name}' is neither a parameter nor a node variable, and needs 'register'")
 
 
-def _request(
+def _read_register_request(
     key: str, fields: RequestFields, raw: Mapping[str, Any], send: RequestTemplate, loc: Loc, context: Context
 ) -> RequestTemplate | None:
+    """Parse a register's ``read`` or ``cas`` request, and check its variables."""
     if send.program or fields.program:
         text = f"a register's 'program' gets all operations: put it in 'send', and remove '{key}'"
         context.report.add((*loc, key), text, key=True)
@@ -78,27 +87,31 @@ def _variables(request: RequestTemplate) -> set[str]:
     return set(_VARIABLE.findall(f"{request_text(request)} {request.program}".replace("$$", "")))
 
 
-def _stems(request: RequestTemplate) -> set[str]:
+def _base_variables(request: RequestTemplate) -> set[str]:
+    """Return the request variables in use, without encoding suffixes such as ``_base64``."""
     return {name.partition("_")[0] for name in _variables(request) & {*REQUEST_VARIABLES}}
 
 
 def _check_variables(key: str, request: RequestTemplate, loc: Loc, context: Context) -> None:
+    """Report a register request that is a command, uses a foreign variable or lacks a required one."""
     if request.ask.command:
         text = "a register cannot use 'command', whose exit code is ambiguous: use 'http', 'rpc' or 'program'"
         context.report.add(loc, text, key=True)
         return
-    used = _stems(request)
+    used = _base_variables(request)
     for name in sorted(used - {*_STEMS[key]}):
         allowed = ", ".join(f"${stem}" for stem in _STEMS[key])
         context.report.add(loc, f"a register's '{key}' cannot use '${name}': use {allowed}", key=True)
+    # The first two variables, ``$key`` and ``$value``, are required where they are allowed.
     for name in (name for name in _STEMS[key][:2] if name not in used):
         context.report.add(loc, f"a register's '{key}' must contain '${name}'", key=True)
 
 
 def _check_comparison(register: Register, loc: Loc, context: Context) -> None:
+    """Report a ``cas`` that compares nothing, or that uses a revision which ``read`` does not provide."""
     if register.cas is None:
         return
-    used = _stems(register.cas)
+    used = _base_variables(register.cas)
     if not used & {"expected", "revision"}:
         context.report.add(loc, "'cas' compares nothing: put '$expected' or '$revision' in it", key=True)
     elif "revision" in used and not register.revision:

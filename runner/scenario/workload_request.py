@@ -37,12 +37,16 @@ def parse_request(
     fields: RequestFields, raw: Mapping[str, Any], loc: Loc, context: Context
 ) -> RequestTemplate | None:
     """Return the template of a request, and report keys that do not fit its kind."""
-    kind = next((w for w in REQUEST_KINDS if getattr(fields, w) is not None), None)
+    kind = next((candidate for candidate in REQUEST_KINDS if getattr(fields, candidate) is not None), None)
     if kind is None:
         if not context.report.found_within(loc):
             context.report.add(loc, f"a request needs one of {', '.join(REQUEST_KINDS)}")
         return None
-    others = [w for w in REQUEST_KINDS if w in raw and w != kind and not (kind == "rpc" and w == "http")]
+    others = [
+        candidate
+        for candidate in REQUEST_KINDS
+        if candidate in raw and candidate != kind and not (kind == "rpc" and candidate == "http")
+    ]
     for other in others:
         context.report.add(
             (*loc, other), f"'{kind}' and '{other}' cannot be combined in one request: remove one", key=True
@@ -62,10 +66,12 @@ def parse_request(
             loc, f"'{kind}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}"
         )
     check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
-    words = fields.command or fields.program
-    if words:
-        line = " ".join(words).replace("$$", "$")
-        context.programs.append(ForeignProgram("workload", words[0], line, context.report.where(loc, False)))
+    argv = fields.command or fields.program
+    if argv:
+        command_line = " ".join(argv).replace("$$", "$")
+        context.programs.append(
+            ForeignProgram("workload", argv[0], command_line, context.report.where(loc, False))
+        )
     return _to_request(fields)
 
 

@@ -74,6 +74,7 @@ class _Frame:
     dropped: bool = False
 
     def next_loc(self) -> Loc | None:
+        """Return the document path of the next value in this container; None if it is discarded."""
         if self.loc is None or self.dropped:
             return None
         return (*self.loc, len(self.into) if isinstance(self.into, list) else self.key or "")
@@ -93,26 +94,26 @@ def read(text: str | bytes, file: str) -> Document:
         document.data = None
     except yaml.YAMLError as error:
         document.data = None
-        document.problems.append(_syntax(error, builder.lines, file))
+        document.problems.append(_syntax_problem(error, builder.lines, file))
     return document
 
 
 def of_data(data: Any, file: str) -> Document:
     """Copy plain data into a document, with synthetic positions that are unique and ordered."""
     document = Document(json.loads(json.dumps(data), parse_constant=str, parse_int=_parse_int))
-    marks = (Position(file, 1, column) for column in itertools.count(1))
-    left: list[tuple[Loc, Any]] = [((), document.data)]
-    while left:
-        loc, value = left.pop()
+    positions = (Position(file, 1, column) for column in itertools.count(1))
+    pending: list[tuple[Loc, Any]] = [((), document.data)]
+    while pending:
+        loc, value = pending.pop()
         if loc and isinstance(loc[-1], str):
-            document.keys[loc] = next(marks)
-        document.values[loc] = next(marks)
+            document.keys[loc] = next(positions)
+        document.values[loc] = next(positions)
         if isinstance(value, dict | list) and len(loc) >= MAX_DEPTH:
             return Document(problems=[Problem(file, 1, 1, f"nested deeper than {MAX_DEPTH} levels")])
         if isinstance(value, dict):
-            left.extend(((*loc, key), inner) for key, inner in reversed(value.items()))
+            pending.extend(((*loc, key), child) for key, child in reversed(value.items()))
         elif isinstance(value, list):
-            left.extend(((*loc, i), value[i]) for i in reversed(range(len(value))))
+            pending.extend(((*loc, i), value[i]) for i in reversed(range(len(value))))
         elif not isinstance(value, str):
             document.words[loc] = json.dumps(value)
     return document
@@ -124,6 +125,7 @@ def _parse_int(digits: str) -> int | str:
 
 
 def _decode(text: str | bytes, file: str, document: Document) -> str | None:
+    """Decode the input as UTF-8; record a problem and return None if it is too large or invalid."""
     raw = text.encode("utf-8", "surrogatepass") if isinstance(text, str) else text
     if len(raw) > MAX_BYTES:
         document.problems.append(Problem(file, 1, 1, "the file exceeds the size limit of 1 MiB"))
@@ -153,74 +155,80 @@ class _Builder:
         self.out.problems.append(Problem(mark.file, mark.line, mark.column, message))
 
     def take(self, event: yaml.Event) -> None:
+        """Add one YAML parser event to the document."""
         if isinstance(event, yaml.ScalarEvent):
-            self._scalar(event)
+            self._on_scalar(event)
         elif isinstance(event, yaml.MappingStartEvent):
-            self._open(event, {})
+            self._open_container(event, {})
         elif isinstance(event, yaml.SequenceStartEvent):
-            self._open(event, [])
+            self._open_container(event, [])
         elif isinstance(event, yaml.MappingEndEvent | yaml.SequenceEndEvent):
             frame = self.stack.pop()
             if frame.is_key:
                 self.stack[-1].key, self.stack[-1].dropped = "", True
             elif self.stack:
-                self._placed(self.stack[-1])
+                self._finish_entry(self.stack[-1])
         elif isinstance(event, yaml.AliasEvent):
             self.problem(
-                self._mark(event), "anchors and aliases (& and *) are not supported: write the value out"
+                self._position(event), "anchors and aliases (& and *) are not supported: write the value out"
             )
-            self._value(None, event)
+            self._add_value(None, event)
         elif isinstance(event, yaml.DocumentStartEvent):
             self.documents += 1
             if self.documents > 1:
                 self.problem(
-                    self._mark(event), "a file must contain one YAML document, but '---' begins a second one"
+                    self._position(event),
+                    "a file must contain one YAML document, but '---' begins a second one",
                 )
                 raise _Stop
 
-    def _mark(self, event: yaml.Event) -> Position:
+    def _position(self, event: yaml.Event) -> Position:
         start: Any = event.start_mark
         return Position(self.file, start.line + 1, start.column + 1)
 
-    def _checked(self, event: yaml.Event) -> Position:
-        mark = self._mark(event)
+    def _check_event(self, event: yaml.Event) -> Position:
+        """Count a value, report its anchor or tag, and return its position. Raises _Stop at the limit."""
+        position = self._position(event)
         self.count += 1
         if self.count > MAX_VALUES:
-            self.problem(mark, f"more than {MAX_VALUES} values: too large for a scenario")
+            self.problem(position, f"more than {MAX_VALUES} values: too large for a scenario")
             raise _Stop
         if getattr(event, "anchor", None):
-            self.problem(mark, "anchors and aliases (& and *) are not supported: write the value out")
+            self.problem(position, "anchors and aliases (& and *) are not supported: write the value out")
         if getattr(event, "tag", None):
-            self.problem(mark, f"tags are not supported: leave out '{event.tag}'")  # type: ignore[attr-defined]
-        return mark
+            self.problem(position, f"tags are not supported: leave out '{event.tag}'")  # type: ignore[attr-defined]
+        return position
 
     def _awaits_key(self) -> bool:
         top = self.stack[-1] if self.stack else None
         return top is not None and isinstance(top.into, dict) and top.key is None
 
-    def _open(self, event: yaml.Event, into: list[Any] | dict[str, Any]) -> None:
-        mark = self._checked(event)
+    def _open_container(self, event: yaml.Event, container: list[Any] | dict[str, Any]) -> None:
+        """Start a list or mapping, which is discarded if it stands where a key belongs."""
+        position = self._check_event(event)
         if len(self.stack) >= MAX_DEPTH:
-            self.problem(mark, f"nested deeper than {MAX_DEPTH} levels")
+            self.problem(position, f"nested deeper than {MAX_DEPTH} levels")
             raise _Stop
         if self._awaits_key():
-            self.problem(mark, "a key must be plain text, not a list or a mapping")
-            self.stack.append(_Frame(into, None, is_key=True))
+            self.problem(position, "a key must be plain text, not a list or a mapping")
+            self.stack.append(_Frame(container, None, is_key=True))
             return
         loc = self.stack[-1].next_loc() if self.stack else ()
-        self._put(into, loc, mark)
-        self.stack.append(_Frame(into, loc))
+        self._store(container, loc, position)
+        self.stack.append(_Frame(container, loc))
 
-    def _scalar(self, event: Any) -> None:
-        mark = self._checked(event)
+    def _on_scalar(self, event: Any) -> None:
+        """Add a scalar as a key or a value, and record its source text and any trailing comment."""
+        position = self._check_event(event)
         if self._awaits_key():
-            self._key(self.stack[-1], event.value, mark)
+            self._on_key(self.stack[-1], event.value, position)
             return
+        # A quoted or block scalar is always a string.
         if not event.implicit[0]:
-            self._value(event.value, event)
+            self._add_value(event.value, event)
             return
-        value = self._resolve(event.value, mark)
-        loc = self._value(value, event)
+        value = self._resolve_scalar(event.value, position)
+        loc = self._add_value(value, event)
         if loc is None:
             return
         if not isinstance(value, str):
@@ -231,35 +239,38 @@ class _Builder:
             if re.match(r"[ \t]+#", rest):
                 self.out.cut[loc] = rest.strip()
 
-    def _key(self, frame: _Frame, text: str, mark: Position) -> None:
+    def _on_key(self, frame: _Frame, text: str, position: Position) -> None:
+        """Start a mapping entry; a merge key or a duplicate is reported, and its value discarded."""
         frame.key = text
         if frame.loc is None:
             return
         loc = (*frame.loc, text)
         if text == "<<":
-            self.problem(mark, "merge keys (<<) are not supported: write the values out")
+            self.problem(position, "merge keys (<<) are not supported: write the values out")
             frame.dropped = True
         elif text in frame.into:
             first = self.out.keys[loc]
-            self.problem(mark, f"'{text}' is given twice, first on line {first.line}")
+            self.problem(position, f"'{text}' is given twice, first on line {first.line}")
             frame.dropped = True
         else:
-            self.out.keys[loc] = mark
+            self.out.keys[loc] = position
 
-    def _value(self, value: Any, event: yaml.Event) -> Loc | None:
+    def _add_value(self, value: Any, event: yaml.Event) -> Loc | None:
+        """Add a scalar to the open container, and return its path; None if it is discarded."""
         if self._awaits_key():  # an alias as a key
             self.stack[-1].key, self.stack[-1].dropped = "", True
             return None
         loc = self.stack[-1].next_loc() if self.stack else ()
-        self._put(value, loc, self._mark(event))
+        self._store(value, loc, self._position(event))
         if self.stack:
-            self._placed(self.stack[-1])
+            self._finish_entry(self.stack[-1])
         return loc
 
-    def _put(self, value: Any, loc: Loc | None, mark: Position) -> None:
+    def _store(self, value: Any, loc: Loc | None, position: Position) -> None:
+        """Store a value in the open container, or as the document's root, unless it is discarded."""
         if loc is None:
             return
-        self.out.values[loc] = mark
+        self.out.values[loc] = position
         if not self.stack:
             self.out.data = value
         elif isinstance(self.stack[-1].into, list):
@@ -267,17 +278,18 @@ class _Builder:
         else:
             self.stack[-1].into[self.stack[-1].key or ""] = value
 
-    def _placed(self, frame: _Frame) -> None:
+    def _finish_entry(self, frame: _Frame) -> None:
         frame.key, frame.dropped = None, False
 
-    def _resolve(self, text: str, mark: Position) -> Any:
+    def _resolve_scalar(self, text: str, position: Position) -> Any:
+        """Convert a plain scalar to None, a boolean, a number or text, by the YAML 1.2 core schema."""
         if _NULL.match(text):
             return None
         if _BOOL.match(text):
             return text[0] in "tT"
         if _INT.match(text):
             if len(text) > MAX_DIGITS:
-                self.problem(mark, "the number is too large")
+                self.problem(position, "the number is too large")
                 return 0
             return int(text, 0) if text[:2] in ("0o", "0x") else int(text)
         if _FLOAT.match(text):
@@ -299,12 +311,12 @@ _SYNTAX_MESSAGES = (
 )
 
 
-def _syntax(error: yaml.YAMLError, lines: list[str], file: str) -> Problem:
+def _syntax_problem(error: yaml.YAMLError, lines: list[str], file: str) -> Problem:
     """Convert a YAML syntax error to a readable problem that names the most likely cause."""
     mark = getattr(error, "problem_mark", None) or getattr(error, "context_mark", None)
     if mark is None:
         reason = getattr(error, "reason", None) or str(error).splitlines()[0]
-        return _unreadable(reason, lines, file)
+        return _unreadable_text_problem(reason, lines, file)
     line = lines[mark.line] if mark.line < len(lines) else ""
     detail = str(getattr(error, "problem", "") or error)
     message = next((plain for part, plain in _SYNTAX_MESSAGES if part in detail), detail)
@@ -326,7 +338,8 @@ def _syntax(error: yaml.YAMLError, lines: list[str], file: str) -> Problem:
     return Problem(file, mark.line + 1, mark.column + 1, f"invalid YAML: {message}")
 
 
-def _unreadable(reason: str, lines: list[str], file: str) -> Problem:
+def _unreadable_text_problem(reason: str, lines: list[str], file: str) -> Problem:
+    """Return a problem at the first non-printable character, or else with the parser's reason."""
     for number, line in enumerate(lines, 1):
         if match := re.search("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\ud800-\udfff\ufffe\uffff]", line):
             return Problem(

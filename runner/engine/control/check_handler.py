@@ -32,13 +32,15 @@ def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply)
 
 
 def _phase(plan: Plan, now_s: float) -> dict[str, str]:
-    """Refer to the newest active fault, or else to the one that ended last."""
-    begun = [occurrence for occurrence in plan.occurrences if occurrence.start_s <= now_s]
-    if active := [occurrence for occurrence in begun if occurrence.end_s is None or occurrence.end_s > now_s]:
+    """Return the expectation's phase: during the newest active fault, else after the last to end."""
+    started = [occurrence for occurrence in plan.occurrences if occurrence.start_s <= now_s]
+    if active := [
+        occurrence for occurrence in started if occurrence.end_s is None or occurrence.end_s > now_s
+    ]:
         return {"during": max(active, key=lambda occurrence: occurrence.start_s).name}
     return (
-        {"after": max(begun, key=lambda occurrence: occurrence.last_s).name}
-        if begun
+        {"after": max(started, key=lambda occurrence: occurrence.last_s).name}
+        if started
         else {"before": "faults"}
     )
 

@@ -50,28 +50,28 @@ def request(
     run: Folder, message: Mapping[str, Any], *, within_s: float | None = TIMEOUT_S
 ) -> Mapping[str, Any]:
     """Send a request to a run directory's live network and return the reply. Raises ControlError."""
-    with socket.socket(socket.AF_UNIX) as link:
-        return _exchange(link, run, message, within_s)
+    with socket.socket(socket.AF_UNIX) as connection:
+        return _exchange(connection, run, message, within_s)
 
 
 def _exchange(
-    link: socket.socket, run: Folder, message: Mapping[str, Any] | None, within_s: float | None
+    connection: socket.socket, run: Folder, message: Mapping[str, Any] | None, within_s: float | None
 ) -> Mapping[str, Any]:
     """Connect and send ``message``, or half-close if it is None; return the reply."""
     try:
-        link.settimeout(within_s)
+        connection.settimeout(within_s)
         if message is None:
-            link.shutdown(socket.SHUT_WR)
+            connection.shutdown(socket.SHUT_WR)
         else:
             with SocketAddress(run) as address:
-                link.connect(address)
-            link.sendall(json.dumps(message).encode() + b"\n")
+                connection.connect(address)
+            connection.sendall(json.dumps(message).encode() + b"\n")
         data = b""
         while not data.endswith(b"\n"):
-            more = link.recv(1 << 16)
-            if not more:
+            chunk = connection.recv(1 << 16)
+            if not chunk:
                 break
-            data += more
+            data += chunk
     except TimeoutError:
         raise ControlError(f"the live network in {run} did not respond within {within_s} s") from None
     except OSError as error:
@@ -128,9 +128,9 @@ class ControlSession:
 def is_listening(run: Folder) -> bool:
     """Return whether the control socket accepts connections; a killed runner leaves a stale one."""
     try:
-        with SocketAddress(run) as address, socket.socket(socket.AF_UNIX) as link:
-            link.settimeout(1.0)
-            link.connect(address)
+        with SocketAddress(run) as address, socket.socket(socket.AF_UNIX) as connection:
+            connection.settimeout(1.0)
+            connection.connect(address)
     except OSError:
         return False
     return True

@@ -53,10 +53,10 @@ class ControlRequests:
                 "check": partial(start_check, self._live),
                 **TimelineRequests(self._live).requests(),
             }
-            known = handlers.get(str(message.get("do")))
-            if known is None:
+            handler = handlers.get(str(message.get("do")))
+            if handler is None:
                 raise RequestRefused(f"unknown control request '{message.get('do')}'")
-            known(message, reply)
+            handler(message, reply)
         except LinkError as error:
             reply({"error": str(error)})
         except (RequestRefused, ChoiceError, PlanError, edits.InvalidStep) as error:
@@ -76,18 +76,25 @@ class ControlRequests:
         return True
 
     def _status(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Reply with the nodes' addresses and PIDs, the active faults, and the agent's PID."""
         live = self._live
-        names = [n.name for n in live.driver.nodes]
+        names = [node.name for node in live.driver.nodes]
         members = live.driver.link.request("members", nodes=names)
         nodes = {
-            n.name: {"address": n.address, "pids": [m["pid"] for m in members.get(n.name, ())]}
-            for n in live.driver.nodes
+            node.name: {
+                "address": node.address,
+                "pids": [member["pid"] for member in members.get(node.name, ())],
+            }
+            for node in live.driver.nodes
         }
         reply({"nodes": nodes, "state": live.scheduler.model.describe(), "agent": live.driver.agent_pid})
 
     def _exec(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Start a command in a node, and reply with its PID."""
         fields = {
-            k: message[k] for k in ("node", "argv", "stdin", "stdout", "stderr", "env", "cwd") if k in message
+            key: message[key]
+            for key in ("node", "argv", "stdin", "stdout", "stderr", "env", "cwd")
+            if key in message
         }
         if not fields.get("argv"):
             raise RequestRefused("no command to execute was given")
@@ -96,6 +103,7 @@ class ControlRequests:
         reply({"pid": started["pid"]})
 
     def _wait(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Reply with the exit code of a command started by ``exec``, as soon as it has exited."""
         pid = message.get("pid")
         if pid in self._live.agent_events.codes:
             reply({"code": self._live.agent_events.codes[pid]})

@@ -62,6 +62,7 @@ class RunProcess(ControlClient):
         threading.Thread(target=self._listen, daemon=True).start()
 
     def _listen(self) -> None:
+        """Handle the child's messages until it exits, then keep the last line of its stderr."""
         assert self._process.stdout is not None
         try:
             for line in self._process.stdout:
@@ -77,6 +78,7 @@ class RunProcess(ControlClient):
             self._exited.set()
 
     def _receive(self, message: Mapping[str, Any]) -> None:
+        """Record the run directory or the outcome from a child's message, and print its note."""
         self.run = Path(message.get("run", self.run))
         self.over = message.get("over", self.over)
         if "note" in message:
@@ -101,9 +103,11 @@ class RunProcess(ControlClient):
     @property
     def reasons(self) -> list[str]:
         """The outcome's message, unless another reason contains it, with its problems and reasons."""
-        others = [str(one) for key in ("problems", "reasons") for one in self.over.get(key, ())]
+        reasons = [str(reason) for key in ("problems", "reasons") for reason in self.over.get(key, ())]
         message = str(self.over.get("message") or "")
-        return [message, *others] if message and not any(message in one for one in others) else others
+        return (
+            [message, *reasons] if message and not any(message in reason for reason in reasons) else reasons
+        )
 
     def await_steady(self) -> str:
         """Wait for the steady state; return an error message, or an empty string on success."""
@@ -143,7 +147,7 @@ def serve(work: Callable[[Mapping[str, Any], Stop], Mapping[str, Any]], *, orpha
     sys.exit(outcome.get("exit_code"))
 
 
-def emit(**what: Any) -> None:
+def emit(**message: Any) -> None:
     """Send a message to the parent."""
     with contextlib.suppress(OSError):
-        print(json.dumps(what), file=sys.__stdout__, flush=True)
+        print(json.dumps(message), file=sys.__stdout__, flush=True)

@@ -24,12 +24,12 @@ class ControlServer:
         self._socket = socket.socket(socket.AF_UNIX)
         with contextlib.suppress(FileNotFoundError):
             self._path.unlink()
-        before = os.umask(0o077)
+        previous_umask = os.umask(0o077)
         try:
             with SocketAddress(run) as address:
                 self._socket.bind(address)
         finally:
-            os.umask(before)
+            os.umask(previous_umask)
         self._socket.listen(8)
         threading.Thread(target=self._serve, name="control", daemon=True).start()
 
@@ -44,43 +44,47 @@ class ControlServer:
     def _serve(self) -> None:
         while True:
             try:
-                link, _ = self._socket.accept()
+                connection, _ = self._socket.accept()
             except OSError:
                 return
-            threading.Thread(target=self._serve_connection, args=(link,), daemon=True).start()
+            threading.Thread(target=self._serve_connection, args=(connection,), daemon=True).start()
 
-    def _serve_connection(self, link: socket.socket) -> None:
-        with link, contextlib.suppress(OSError):
-            link.settimeout(TIMEOUT_S)
+    def _serve_connection(self, connection: socket.socket) -> None:
+        """Read one JSON request of up to 1 MiB and send its reply; a session keeps the connection open."""
+        with connection, contextlib.suppress(OSError):
+            connection.settimeout(TIMEOUT_S)
             data = b""
             while not data.endswith(b"\n") and len(data) < 1 << 20:
-                more = link.recv(1 << 16)
-                if not more:
+                chunk = connection.recv(1 << 16)
+                if not chunk:
                     return
-                data += more
+                data += chunk
             try:
                 message = json.loads(data)
                 if not isinstance(message, dict):
                     raise ValueError("expected a JSON object")
             except ValueError as error:
-                link.sendall(json.dumps({"error": f"invalid control request: {error}"}).encode() + b"\n")
+                connection.sendall(
+                    json.dumps({"error": f"invalid control request: {error}"}).encode() + b"\n"
+                )
                 return
             reply = self._await_reply(message)
+            # Only the reply that opens a client session contains its ID, ``whose``.
             if "whose" in reply:
-                reply = self._hold_session(link, reply)
-            link.sendall(json.dumps(reply).encode() + b"\n")
+                reply = self._hold_session(connection, reply)
+            connection.sendall(json.dumps(reply).encode() + b"\n")
 
-    def _hold_session(self, link: socket.socket, reply: Mapping[str, Any]) -> Mapping[str, Any]:
+    def _hold_session(self, connection: socket.socket, reply: Mapping[str, Any]) -> Mapping[str, Any]:
         """Confirm a session, wait for the client's EOF, and return the reply to ``leave``."""
         with contextlib.suppress(OSError):
-            link.sendall(json.dumps(reply).encode() + b"\n")
-            link.settimeout(None)
-            while link.recv(1 << 16):
+            connection.sendall(json.dumps(reply).encode() + b"\n")
+            connection.settimeout(None)
+            while connection.recv(1 << 16):
                 pass
         return self._await_reply({"do": "leave", "whose": reply["whose"]})
 
     def _await_reply(self, message: Mapping[str, Any]) -> Mapping[str, Any]:
         """Queue a request for the event loop and wait for its reply."""
-        box: queue.SimpleQueue[Mapping[str, Any]] = queue.SimpleQueue()
-        self._put({"event": "control", "message": message, "reply": box.put})
-        return box.get()
+        reply_queue: queue.SimpleQueue[Mapping[str, Any]] = queue.SimpleQueue()
+        self._put({"event": "control", "message": message, "reply": reply_queue.put})
+        return reply_queue.get()

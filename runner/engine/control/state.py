@@ -51,4 +51,4 @@ class RunControl:
 
     def retry_replies(self) -> None:
         """Poll the control requests whose replies were deferred."""
-        self._waiting = [answered for answered in self._waiting if not answered()]
+        self._waiting = [try_reply for try_reply in self._waiting if not try_reply()]

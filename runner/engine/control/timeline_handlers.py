@@ -79,58 +79,67 @@ class TimelineRequests:
 
     def _inject(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Add steps to the timeline. A step without ``at`` starts, or awaits its condition, from now."""
-        live, now, soon = self._live, self._now(), self._earliest_start()
-        plan, since = live.scheduler.plan, float(message.get("since_s") or 0.0)
-        known = {s.name for s in plan.scenario.timeline}
-        known |= {t.step for t in live.watch.history.occurrences.values()}
-        steps = [_parse_step(s) for s in message.get("steps") or [message.get("step") or {}]]
+        live, now, earliest_start = self._live, self._now(), self._earliest_start()
+        plan, since_s = live.scheduler.plan, float(message.get("since_s") or 0.0)
+        used_names = {step.name for step in plan.scenario.timeline}
+        used_names |= {occurrence.step for occurrence in live.watch.history.occurrences.values()}
+        steps = [_parse_step(raw_step) for raw_step in message.get("steps") or [message.get("step") or {}]]
         session_steps = live.run_control.present.get(str(message["whose"])) if "whose" in message else set()
         if session_steps is None:
             raise RequestRefused("the experiment is over")
         for step in steps:
-            step.setdefault("at", f"{(now if 'when' in step else soon) - since:.3f}s")
-            if step.setdefault("name", _unused_name(known)) in known:
+            step.setdefault("at", f"{(now if 'when' in step else earliest_start) - since_s:.3f}s")
+            if step.setdefault("name", _unused_name(used_names)) in used_names:
                 raise RequestRefused(
                     f"a step named '{step['name']}' already exists: choose another name (a later experiment"
                     " can reuse the name once that step has ended)"
                 )
-            known.add(step["name"])
-        grown = edits.with_steps(
+            used_names.add(step["name"])
+        extended_plan = edits.with_steps(
             plan,
             steps,
-            since_s=since,
+            since_s=since_s,
             seed=message.get("seed"),
             unlimited=not live.run_control.led,
         )
-        names = {s["name"] for s in steps}
-        require_injectable(grown, names, live.driver.network)
-        new = [t for t in grown.occurrences if t.step in names]
-        late = next((t for t in new if t.start_s < now), None)
-        if late is not None:
+        new_step_names = {step["name"] for step in steps}
+        require_injectable(extended_plan, new_step_names, live.driver.network)
+        new_occurrences = [
+            occurrence for occurrence in extended_plan.occurrences if occurrence.step in new_step_names
+        ]
+        overdue = next((occurrence for occurrence in new_occurrences if occurrence.start_s < now), None)
+        if overdue is not None:
             raise RequestRefused(
-                f"'{late.name}' is scheduled in the past: it starts at {late.start_s:g}s, and the timeline"
-                f" is at {now:.1f}s"
+                f"'{overdue.name}' is scheduled in the past: it starts at {overdue.start_s:g}s, "
+                f"and the timeline is at {now:.1f}s"
             )
-        live.switch_plan(grown)
-        session_steps |= names
+        live.switch_plan(extended_plan)
+        session_steps |= new_step_names
         live.scheduler.send_ahead()
-        reply(_injection_reply(grown, steps[0]["name"]))
+        reply(_injection_reply(extended_plan, steps[0]["name"]))
 
     def _reply_when_active(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Reply with a step's targets and times once it is active."""
-        live, name, over = self._live, str(message.get("step")), self._live.over
+        live, name, was_over = self._live, str(message.get("step")), self._live.over
 
-        def answered() -> bool:
+        def try_reply() -> bool:
             history, plan = live.watch.history, live.scheduler.plan
-            occurrence = next((t for t in history.occurrences.values() if name in (t.step, t.name)), None)
+            occurrence = next(
+                (
+                    candidate
+                    for candidate in history.occurrences.values()
+                    if name in (candidate.step, candidate.name)
+                ),
+                None,
+            )
             change = history.line.near(occurrence.start, TIME_TOLERANCE_S) if occurrence else None
             if occurrence is not None and change is not None:
                 reply(journal_entries.fault_started_reply(occurrence, change, live.clock))
                 return True
-            if live.over and not over:
+            if live.over and not was_over:
                 raise RequestRefused(f"the run was over before '{name}' began: {live.why or 'it was ended'}")
-            if why := live.triggers.abandon_reason(name):
-                raise RequestRefused(why)
+            if reason := live.triggers.abandon_reason(name):
+                raise RequestRefused(reason)
             if name in plan.withdrawn:
                 raise RequestRefused(
                     f"'{name}' will not start: this step, or a step that it depends on, was cancelled"
@@ -139,41 +148,48 @@ class TimelineRequests:
                 raise RequestRefused(f"there is no step '{name}'")
             return False
 
-        self._defer(answered, reply)
+        self._defer(try_reply, reply)
 
     def _await(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Reply at a time given in step syntax: ``at`` a time, or ``when`` a condition holds."""
         live, name = self._live, "awaited"
-        since = float(message.get("since_s") or 0.0)
-        now = f"{self._now() - since:.3f}s"
-        step = {"at": now, **message["step"], "name": name, "activity": IDLE}
-        scenario = edits.scenario_with_steps(live.scheduler.plan, [step], since)
-        waits = scenario.timeline[-1]
+        since_s = float(message.get("since_s") or 0.0)
+        current_time = f"{self._now() - since_s:.3f}s"
+        # The wait is expressed as a step that does nothing, so that it is parsed like any other step.
+        step = {"at": current_time, **message["step"], "name": name, "activity": IDLE}
+        scenario = edits.scenario_with_steps(live.scheduler.plan, [step], since_s)
+        awaited_step = scenario.timeline[-1]
 
-        def answered() -> bool:
+        def try_reply() -> bool:
             plan, now = replace(live.scheduler.plan, scenario=scenario), self._now()
-            opens = opens_at(plan, name, live.triggers.genesis_s())
-            if opens is None or now < opens:
+            opens_s = opens_at(plan, name, live.triggers.genesis_s())
+            if opens_s is None or now < opens_s:
                 return False
-            result = live.watch.evaluate(waits.when, since=opens) if waits.when is not None else None
+            result = (
+                live.watch.evaluate(awaited_step.when, since=opens_s)
+                if awaited_step.when is not None
+                else None
+            )
             if result is None or result.answer is Answer.HELD:
                 reply({"now_s": round(now, 3), "reason": result.reason if result else ""})
                 return True
-            until = wait_deadline(waits.within, scenario.network.units, opens)
-            if now > until:
-                raise RequestRefused(f"condition not met within {until - opens:g} s: {result.reason}")
+            deadline_s = wait_deadline(awaited_step.within, scenario.network.units, opens_s)
+            if now > deadline_s:
+                raise RequestRefused(f"condition not met within {deadline_s - opens_s:g} s: {result.reason}")
             return False
 
-        self._defer(answered, reply)
+        self._defer(try_reply, reply)
 
     def _heal(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """End all active faults. Pending steps remain, except those of the session ``whose``.
+        """End all active faults, and cancel the pending steps of the client session ``whose``.
 
-        With ``steps``, cancel only those.
+        If the message lists ``steps``, cancel only those.
         """
         live, at = self._live, self._earliest_start()
         if "steps" in message:
-            self._end_with(edits.cancel_steps(live.scheduler.plan, message["steps"], at), at, reply)
+            self._end_faults_and_reply(
+                edits.cancel_steps(live.scheduler.plan, message["steps"], at), at, reply
+            )
             return
         session_steps = live.run_control.present.get(str(message.get("whose")), set())
         plan = (
@@ -181,36 +197,40 @@ class TimelineRequests:
             if session_steps
             else live.scheduler.plan
         )
-        self._end_with(edits.end_faults(plan, at), at, reply)
+        self._end_faults_and_reply(edits.end_faults(plan, at), at, reply)
 
     def _withdraw(self, message: Mapping[str, Any], reply: Reply) -> None:
         """End a session's active faults and cancel its pending steps."""
         live, at = self._live, self._earliest_start()
         session_steps = live.run_control.present.get(str(message.get("whose")), set())
-        self._end_with(edits.cancel_steps(live.scheduler.plan, session_steps, at), at, reply)
+        self._end_faults_and_reply(edits.cancel_steps(live.scheduler.plan, session_steps, at), at, reply)
 
     def _leave(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Withdraw a session's steps and close the session."""
         self._withdraw(message, reply)
         self._live.run_control.present.pop(str(message.get("whose")), None)
 
-    def _end_with(self, after: Plan, at: float, reply: Reply) -> None:
+    def _end_faults_and_reply(self, new_plan: Plan, at: float, reply: Reply) -> None:
         """Switch to a plan that ends some faults at ``at``, and reply once they have ended."""
         live = self._live
-        before = live.scheduler.plan
-        names = [t.name for t in after.occurrences if t not in before.occurrences and t.start_s <= at]
-        live.switch_plan(after)
+        old_plan = live.scheduler.plan
+        ended_names = [
+            occurrence.name
+            for occurrence in new_plan.occurrences
+            if occurrence not in old_plan.occurrences and occurrence.start_s <= at
+        ]
+        live.switch_plan(new_plan)
         live.scheduler.send_ahead()
 
-        def answered() -> bool:
+        def try_reply() -> bool:
             history = live.watch.history
-            ends = [end for n in names if (end := history.occurrences[n].end) is not None]
+            ends = [end for name in ended_names if (end := history.occurrences[name].end) is not None]
             if all(history.line.near(end, TIME_TOLERANCE_S) for end in ends):
-                reply({"healed": names})
+                reply({"healed": ended_names})
                 return True
             return False
 
-        self._defer(answered, reply)
+        self._defer(try_reply, reply)
 
     def _expect(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Reply with the scenario reduced to this expectation (or none), and when it can be judged."""
@@ -220,9 +240,9 @@ class TimelineRequests:
         scenario = edits.load_document(
             {**plan.scenario.resolved, "abort": [], "expect": expectations}, "the expectation"
         )
-        now, over = self._now(), live.over and live.run_control.led
-        closes = now if over else judged_at(plan, scenario.expect, live.expected)
-        reply({"scenario": scenario.resolved, "closes_s": closes, "now_s": now, "over": over})
+        now, is_over = self._now(), live.over and live.run_control.led
+        closes_s = now if is_over else judged_at(plan, scenario.expect, live.expected)
+        reply({"scenario": scenario.resolved, "closes_s": closes_s, "now_s": now, "over": is_over})
 
     def _steady(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Reply once the network is in its steady state.
@@ -233,14 +253,14 @@ class TimelineRequests:
         requested_at = live.clock.now()
         if live.clock.zero is None:
 
-            def answered() -> bool:
+            def try_reply() -> bool:
                 self._refuse_if_over()
                 if live.watch.steady(live.clock.now()).reached:
                     reply({"verdict": "held", "reason": "the network is in its steady state"})
                     return True
                 return False
 
-            self._defer(answered, reply)
+            self._defer(try_reply, reply)
             return
         resolved = live.scheduler.plan.scenario.resolved
         scenario = edits.load_document(
@@ -254,9 +274,10 @@ class TimelineRequests:
         """Return a poll function that replies once the expectation has held long enough or timed out."""
         live, units = self._live, self._live.scheduler.plan.scenario.network.units
         within_s, hold_s = within_and_hold(expectation, units, live.watch.history.hold_s())
+        # Holds at most one item: the time of the sample since which the expectation has held.
         held_since: list[float] = []
 
-        def answered() -> bool:
+        def try_reply() -> bool:
             now, snapshot = live.clock.now(), live.watch.history.snapshot
             result = live.watch.evaluate(expectation.that, since=live.clock.timeline(requested_at))
             if result.answer is not Answer.HELD or snapshot is None:
@@ -279,7 +300,7 @@ class TimelineRequests:
                 return True
             return False
 
-        return answered
+        return try_reply
 
     # -- externally controlled runs
 
@@ -288,33 +309,40 @@ class TimelineRequests:
         live = self._live
         live.run_control.begin(live.clock.now())
 
-        def answered() -> bool:
+        def try_reply() -> bool:
             if live.clock.zero is None:
                 self._refuse_if_over()
                 return False
             if live.followed is not None:
-                self._forget()
-            client = {k: v for k, v in message.items() if k == "whose"}
-            live.run_control.present |= {str(v): set() for v in client.values()}
-            reply({"since_s": 0.0 if live.run_control.led else live.clock.timeline(), **client})
+                self._forget_finished_steps()
+            # A message with ``whose`` opens a client session with that ID.
+            session = {key: value for key, value in message.items() if key == "whose"}
+            live.run_control.present |= {str(session_id): set() for session_id in session.values()}
+            reply({"since_s": 0.0 if live.run_control.led else live.clock.timeline(), **session})
             return True
 
-        self._defer(answered, reply)
+        self._defer(try_reply, reply)
 
-    def _forget(self) -> None:
+    def _forget_finished_steps(self) -> None:
         """Drop finished steps when a new client session starts on a long-lived network."""
         live = self._live
-        before = live.scheduler.plan
-        until = min(live.scheduler.begun_until, live.clock.timeline())
-        after = edits.prune_finished(before, until)
-        steps = {s.name for s in before.scenario.timeline} - {s.name for s in after.scenario.timeline}
-        known = {t.name: t.step for t in live.watch.history.occurrences.values()}
-        stay = {t.step for t in after.occurrences}
-        occurrences = [name for name, step in known.items() if step not in stay]
-        live.scheduler.set_plan(after)
-        live.triggers.forget(steps)
-        live.reachability.forget(occurrences)
-        emit(live.write, AnewEvent, forgotten=occurrences)
+        old_plan = live.scheduler.plan
+        until_s = min(live.scheduler.begun_until, live.clock.timeline())
+        pruned_plan = edits.prune_finished(old_plan, until_s)
+        dropped_steps = {step.name for step in old_plan.scenario.timeline} - {
+            step.name for step in pruned_plan.scenario.timeline
+        }
+        step_by_occurrence = {
+            occurrence.name: occurrence.step for occurrence in live.watch.history.occurrences.values()
+        }
+        remaining_steps = {occurrence.step for occurrence in pruned_plan.occurrences}
+        dropped_occurrences = [
+            name for name, step in step_by_occurrence.items() if step not in remaining_steps
+        ]
+        live.scheduler.set_plan(pruned_plan)
+        live.triggers.forget(dropped_steps)
+        live.reachability.forget(dropped_occurrences)
+        emit(live.write, AnewEvent, forgotten=dropped_occurrences)
 
     def _finish(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Heal and judge the run, keeping its network. A ``why`` marks the run as interrupted.
@@ -327,33 +355,42 @@ class TimelineRequests:
             raise RequestRefused(
                 "this network has no externally controlled run to finish: use 'seatrial down' to stop it"
             )
-        why = str(message.get("why") or "")
-        failed = "; ".join(map(str, message.get("failed") or ()))
+        interrupt_reason = str(message.get("why") or "")
+        failure_reasons = "; ".join(map(str, message.get("failed") or ()))
         if not live.over:
-            scenario, more = edits.with_actual_durations(live.scheduler.plan), message.get("expect") or ()
-            live.judged = edits.with_expectations(scenario, more, skipped=bool(message.get("skipped")))
-            if failed and not why:
-                emit(live.write, TriggerEvent, step="", when=failed, met=False)
-        live.end("interrupt" if why else "abort" if failed else "plan", why or failed)
+            scenario, added_expectations = (
+                edits.with_actual_durations(live.scheduler.plan),
+                message.get("expect") or (),
+            )
+            live.judged = edits.with_expectations(
+                scenario, added_expectations, skipped=bool(message.get("skipped"))
+            )
+            if failure_reasons and not interrupt_reason:
+                emit(live.write, TriggerEvent, step="", when=failure_reasons, met=False)
+        live.end(
+            "interrupt" if interrupt_reason else "abort" if failure_reasons else "plan",
+            interrupt_reason or failure_reasons,
+        )
 
-        def answered() -> bool:
+        # ``followed``, the plan as it was executed, is set once the run has ended.
+        def try_reply() -> bool:
             if live.followed is not None:
                 reply({})
             return live.followed is not None
 
-        self._defer(answered, reply)
+        self._defer(try_reply, reply)
 
-    def _defer(self, answered: Callable[[], bool], reply: Reply) -> None:
-        """Poll the callback ``answered`` until it replies to the client; send RequestRefused as an error."""
+    def _defer(self, try_reply: Callable[[], bool], reply: Reply) -> None:
+        """Poll ``try_reply`` until it has replied to the client; send RequestRefused as an error."""
 
-        def tried() -> bool:
+        def try_reply_or_refuse() -> bool:
             try:
-                return answered()
+                return try_reply()
             except RequestRefused as error:
                 reply({"error": str(error), "refused": True})
                 return True
 
-        self._live.run_control.defer_reply(tried)
+        self._live.run_control.defer_reply(try_reply_or_refuse)
 
     def _refuse_if_over(self) -> None:
         if self._live.over:
@@ -367,7 +404,7 @@ class TimelineRequests:
 
     def _earliest_start(self) -> float:
         """Return the timeline time for a change that should start immediately."""
-        self._now()
+        self._now()  # raises before the steady state
         return self._live.scheduler.earliest_start()
 
 
@@ -377,19 +414,21 @@ def _parse_step(step: Mapping[str, Any] | str) -> dict[str, Any]:
         return dict(step)
     document = yaml_parser.read(step, "step")
     if document.problems or not isinstance(document.data, dict):
-        why = "; ".join([*map(str, document.problems), "not a valid step"])
-        raise RequestRefused(f"{why}: write partition=halves for=10s, or '{{for: 10s, partition: halves}}'")
+        problems = "; ".join([*map(str, document.problems), "not a valid step"])
+        raise RequestRefused(
+            f"{problems}: write partition=halves for=10s, or '{{for: 10s, partition: halves}}'"
+        )
     return document.data
 
 
-def _unused_name(known: Collection[str]) -> str:
+def _unused_name(used_names: Collection[str]) -> str:
     """Generate an unused step name."""
-    return next(name for n in count(1) if (name := f"injected-{n}") not in known)
+    return next(name for n in count(1) if (name := f"injected-{n}") not in used_names)
 
 
 def _injection_reply(plan: Plan, step: str) -> dict[str, Any]:
     """Describe a newly injected step."""
-    occurrence = next((t for t in plan.occurrences if t.step == step), None)
+    occurrence = next((occurrence for occurrence in plan.occurrences if occurrence.step == step), None)
     if occurrence is None:
         return {"trial": step, "targets": [], "ends_s": None, "waits": why_open(plan, step)}
     return {"trial": occurrence.name, "targets": list(occurrence.chosen.targets), "ends_s": occurrence.end_s}

@@ -32,7 +32,12 @@ def controller_warnings(plan: Plan) -> tuple[str, ...]:
 
 def storage_warnings(plan: Plan) -> tuple[str, ...]:
     """Return a warning if this user or kernel cannot inject the plan's storage faults."""
-    required = {n: by for n, by in required_capabilities(plan).items() if n in ("power_loss", "intercept")}
+    required = {
+        capability: required_by
+        for capability, required_by in required_capabilities(plan).items()
+        if capability in ("power_loss", "intercept")
+    }
+    # A capability's value is True if it is supported, or else the reason why not.
     support = {
         "loop_device": power.unsupported_reason() or True,
         "seccomp": seccomp.unsupported_reason() or True,

@@ -31,28 +31,36 @@ def check_hosts(network: Network) -> Iterator[Capability]:
     with tempfile.TemporaryDirectory(prefix="seatrial-doctor-") as folder:
         try:
             driver.open(Path(folder), run="doctor", lease_s=5.0, on_event=lambda event: None)
-            able = driver.link.capabilities
+            capabilities_by_host = driver.link.capabilities
         except NetworkError as error:
             yield Capability("agents", False, True, str(error))
             return
         finally:
-            left = driver.close()
-    summary = f"{len(driver.nodes)} found, by an agent on each of {len(able)} hosts"
+            leftovers = driver.close()
+    summary = f"{len(driver.nodes)} found, by an agent on each of {len(capabilities_by_host)} hosts"
     yield Capability(node_term(network.driver), True, True, summary)
-    if left:
+    if leftovers:
         yield Capability(
-            "agents", False, True, "; ".join(left), "the agents exit automatically within a minute"
+            "agents", False, True, "; ".join(leftovers), "the agents exit automatically within a minute"
         )
-    for host, can in able.items():
+    for host, capabilities in capabilities_by_host.items():
         problems = [
-            str(p)
-            for p in missing_capabilities(
-                {need: RequiredBy("") for need in REQUIREMENT_NAMES if need not in LOCAL_ONLY}, can, host
+            str(problem)
+            for problem in missing_capabilities(
+                {
+                    requirement: RequiredBy("")
+                    for requirement in REQUIREMENT_NAMES
+                    if requirement not in LOCAL_ONLY
+                },
+                capabilities,
+                host,
             )
         ]
         yield Capability(f"host {host}", not problems, False, "; ".join(problems) or "supports every fault")
-    if len(able) > 1:
-        yield from _check_verification(driver.link.probe_routes, alone=len(able) == len(driver.nodes))
+    if len(capabilities_by_host) > 1:
+        yield from _check_verification(
+            driver.link.probe_routes, alone=len(capabilities_by_host) == len(driver.nodes)
+        )
 
 
 def _check_verification(routes: ProbeRoutes, *, alone: bool) -> Iterator[Capability]:

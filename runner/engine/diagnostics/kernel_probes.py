@@ -31,18 +31,19 @@ def probe_all(rootless: bool) -> int:
     """Run all probes and print the results; ``boot`` calls this instead of the agent."""
     results = {
         "namespaces": {"ok": True, "detail": "as an ordinary user" if rootless else "as root"},
-        "links": _try(_links),
-        "nftables": _try(_nftables),
-        "ptrace": _try(_ptrace),
-        "vdso": _try(_vdso),
-        **_shaping(),
+        "links": _run_probe(_probe_links),
+        "nftables": _run_probe(_probe_nftables),
+        "ptrace": _run_probe(_probe_ptrace),
+        "vdso": _run_probe(_probe_vdso),
+        **_probe_shaping(),
     }
     sys.stdout.write(json.dumps(results) + "\n")
     sys.stdout.flush()
     return 0
 
 
-def _try(probe: Callable[[], str]) -> Result:
+def _run_probe(probe: Callable[[], str]) -> Result:
+    """Run a probe, and return its description or its error as a result."""
     try:
         return {"ok": True, "detail": probe()}
     except (OSError, ValueError) as error:
@@ -52,7 +53,8 @@ def _try(probe: Callable[[], str]) -> Result:
         }
 
 
-def _links() -> str:
+def _probe_links() -> str:
+    """Create two network namespaces and the switch between them."""
     lab = Lab()
     try:
         locations = lab.add(2)
@@ -61,23 +63,26 @@ def _links() -> str:
         lab.close()
 
 
-def _nftables() -> str:
-    with_table = nft.Nft()
+def _probe_nftables() -> str:
+    """Create and delete an nftables table with a forward chain."""
+    nftables = nft.Nft()
     try:
-        with_table.commit([nft.table("probe"), nft.forward_chain("probe", "forward")])
-        with_table.commit([nft.delete_table("probe")])
+        nftables.commit([nft.table("probe"), nft.forward_chain("probe", "forward")])
+        nftables.commit([nft.delete_table("probe")])
     finally:
-        with_table.close()
+        nftables.close()
     return "created a table with a forward chain"
 
 
-def _ptrace() -> str:
+def _probe_ptrace() -> str:
+    """Attach to a process from its sibling, as the clock tracer does."""
     with _Target() as target:
         _in_child(lambda: _seize(target.pid))
     return "attached to a non-child process"
 
 
-def _vdso() -> str:
+def _probe_vdso() -> str:
+    """Patch the vDSO of a running process, as clock skew does."""
     if platform.machine() not in ARCHITECTURES:
         raise ValueError(
             f"clock skew needs {' or '.join(ARCHITECTURES)}, but this CPU is {platform.machine()}"
@@ -87,22 +92,24 @@ def _vdso() -> str:
     return "patched a running process"
 
 
-def _shaping() -> dict[str, Result]:
+def _probe_shaping() -> dict[str, Result]:
     """Probe netem, HTB and NFQUEUE, and report which will be used for traffic shaping."""
     support = shaping_support()
-    names = {NETEM: "netem with HTB", NFQUEUE: "Seatrial's userspace shaper on NFQUEUE"}
-    chosen = names.get(support.mechanism)
-    queue = {"native": "via nftables 'queue'", "target": "via the NFQUEUE target"}.get(support.queue, "")
+    mechanism_names = {NETEM: "netem with HTB", NFQUEUE: "Seatrial's userspace shaper on NFQUEUE"}
+    chosen = mechanism_names.get(support.mechanism)
+    queue_detail = {"native": "via nftables 'queue'", "target": "via the NFQUEUE target"}.get(
+        support.queue, ""
+    )
     return {
         "netem": _result(support.netem, "delay, jitter, loss, reordering"),
         "htb": _result(support.htb, "bandwidth limits, priority classes"),
-        "nfqueue": _result(support.nfqueue, queue),
+        "nfqueue": _result(support.nfqueue, queue_detail),
         "shaping": {"ok": chosen is not None, "detail": f"uses {chosen}" if chosen else "not available"},
     }
 
 
-def _result(why_not: str, detail: str) -> Result:
-    return {"ok": not why_not, "detail": why_not or detail}
+def _result(unsupported_reason: str, detail: str) -> Result:
+    return {"ok": not unsupported_reason, "detail": unsupported_reason or detail}
 
 
 class _Target:
@@ -126,6 +133,7 @@ def _in_child(work: Callable[[], None]) -> None:
     """Run ``work`` in a separate process, like the clock tracer. Raises OSError or ValueError."""
     pid = os.fork()
     if pid == 0:
+        # The child reports through its exit code: an errno, or 255 for any other failure.
         code = 0
         try:
             work()
@@ -144,36 +152,38 @@ def _in_child(work: Callable[[], None]) -> None:
 
 
 def _seize(pid: int) -> None:
-    _trace(PTRACE_SEIZE, pid)
-    _trace(PTRACE_INTERRUPT, pid)
+    """Attach to a process with ptrace, wait until it stops, and detach."""
+    _call_ptrace(PTRACE_SEIZE, pid)
+    _call_ptrace(PTRACE_INTERRUPT, pid)
     os.waitpid(pid, WALL)
-    _trace(PTRACE_DETACH, pid)
+    _call_ptrace(PTRACE_DETACH, pid)
 
 
 def _rewrite_vdso(pid: int) -> None:
     """Write the last byte of the stopped target's vDSO (padding) through /proc/PID/mem, and read it back."""
-    _trace(PTRACE_SEIZE, pid)
-    _trace(PTRACE_INTERRUPT, pid)
+    _call_ptrace(PTRACE_SEIZE, pid)
+    _call_ptrace(PTRACE_INTERRUPT, pid)
     os.waitpid(pid, WALL)
     with open(f"/proc/{pid}/maps") as maps:
-        span = next((line.split()[0] for line in maps if line.rstrip().endswith("[vdso]")), None)
-    if span is None:
+        address_range = next((line.split()[0] for line in maps if line.rstrip().endswith("[vdso]")), None)
+    if address_range is None:
         raise ValueError("no vDSO")
-    last = int(span.split("-")[1], 16) - 1
-    handle = os.open(f"/proc/{pid}/mem", os.O_RDWR)
-    os.pwrite(handle, b"\x5a", last)
-    if os.pread(handle, 1, last) != b"\x5a":
+    last_address = int(address_range.split("-")[1], 16) - 1
+    memory_fd = os.open(f"/proc/{pid}/mem", os.O_RDWR)
+    os.pwrite(memory_fd, b"\x5a", last_address)
+    if os.pread(memory_fd, 1, last_address) != b"\x5a":
         raise ValueError("the vDSO write had no effect")
-    _trace(PTRACE_DETACH, pid)
+    _call_ptrace(PTRACE_DETACH, pid)
 
 
-def _trace(request: int, pid: int) -> None:
+def _call_ptrace(request: int, pid: int) -> None:
+    """Make a ptrace request that takes no address or data. Raises OSError."""
     libc = ctypes.CDLL(None, use_errno=True)
     libc.ptrace.argtypes = [ctypes.c_long, ctypes.c_long, ctypes.c_void_p, ctypes.c_void_p]
     libc.ptrace.restype = ctypes.c_long
     if libc.ptrace(request, pid, None, None) == -1:
-        number = ctypes.get_errno()
-        raise OSError(number, os.strerror(number))
+        error_number = ctypes.get_errno()
+        raise OSError(error_number, os.strerror(error_number))
 
 
 if __name__ == "__main__":

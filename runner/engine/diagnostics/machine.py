@@ -26,10 +26,10 @@ OLDEST_PYTHON = (3, 11)
 
 def check_machine() -> list[Capability]:
     """Check this machine's capabilities, starting with those that local trials require."""
-    return [_python(), *_kernel(*run_probes()), _agent(), *_optional()]
+    return [_check_python(), *_kernel_capabilities(*run_probes()), _agent(), *_check_optional()]
 
 
-def _python() -> Capability:
+def _check_python() -> Capability:
     version = platform.python_version()
     ok = sys.version_info >= OLDEST_PYTHON
     return Capability("Python", ok, True, version, "Python 3.11 or newer is needed")
@@ -41,28 +41,29 @@ def run_probes() -> tuple[Mapping[str, Any], str]:
 
     root = str(Path(runner.__file__).resolve().parent.parent)
     env = {**os.environ, "PYTHONPATH": os.pathsep.join([root, *filter(None, [os.environ.get("PYTHONPATH")])])}
-    reading, holding = os.pipe()  # the probes exit on EOF, even if this process is killed
+    read_fd, write_fd = os.pipe()  # the probes exit on EOF, even if this process is killed
     try:
-        done = subprocess.run(
-            argv, stdin=reading, capture_output=True, text=True, timeout=PROBES_WITHIN_S, env=env, check=False
+        completed = subprocess.run(
+            argv, stdin=read_fd, capture_output=True, text=True, timeout=PROBES_WITHIN_S, env=env, check=False
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         return {}, f"the kernel probes did not finish: {error}"
     finally:
-        os.close(reading)
-        os.close(holding)
+        os.close(read_fd)
+        os.close(write_fd)
     with suppress(ValueError):
-        return json.loads(done.stdout), ""
-    stderr = done.stderr.strip().splitlines()
+        return json.loads(completed.stdout), ""
+    stderr = completed.stderr.strip().splitlines()
     return {}, stderr[-1].removeprefix(
         "seatrial: "
-    ) if stderr else f"the kernel probes exited with code {done.returncode}"
+    ) if stderr else f"the kernel probes exited with code {completed.returncode}"
 
 
-def _kernel(results: Mapping[str, Any], refused: str) -> list[Capability]:
+def _kernel_capabilities(results: Mapping[str, Any], probe_error: str) -> list[Capability]:
     """Convert probe results to capabilities; report only namespaces if those were refused."""
-    if refused or "namespaces" not in results:
-        return [Capability("namespaces", False, True, "cannot be created", refused)]
+    if probe_error or "namespaces" not in results:
+        return [Capability("namespaces", False, True, "cannot be created", probe_error)]
+    # Each row: probe key, displayed name, whether local trials need it, and remedy.
     rows = (
         ("namespaces", "user, network, process and mount namespaces", True, ""),
         ("links", "virtual links and addresses", True, _module_remedy("veth")),
@@ -75,9 +76,9 @@ def _kernel(results: Mapping[str, Any], refused: str) -> list[Capability]:
         ("nfqueue", "NFQUEUE", False, _module_remedy("nfnetlink_queue and xt_NFQUEUE")),
     )
     return [
-        Capability(name, bool(r["ok"]), needed, str(r["detail"]), "" if r["ok"] else remedy)
+        Capability(name, bool(result["ok"]), needed, str(result["detail"]), "" if result["ok"] else remedy)
         for key, name, needed, remedy in rows
-        for r in [results.get(key, {"ok": False, "detail": "not checked"})]
+        for result in [results.get(key, {"ok": False, "detail": "not checked"})]
     ]
 
 
@@ -89,6 +90,7 @@ def _agent() -> Capability:
         from runner.networks.local import AGENT
     except ImportError as error:
         return Capability(name, False, True, f"cannot be loaded: {error}", "reinstall Seatrial")
+    # Each pipe is (read end, write end).
     to_agent, from_agent = os.pipe(), os.pipe()
     try:
         child = subprocess.Popen(
@@ -105,10 +107,16 @@ def _agent() -> Capability:
     link = AgentLink(from_agent[0], to_agent[1], lambda event: None)
     try:
         hello = link.handshake(within_s=10)
-        reply = link.request("create", nodes=[_node("a"), _node("b")], within_s=10)["addresses"]
-        able = sorted(k for k, v in (hello.get("capabilities") or {}).items() if v is True)
-        detail = f"responded and created {len(reply)} nodes" + (
-            "; capabilities: " + ", ".join(able) if able else ""
+        addresses = link.request("create", nodes=[_dummy_node("a"), _dummy_node("b")], within_s=10)[
+            "addresses"
+        ]
+        capability_names = sorted(
+            capability
+            for capability, supported in (hello.get("capabilities") or {}).items()
+            if supported is True
+        )
+        detail = f"responded and created {len(addresses)} nodes" + (
+            "; capabilities: " + ", ".join(capability_names) if capability_names else ""
         )
         return Capability(name, True, True, detail)
     except (LinkError, KeyError, TypeError) as error:
@@ -120,7 +128,7 @@ def _agent() -> Capability:
         _wait_for_exit(child)
 
 
-def _node(name: str) -> dict[str, Any]:
+def _dummy_node(name: str) -> dict[str, Any]:
     return {
         "name": name,
         "run": ["true"],
@@ -147,18 +155,19 @@ def _wait_for_exit(child: subprocess.Popen[bytes]) -> str:
     return lines[-1].removeprefix("seatrial: ") if lines else ""
 
 
-def _optional() -> list[Capability]:
+def _check_optional() -> list[Capability]:
+    """Check the capabilities that only some faults and drivers need."""
 
-    root = os.geteuid() == 0
+    is_root = os.geteuid() == 0
     return [
-        Capability("root", root, False, "yes" if root else "no", "not needed for local trials"),
-        _cgroups(),
+        Capability("root", is_root, False, "yes" if is_root else "no", "not needed for local trials"),
+        _check_cgroups(),
         *drivers.installed(),
-        _chaostoolkit(),
+        _check_chaostoolkit(),
     ]
 
 
-def _chaostoolkit() -> Capability:
+def _check_chaostoolkit() -> Capability:
     """Check whether Chaos Toolkit is installed."""
     name, remedy = (
         "Chaos Toolkit",
@@ -170,26 +179,27 @@ def _chaostoolkit() -> Capability:
         return Capability(name, False, False, "chaostoolkit-lib is not installed", remedy)
 
 
-def _cgroups() -> Capability:
+def _check_cgroups() -> Capability:
     """Check the CPU, memory and I/O cgroup controllers with a real process."""
     remedy = "resource limits need root or a delegated cgroup: systemd-run --user --scope -p Delegate=yes"
     labels = {CPU: "CPU", MEMORY: "memory", IO: "disk I/O"}
     Owner.claim()
-    errors = {one: works(one) for one in labels}
-    able = [labels[one] for one, why in errors.items() if why is None]
-    problems = [f"{labels[one]}: {why}" for one, why in errors.items() if why is not None]
+    errors = {controller: works(controller) for controller in labels}
+    working = [labels[controller] for controller, error in errors.items() if error is None]
+    problems = [f"{labels[controller]}: {error}" for controller, error in errors.items() if error is not None]
     detail = "; ".join(
-        [f"can limit {', '.join(able)}"] * bool(able) + [f"cannot limit {text}" for text in problems]
+        [f"can limit {', '.join(working)}"] * bool(working) + [f"cannot limit {text}" for text in problems]
     )
     return Capability("cgroups", not problems, False, detail, remedy)
 
 
 def _module_remedy(module: str, package: str = "") -> str:
-    more = f" (on Debian and Ubuntu in the package {package})" if package else ""
-    return f"as root: modprobe {module.split()[0]}, or a kernel built with {module}{more}"
+    package_note = f" (on Debian and Ubuntu in the package {package})" if package else ""
+    return f"as root: modprobe {module.split()[0]}, or a kernel built with {module}{package_note}"
 
 
 def _ptrace_remedy() -> str:
+    """Return how to allow ptrace, depending on whether Yama restricts it."""
     with suppress(OSError):
         scope = Path("/proc/sys/kernel/yama/ptrace_scope").read_text().strip()
         if scope in ("1", "2", "3"):

@@ -38,7 +38,7 @@ class Anchors:
     def add(self, name: str, point: Point, t: float) -> None:
         """Keep the node's block from before the fault ``name``."""
         self._anchors.pop(name, None)
-        ended = [one for one, anchor in self._anchors.items() if not anchor.fault_active]
+        ended = [fault_name for fault_name, anchor in self._anchors.items() if not anchor.fault_active]
         if len(self._anchors) >= MAX_ANCHORS and ended[1:]:
             del self._anchors[ended[1]]  # 'after: faults' needs the first fault's anchor
         self._anchors[name] = _Anchor(point, t, attempts=1) if self._watched else _Anchor(point, inf)
@@ -72,13 +72,19 @@ class Anchors:
         """Choose a pre-fault block that the node has reached but not confirmed since a fault or restart."""
         if self.due > t:
             return None
-        return self._choose([a for a in self._anchors.values() if a.attempts and a.point[0] <= tip], t)
+        return self._choose(
+            [anchor for anchor in self._anchors.values() if anchor.attempts and anchor.point[0] <= tip], t
+        )
 
     def routine_height(self, tip: int, t: float) -> int | None:
         """Choose, round-robin, the next pre-fault block that is due for a periodic re-read."""
         if not self._watched:
             return None
-        due = [a for a in self._anchors.values() if a.point[0] <= tip and a.due <= t + REPEAT_S / 2]
+        due = [
+            anchor
+            for anchor in self._anchors.values()
+            if anchor.point[0] <= tip and anchor.due <= t + REPEAT_S / 2
+        ]
         return self._choose(due, t)
 
     def heights(self) -> list[int]:
@@ -87,9 +93,10 @@ class Anchors:
 
     @staticmethod
     def _choose(anchors: list[_Anchor], t: float) -> int | None:
+        """Choose the anchor with the most priority queries left, then the one queried longest ago."""
         if not anchors:
             return None
-        anchor = min(reversed(anchors), key=lambda one: (-one.attempts, one.queried))
+        anchor = min(reversed(anchors), key=lambda candidate: (-candidate.attempts, candidate.queried))
         anchor.queried, anchor.attempts = t, max(0, anchor.attempts - 1)
         return anchor.point[0]
 

@@ -24,45 +24,53 @@ class BlockBatches:
     def __init__(self) -> None:
         self._tips: list[int] = []
         """The last two tips of the running process."""
-        self._first: int | None = None
+        self._first_tip: int | None = None
         """The first tip of the running process. A snapshot sync may have left a gap below it."""
-        self._below = 0
-        self._recent: list[int] = []
-        self._old: list[int] | None = None
+        self._height_below_recent = 0
+        self._recent_heights: list[int] = []
+        self._old_heights: list[int] | None = None
 
     def saw_tip(self, height: int) -> None:
         """Record that the node's tip has moved to a height."""
-        if self._old is None:
+        if self._old_heights is None:
             top = (height - 1) // STRIDE * STRIDE  # nodes that start at similar heights read the same ones
-            self._old = [top - offset for offset in OLD_OFFSETS if top > offset]
-        if self._first is None:
-            self._first = height
+            self._old_heights = [top - offset for offset in OLD_OFFSETS if top > offset]
+        if self._first_tip is None:
+            self._first_tip = height
         if self._tips and 0 < height - self._tips[-1] <= MAX_SKIPPED:
-            self._below, self._recent = self._tips[0], list(range(self._tips[-1], height))
+            self._height_below_recent, self._recent_heights = (
+                self._tips[0],
+                list(range(self._tips[-1], height)),
+            )
             self._tips = [self._tips[-1], height]
         else:
-            self._tips, self._recent = [height], []
+            self._tips, self._recent_heights = [height], []
 
     def restarted(self) -> None:
         """Discard the previous process's tips. Old blocks that were not read yet may have been replaced."""
-        self._tips, self._first, self._recent = [], None, []
-        self._old = None if self._old is None else []
+        self._tips, self._first_tip, self._recent_heights = [], None, []
+        self._old_heights = None if self._old_heights is None else []
 
     def next_heights(self, count: int) -> list[int]:
         """Return at most ``count`` heights to read in the next round."""
-        recent, self._recent = self._recent[: count - 2], self._recent[count - 2 :]
-        heights = list(dict.fromkeys([self._below, *recent, self._tips[-1]])) if recent else []
-        while self._old and len(heights) < count:
-            heights.append(self._old.pop(0))
+        # Two places are reserved for the blocks below and above the recent heights.
+        recent, self._recent_heights = self._recent_heights[: count - 2], self._recent_heights[count - 2 :]
+        heights = list(dict.fromkeys([self._height_below_recent, *recent, self._tips[-1]])) if recent else []
+        while self._old_heights and len(heights) < count:
+            heights.append(self._old_heights.pop(0))
         return heights
 
     def empty_slots(self, results: Mapping[int, Lookup]) -> list[int]:
         """Return the heights of one round that have no block, although a lower and a higher one has."""
-        if self._first is None:
+        if self._first_tip is None:
             return []
-        heights = [h for h, result in results.items() if result == "found" and h >= max(1, self._first)]
+        found_heights = [
+            height
+            for height, result in results.items()
+            if result == "found" and height >= max(1, self._first_tip)
+        ]
         return [
-            h
-            for h, result in results.items()
-            if result == "absent" and heights and min(heights) < h < max(heights)
+            height
+            for height, result in results.items()
+            if result == "absent" and found_heights and min(found_heights) < height < max(found_heights)
         ]

@@ -40,16 +40,29 @@ def audit(
     audits: dict[str, _NodeAudit] = {}
     for fact, chains in by_fact.items():
         for layer in by_layer(chains):
-            shared = shared_heights(list(layer.values()))
-            audits |= {f"{n}/{fact}": _NodeAudit(chain, shared, records[n].why) for n, chain in layer.items()}
-    while heights := {key: h for key, one in audits.items() if (h := one.next_height()) is not None}:
-        gets = [{**audits[key].request(requests, h), "key": key} for key, h in heights.items()]
-        responses = fetch(gets, max(TIMEOUT_S, *(get.get("timeout", 0.0) for get in gets)))
+            common_heights = shared_heights(list(layer.values()))
+            audits |= {
+                f"{node}/{fact}": _NodeAudit(chain, common_heights, records[node].why)
+                for node, chain in layer.items()
+            }
+    while heights := {
+        key: next_height
+        for key, node_audit in audits.items()
+        if (next_height := node_audit.next_height()) is not None
+    }:
+        round_requests = [
+            {**audits[key].request(requests, height), "key": key} for key, height in heights.items()
+        ]
+        responses = fetch(
+            round_requests, max(TIMEOUT_S, *(request.get("timeout", 0.0) for request in round_requests))
+        )
         if responses is None:
             break
         for key, height in heights.items():
             audits[key].add_response(height, responses.get(key, {"status": 0, "why": "unreachable"}))
-    return {fact: {n: audits[f"{n}/{fact}"].result() for n in chains} for fact, chains in by_fact.items()}
+    return {
+        fact: {node: audits[f"{node}/{fact}"].result() for node in chains} for fact, chains in by_fact.items()
+    }
 
 
 def shared_heights(chains: Sequence[NodeChain]) -> list[int]:
@@ -61,33 +74,46 @@ def shared_heights(chains: Sequence[NodeChain]) -> list[int]:
     if not tips:
         return []
     median = tips[(len(tips) - 1) // 2]
-    first = min(median, max(1, min(chain.first for chain in chains if chain.first is not None)))
-    return [tips[0], median, tips[-2:][0], *(first + (median - first) * i // SPREAD for i in range(SPREAD))]
+    lowest_height = min(median, max(1, min(chain.first for chain in chains if chain.first is not None)))
+    # ``tips[-2:][0]`` is the second highest tip, or the only one.
+    return [
+        tips[0],
+        median,
+        tips[-2:][0],
+        *(lowest_height + (median - lowest_height) * i // SPREAD for i in range(SPREAD)),
+    ]
 
 
 class _NodeAudit:
-    def __init__(self, chain: NodeChain, shared: Sequence[int], silence: str) -> None:
+    def __init__(self, chain: NodeChain, shared: Sequence[int], unresponsive_reason: str) -> None:
         assert chain.lookup is not None
         self._fact, self._query, self._slots = chain.fact, chain.lookup.question, chain.slots.fresh_copy()
         heights = dict.fromkeys([*shared[:1], *chain.anchors.heights()[::-1], *shared[1:]])
-        self._heights = [h for h in heights if chain.reached is not None and h <= chain.reached]
+        self._heights = [
+            height for height in heights if chain.reached is not None and height <= chain.reached
+        ]
         self._queue = list(self._heights)
         self._hashes: dict[int, str] = {}
         self._reasons: dict[int, str] = {}
         self._failures = 0
-        self._silence = "" if self._heights else silence or f"the node does not report '{chain.fact}'"
+        self._nothing_to_read_reason = (
+            "" if self._heights else unresponsive_reason or f"the node does not report '{chain.fact}'"
+        )
 
     def next_height(self) -> int | None:
+        """Return the next height to read, preferring empty-slot checks; None once this node is finished."""
         if self._failures >= MAX_FAILURES:
             return None
-        control = self._slots.next_height()
-        return self._queue.pop(0) if control is None and self._queue else control
+        control_height = self._slots.next_height()
+        return self._queue.pop(0) if control_height is None and self._queue else control_height
 
     def request(self, requests: Mapping[str, Mapping[str, Any]], height: int) -> dict[str, Any]:
         return at_height(requests[self._query.key], self._query.height(height))
 
     def add_response(self, height: int, response: Mapping[str, Any]) -> None:
+        """Record the block hash in a response, or why it has none, and continue the empty-slot check."""
         key, query, status = self._query.key, QueryState(self._query, patience=1), response["status"]
+        # Parse the response as a polled one, by wrapping it in a minimal sample.
         outcome = 200 <= status < 300 or (f"status {status}" if status else response.get("why", ""))
         sample = {
             "answers": {key: outcome},
@@ -103,14 +129,19 @@ class _NodeAudit:
             if result == "failed" and height not in self._reasons:
                 self._queue.append(height)  # one retry
             self._reasons[height] = query.why or "no such block"
-        if (empty := self._slots.add_result(height, result)) is not None:
-            self._hashes[empty] = EMPTY
+        if (empty_height := self._slots.add_result(height, result)) is not None:
+            self._hashes[empty_height] = EMPTY
 
     def result(self) -> NodeAudit:
-        unread = (h for h in self._heights if h not in self._hashes)
-        reasons = (f"height {h}: {self._reasons.get(h, 'the audit ended first')}" for h in unread)
+        """Return the hashes that were read, the number of heights wanted, and why the first is missing."""
+        unread = (height for height in self._heights if height not in self._hashes)
+        reasons = (
+            f"height {height}: {self._reasons.get(height, 'the audit ended first')}" for height in unread
+        )
         return {
-            "points": [[h, self._hashes[h]] for h in sorted(self._heights) if h in self._hashes],
+            "points": [
+                [height, self._hashes[height]] for height in sorted(self._heights) if height in self._hashes
+            ],
             "asked": len(self._heights),
-            "why": next(reasons, self._silence),
+            "why": next(reasons, self._nothing_to_read_reason),
         }

@@ -49,13 +49,14 @@ class EmptySlots:
 
     def next_height(self) -> int | None:
         """Return the next height to query in order to confirm that a slot is empty, if any."""
+        # The first height to try of the first remaining control.
         return self._controls[0][1][0] if self._controls else None
 
     def add_result(self, height: int, result: Lookup) -> int | None:
         """Take the result of a query; return the height that it proves empty, if any."""
         if not self._controls:
             if result == "absent":
-                self._begin(height)
+                self._start_verification(height)
             return None
         expected, heights = self._controls[0]
         if height == self._height and result == "found":
@@ -69,7 +70,8 @@ class EmptySlots:
                 self._controls, self._backoff = [], BACKOFF
         return None
 
-    def _begin(self, height: int) -> None:
+    def _start_verification(self, height: int) -> None:
+        """Start verifying an absent height, if the node has had tips near it on both sides."""
         if self._backoff:
             self._backoff -= 1
             return

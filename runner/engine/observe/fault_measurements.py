@@ -36,15 +36,15 @@ class Measurements:
         self.fleet, self.names, self.seed, self.write = fleet, names, seed, write
         self._clock = clock
         self._background = BackgroundRequests(fleet, lambda error: self.missed(str(error)))
-        self._jobs: Jobs = []
-        self._looks: Jobs = []
-        self._ahead: Jobs = []
-        self._foreseen: set[str] = set()
+        self._phase_jobs: Jobs = []
+        self._quick_jobs: Jobs = []
+        self._persistent_jobs: Jobs = []
+        self._baseline_scheduled: set[str] = set()
         self._ending = False
-        kinds = dict.fromkeys(c.measure for c in claims().values() if c.measure)
+        kinds = dict.fromkeys(claim.measure for claim in claims().values() if claim.measure)
         self._kinds = [kind(self) for kind in (*kinds, TrafficMeasurement)]
-        self._compared = {
-            kind: {name for name, c in claims().items() if type(kind) is c.measure}
+        self._baseline_claims = {
+            kind: {name for name, claim in claims().items() if type(kind) is claim.measure}
             for kind in self._kinds
             if kind.compares
         }
@@ -53,19 +53,28 @@ class Measurements:
     @property
     def busy(self) -> bool:
         """Whether a measurement is running or scheduled."""
-        return bool(self._jobs) or self._background.busy or (self._ending and bool(self._ahead))
+        return (
+            bool(self._phase_jobs) or self._background.busy or (self._ending and bool(self._persistent_jobs))
+        )
 
     def end(self) -> None:
         """Drop scheduled jobs at the end of the run; the next phase is the last one measured."""
         self._ending = True
-        self._jobs, self._looks, self._ahead = [], [], []
+        self._phase_jobs, self._quick_jobs, self._persistent_jobs = [], [], []
 
     def run_due(self) -> None:
         """Run the jobs that are due, and deliver background results."""
         now = self.timeline()
-        due = [job for jobs in (self._looks, self._ahead, self._jobs) for job in jobs if job[0] <= now]
-        self._looks, self._ahead, self._jobs = (
-            [j for j in jobs if j[0] > now] for jobs in (self._looks, self._ahead, self._jobs)
+        # Each entry is (due time, job).
+        due = [
+            entry
+            for jobs in (self._quick_jobs, self._persistent_jobs, self._phase_jobs)
+            for entry in jobs
+            if entry[0] <= now
+        ]
+        self._quick_jobs, self._persistent_jobs, self._phase_jobs = (
+            [entry for entry in jobs if entry[0] > now]
+            for jobs in (self._quick_jobs, self._persistent_jobs, self._phase_jobs)
         )
         for _, job in due:
             try:
@@ -76,32 +85,42 @@ class Measurements:
 
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the measurement state of these fault occurrences."""
-        self._foreseen -= set(occurrences)
+        self._baseline_scheduled -= set(occurrences)
         for kind in self._kinds:
             kind.forget(occurrences)
 
     def schedule_baselines(self, plan: Plan) -> None:
         """Schedule baseline measurements for newly planned faults."""
-        compared = frozenset().union(*self._compared.values())
-        fresh = [t for t in plan.occurrences if t.fault.claims() & compared and t.name not in self._foreseen]
-        self._foreseen |= {t.name for t in fresh}
+        claims_with_baseline = frozenset().union(*self._baseline_claims.values())
+        new_occurrences = [
+            occurrence
+            for occurrence in plan.occurrences
+            if occurrence.fault.claims() & claims_with_baseline
+            and occurrence.name not in self._baseline_scheduled
+        ]
+        self._baseline_scheduled |= {occurrence.name for occurrence in new_occurrences}
         for occurrence in plan.occurrences:
             for kind in self._kinds:
                 kind.foresee(occurrence)
-        if fresh:
-            self.ahead(max(0.0, self.timeline()), lambda: self._before(plan, fresh))
+        if new_occurrences:
+            self.ahead(max(0.0, self.timeline()), lambda: self._measure_baselines(plan, new_occurrences))
 
     def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> list[Probe]:
         """Return the ports that need their own heartbeats under any of these models."""
         return [probe for kind in self._kinds for probe in kind.probes(plan, models)]
 
-    def _before(self, plan: Plan, occurrences: list[PlannedOccurrence]) -> None:
+    def _measure_baselines(self, plan: Plan, occurrences: list[PlannedOccurrence]) -> None:
+        """Take the pre-fault measurements of these occurrences, in the time left until the next change."""
         now = self.timeline()
         available_s = (
-            min((t for t in change_times(plan) if t > now), default=float("inf")) - now - BEFORE_END_S
+            min((change_s for change_s in change_times(plan) if change_s > now), default=float("inf"))
+            - now
+            - BEFORE_END_S
         )
-        for kind, names in self._compared.items():
-            if matching := [t for t in occurrences if t.fault.claims() & names]:
+        for kind, claim_names in self._baseline_claims.items():
+            if matching := [
+                occurrence for occurrence in occurrences if occurrence.fault.claims() & claim_names
+            ]:
                 kind.before(plan, matching, available_s)
 
     def on_change(self, change: PlannedChange, plan: Plan, next_s: float | None) -> None:
@@ -109,8 +128,8 @@ class Measurements:
         now = self.timeline()
         until = now + SETTLE_S + FINAL_TIMEOUT_S if self._ending else next_s
         healed = self._ending and not change.model.describe()
-        self._jobs = []
-        self._looks = [j for j in self._looks if j[0] <= now + BEFORE_END_S]
+        self._phase_jobs = []
+        self._quick_jobs = [entry for entry in self._quick_jobs if entry[0] <= now + BEFORE_END_S]
         phase = Phase(plan, change, now, next_s, until, healed)
         for kind in self._kinds:
             kind.begun(phase)
@@ -131,15 +150,15 @@ class Measurements:
 
     def at(self, at_s: float, job: Job) -> None:
         """Schedule a job that is dropped if the phase ends first."""
-        self._jobs.append((at_s, job))
+        self._phase_jobs.append((at_s, job))
 
     def look(self, at_s: float, job: Job) -> None:
         """Schedule a quick job that still runs if the next phase has just begun."""
-        self._looks.append((at_s, job))
+        self._quick_jobs.append((at_s, job))
 
     def ahead(self, at_s: float, job: Job) -> None:
         """Schedule a job that runs regardless of phase changes."""
-        self._ahead.append((at_s, job))
+        self._persistent_jobs.append((at_s, job))
 
     def ask(
         self, do: str, then: Callable[[Any], None], *, otherwise: Job = lambda: None, **fields: Any

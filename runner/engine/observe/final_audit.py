@@ -30,17 +30,19 @@ class AuditContext(EventLoop, Protocol):
 
 def run_audit(live: AuditContext) -> None:
     """Write an ``audit`` event for each fact that can be queried by height. A signal cuts the audit short."""
-    link, began, pool = live.driver.link, live.clock.now(), ThreadPoolExecutor(1, "audit")
+    link, started_at, pool = live.driver.link, live.clock.now(), ThreadPoolExecutor(1, "audit")
 
     def must_stop(timeout_s: float) -> bool:
-        late = live.clock.now() - began > BUDGET * timeout_s
-        return late or bool(live.stop.asked or live.agent_lost)
+        is_late = live.clock.now() - started_at > BUDGET * timeout_s
+        return is_late or bool(live.stop.asked or live.agent_lost)
 
-    def fetch(gets: list[dict[str, Any]], timeout_s: float) -> Mapping[str, Any] | None:
+    def fetch(requests: list[dict[str, Any]], timeout_s: float) -> Mapping[str, Any] | None:
         if must_stop(timeout_s):
             return None
         within_s = BUDGET * timeout_s
-        reply = pool.submit(link.request, "fetch", eye=True, gets=gets, timeout=timeout_s, within_s=within_s)
+        reply = pool.submit(
+            link.request, "fetch", eye=True, gets=requests, timeout=timeout_s, within_s=within_s
+        )
         try:
             while not must_stop(timeout_s):
                 live.process_events(0)

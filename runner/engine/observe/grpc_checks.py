@@ -10,7 +10,7 @@ from runner.scenario.model import Observe
 
 def grpc_problems(asks: Iterable[Observe], folder: Path, label: str = "observe") -> list[str]:
     """Return the problems of a missing extra, and of queries that do not fit their descriptor sets."""
-    calls = {(ask.grpc, ask.descriptors, str(ask.params)): ask for ask in asks if ask.grpc}
+    calls = {(query.grpc, query.descriptors, str(query.params)): query for query in asks if query.grpc}
     if not calls:
         return []
     try:
@@ -21,11 +21,12 @@ def grpc_problems(asks: Iterable[Observe], folder: Path, label: str = "observe")
             f"gRPC queries need the module '{error.name}': install Seatrial with its extra, seatrial[grpc]"
         ]
     problems = []
-    for (name, descriptors, params), ask in calls.items():
+    for (name, descriptors, params), query in calls.items():
         try:
             if descriptors:
                 method = Method(Schema.from_file(folder / descriptors), name)
-                method.encode({} if "$" in params else ask.params)
+                # With variables in the parameters, only the method can be checked in advance.
+                method.encode({} if "$" in params else query.params)
         except InvalidQuery as error:
             problems.append(f"'{label}': {error}")
     return list(dict.fromkeys(problems))

@@ -27,10 +27,10 @@ class CommonHeights:
 
     def __init__(self) -> None:
         self._heights: deque[int] = deque(maxlen=MAX_COMMON_HEIGHTS)
-        self._turn = 0
+        self._round_number = 0
         self._previous_tips: dict[str, int] = {}
         """Node → its previous tip height."""
-        self._left: dict[str, int] = {}
+        self._former_tips: dict[str, int] = {}
         """Node → the height to query again."""
 
     def choose(
@@ -43,24 +43,26 @@ class CommonHeights:
         """
         if not tips:
             return {}
-        stand = sorted(tips.values())
-        self._turn += 1
-        common = stand[0] if self._turn % 2 else stand[(len(stand) - 1) // 2]
-        if common not in self._heights:
-            self._heights.append(common)
+        sorted_tips = sorted(tips.values())
+        self._round_number += 1
+        common_height = sorted_tips[0] if self._round_number % 2 else sorted_tips[(len(sorted_tips) - 1) // 2]
+        if common_height not in self._heights:
+            self._heights.append(common_height)
         chosen = {}
         for node, tip in tips.items():
             if node in busy:
                 continue
-            if (before := self._previous_tips.get(node, tip)) != tip:
+            if (previous_tip := self._previous_tips.get(node, tip)) != tip:
                 # The oldest former tip: a later one may already be on the new chain.
-                self._left[node] = min(before, tip, self._left.get(node, tip))
+                self._former_tips[node] = min(previous_tip, tip, self._former_tips.get(node, tip))
             self._previous_tips[node] = tip
-            open_ = [h for h in self._heights if h <= tip and h not in reported.get(node, ())]
-            if node in self._left and (not open_ or self._turn % 2 == 0):
-                chosen[node] = self._left.pop(node)
-            elif open_:
-                chosen[node] = max(open_)
+            unreported = [
+                height for height in self._heights if height <= tip and height not in reported.get(node, ())
+            ]
+            if node in self._former_tips and (not unreported or self._round_number % 2 == 0):
+                chosen[node] = self._former_tips.pop(node)
+            elif unreported:
+                chosen[node] = max(unreported)
         return chosen
 
 
@@ -76,7 +78,9 @@ class HeightSchedule:
         self._layers = [
             (fact, chains, CommonHeights())
             for fact in sorted(facts)
-            for chains in by_layer({n: r.chains[fact] for n, r in records.items() if fact in r.chains})
+            for chains in by_layer(
+                {node: record.chains[fact] for node, record in records.items() if fact in record.chains}
+            )
         ]
         self._round = 0
 
@@ -95,20 +99,27 @@ class HeightSchedule:
         self, fact: str, chains: Mapping[str, NodeChain], common: CommonHeights, t: float
     ) -> Iterator[tuple[QueryState | None, int | None]]:
         """Yield queries with a height each; a later height for the same query takes precedence."""
-        if all(c.lookup is c.spare and not c.awaits_reread(t + REPEAT_S) for c in chains.values()):
+        # Nothing to do if no node has a query for comparisons or a block to read again.
+        if all(
+            chain.lookup is chain.spare and not chain.awaits_reread(t + REPEAT_S) for chain in chains.values()
+        ):
             return
         tips = {node: chain.tip for node, chain in chains.items() if chain.tip is not None}
-        free = set()
+        free_nodes = set()
         for node in tips:
             chain = chains[node]
-            control, reread = chain.slots.next_height(), chain.reread_height(t)
-            yield chain.spare or chain.lookup, reread
-            yield chain.lookup, control
+            control_height, reread_height = chain.slots.next_height(), chain.reread_height(t)
+            yield chain.spare or chain.lookup, reread_height
+            yield chain.lookup, control_height
             yield from chain.next_batch()
-            if chain.lookup is not chain.spare and control is None and (chain.spare or reread is None):
-                free.add(node)
-        if free:
-            reported = {node: self._records[node].hashes.get(fact, {}) for node in free}
-            chosen = common.choose(tips, reported, busy=tips.keys() - free)
-            for node in sorted(free):
+            if (
+                chain.lookup is not chain.spare
+                and control_height is None
+                and (chain.spare or reread_height is None)
+            ):
+                free_nodes.add(node)
+        if free_nodes:
+            reported = {node: self._records[node].hashes.get(fact, {}) for node in free_nodes}
+            chosen = common.choose(tips, reported, busy=tips.keys() - free_nodes)
+            for node in sorted(free_nodes):
                 yield chains[node].lookup, chosen.get(node, chains[node].idle_height())

@@ -26,31 +26,35 @@ class LogArchive:
         self._folder, self.now = folder, now
         self._paths: dict[str, str] = {}
         self._growth: dict[str, list[Growth]] = {}
-        self._polled = 0.0
-        self._spellings = {folder, folder.absolute(), folder.resolve()}
+        self._polled_at = 0.0
+        self._folder_variants = {folder, folder.absolute(), folder.resolve()}
 
     def watch(self, node: str, log: Path) -> bool:
         """Record the growth of a log if it is written directly into the folder; return whether it is."""
-        is_inside = log.parent in self._spellings and not log.is_symlink()
+        is_inside = log.parent in self._folder_variants and not log.is_symlink()
         if is_inside:
             self._paths[node] = str(self._folder / log.name)
         return is_inside
 
     def poll_if_due(self) -> None:
         """Record which logs have grown, at a rate that falls with their number."""
-        if self._paths and self.now() - self._polled >= max(POLL_S, POLL_PER_LOG_S * len(self._paths)):
+        if self._paths and self.now() - self._polled_at >= max(POLL_S, POLL_PER_LOG_S * len(self._paths)):
             self._poll()
 
     def _poll(self) -> None:
-        since, self._polled = self._polled, self.now()
+        """Record a growth step for each log that has grown, merging steps in pairs if there are too many."""
+        previous_poll, self._polled_at = self._polled_at, self.now()
         for node, path in self._paths.items():
             steps, size = self._growth.setdefault(node, []), size_of(path)
             if steps and 0 < size < steps[-1].size:  # the log was truncated
                 steps.clear()
             if size > (steps[-1].size if steps else 0):
-                steps.append(Growth(size, since, self.now()))
+                steps.append(Growth(size, previous_poll, self.now()))
             if len(steps) % 2 == 0 and len(steps) * len(self._paths) > MAX_STEPS:
-                steps[:] = [b._replace(start=a.start) for a, b in zip(steps[::2], steps[1::2], strict=True)]
+                steps[:] = [
+                    later._replace(start=earlier.start)
+                    for earlier, later in zip(steps[::2], steps[1::2], strict=True)
+                ]
 
     def add_excerpt(self, node: str, entries: Sequence[Mapping[str, Any]], asked: float) -> None:
         """Store an agent's excerpt of a node's log, whose ages count from the time ``asked``."""
@@ -78,5 +82,6 @@ class LogArchive:
 
 
 def _shifted(step: Growth, shifts: Sequence[tuple[int, int]]) -> Growth:
+    """Adjust a growth step's size for redaction. ``shifts`` has sorted (offset, size change) pairs."""
     index = bisect_right(shifts, (step.size, inf))
     return step._replace(size=step.size + shifts[index - 1][1]) if index else step

@@ -42,7 +42,7 @@ class LogFollower:
         archive: LogArchive | None = None,
     ) -> None:
         self._driver, self._names, self._write, self._time_of = driver, names, write, time_of
-        self._judged = bool(patterns)
+        self._has_predicate_patterns = bool(patterns)
         self._patterns: dict[str, Any] = {name: {"match": regex} for name, regex in patterns.items()}
         for name in patterns:
             if name.startswith(ID_PATTERN_PREFIX):
@@ -54,7 +54,7 @@ class LogFollower:
         self._unread: list[str] = []
         self._reports: dict[str, tuple[str, float]] = {}
         """Node → the host that last reported its log, and the time up to which it was read."""
-        self._hosts: dict[str, float] = {}
+        self._last_report_by_host: dict[str, float] = {}
         self._archive, self._keeps_excerpts = archive, False
         self._start_sizes: dict[str, int] = {}
         self._crash_lookups = 0
@@ -79,14 +79,14 @@ class LogFollower:
         if self._attached:
             fields["from"] = "end" if self._followed is None else "undated"
         absent = self._driver.link.request("tail", eye=True, **fields).get("absent", ())
-        unread = [n for n in self._names if n not in files or (self._attached and n in absent)]
+        unread = [name for name in self._names if name not in files or (self._attached and name in absent)]
         if unread != self._unread and self._patterns:
             emit(self._write, UnreadEvent, nodes=unread)
         self._followed, self._unread = files, unread
 
     def drain(self, until: float) -> bool:
         """Read more of the logs; return whether all lines before ``until`` are read. Raises LinkError."""
-        if not (self._followed and self._judged):
+        if not (self._followed and self._has_predicate_patterns):
             return True
         reply = self._driver.link.request("logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S)
         return self._time_of(reply["at"]) >= until
@@ -123,32 +123,34 @@ class LogFollower:
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
         """Journal an agent's ``line``, ``log_gap`` or ``log_read`` event, or a log gap due to lost events."""
-        if not self._judged:
+        if not self._has_predicate_patterns:
             return
         kind, t, host = event["event"], self._time_of(event["at"]), event.get("host", "")
         if kind == "log_read":
-            self._progress(event, t, host)
+            self._on_read_progress(event, t, host)
         elif kind == "lost":
-            for node in (n for n, (reporter, _) in self._reports.items() if reporter == host):
-                self._unreported(node, t)
+            for node in (name for name, (reporter, _) in self._reports.items() if reporter == host):
+                self._journal_gap(node, t)
         else:
             keys = ("node", "pattern", "text", "count", "ids", "first_s", "last_s", "cause")
             fields = {key: event[key] for key in (*keys, "stamps_s", "resolution_s") if key in event}
             fields["from"] = round(min(t, max(0.0, self._time_of(event["from"]))), 6)
             relay(self._write, "log" if kind == "line" else kind, t=t, **fields)
 
-    def _progress(self, event: Mapping[str, Any], t: float, host: str) -> None:
+    def _on_read_progress(self, event: Mapping[str, Any], t: float, host: str) -> None:
+        """Journal how far a host has read its nodes' logs, and a gap if a node's former host fell silent."""
         # A local node has no log file until it is started.
         nodes = {**dict.fromkeys(() if self._attached else event["absent"], 0), **event["nodes"]}
-        self._hosts[host] = t
+        self._last_report_by_host[host] = t
         for node in nodes:
-            if node in self._reports and t - self._hosts[self._reports[node][0]] > _HANDOVER_S:
-                self._unreported(node, t)
+            if node in self._reports and t - self._last_report_by_host[self._reports[node][0]] > _HANDOVER_S:
+                self._journal_gap(node, t)
             self._reports[node] = host, t - event["behind"].get(node, 0.0)
         if nodes:
             emit(self._write, LogReadEvent, t=t, nodes=nodes, behind=event["behind"])
 
-    def _unreported(self, node: str, t: float) -> None:
+    def _journal_gap(self, node: str, t: float) -> None:
+        """Journal that a node's log is unread from its last reported position until ``t``."""
         emit(
             self._write,
             LogGapEvent,

@@ -19,21 +19,21 @@ class NodeChain:
 
     def __init__(self, fact: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
         self.fact = fact
-        self._sources = [one for one in queries if fact in one.question.observer.points]
-        self.layer = next((one.question.ask.layer for one in self._sources), "")
-        self._lookups = [one for one in self._sources if one.question.about is not None]
+        self._sources = [query for query in queries if fact in query.question.observer.points]
+        self.layer = next((query.question.ask.layer for query in self._sources), "")
+        self._lookups = [query for query in self._sources if query.question.about is not None]
         self.lookup = self._lookups[0] if self._lookups else None
         """The query by height, if there is one."""
-        self.spare = next((one for one in self._lookups if one.question.on_demand), None)
+        self.spare = next((query for query in self._lookups if query.question.on_demand), None)
         """A query by height that is not used for comparing nodes."""
-        self._has_tip_query = any(one.question.about is None for one in self._sources)
+        self._has_tip_query = any(query.question.about is None for query in self._sources)
         self._anchored = fact in watched.prefixes or fact != "head"
         self.anchors = Anchors(watched=fact in watched.prefixes)
         # Without a query by height, overlapping lists of recent blocks link the tip to the anchors.
-        traced = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
-        self._tracer = ReorgTracer() if traced else None
+        needs_tracer = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
+        self._tracer = ReorgTracer() if needs_tracer else None
         is_batched = fact in watched.reorgs and self._has_tip_query
-        self._batch = [one for one in self._lookups if is_batched and one.question.batched]
+        self._batch = [query for query in self._lookups if is_batched and query.question.batched]
         self._batches = BlockBatches()
         self._anchors_first = False
         self.slots = EmptySlots()
@@ -58,6 +58,7 @@ class NodeChain:
 
     def update(self, facts: Mapping[str, Any], t: float) -> None:
         """Update the chain from the node's current facts, and correct the blocks it returned by height."""
+        # A point is [height, hash].
         point = facts.get(self.fact)
         if isinstance(point, list):
             self._point = point
@@ -70,18 +71,20 @@ class NodeChain:
             self.slots.saw_tip(self.tip)
             if self._batch:
                 self._batches.saw_tip(self.tip)
-        batch = {one.asked: one.result(self.fact) for one in self._batch if one.asked is not None}
-        vacant = self._batches.empty_slots(batch) if batch else ()
+        batch = {query.asked: query.result(self.fact) for query in self._batch if query.asked is not None}
+        empty_heights = self._batches.empty_slots(batch) if batch else ()
         for lookup in self._lookups:
             if lookup.asked is None:
                 continue
             points = lookup.fresh.get(self.fact, [])
             if lookup.question.batched:
-                points += [[lookup.asked, EMPTY]] if lookup.asked in vacant else []
-            elif (empty := self.slots.add_result(lookup.asked, lookup.result(self.fact))) is not None:
-                points.append([empty, EMPTY])
+                points += [[lookup.asked, EMPTY]] if lookup.asked in empty_heights else []
+            elif (empty_height := self.slots.add_result(lookup.asked, lookup.result(self.fact))) is not None:
+                points.append([empty_height, EMPTY])
             # A block above the tip is not final yet, or is on a chain that the node has left.
-            lookup.fresh[self.fact] = [p for p in points if self.reached is not None and p[0] <= self.reached]
+            lookup.fresh[self.fact] = [
+                block for block in points if self.reached is not None and block[0] <= self.reached
+            ]
 
     def awaits_reread(self, t: float) -> bool:
         """Return whether any known block may have to be read again by ``t``."""
@@ -90,13 +93,13 @@ class NodeChain:
     def confirmed(self, t: float) -> list[Point]:
         """Return the blocks that the sample at ``t`` read again and found unchanged."""
         confirmed: set[Point] = set()
-        if self._tracer and (batch := [one for one in self._batch if one.asked is not None]):
-            points = [point for one in batch for point in one.points(self.fact)]
-            confirmed.update(self._tracer.check(points, min(one.sent for one in batch), rereads=True))
-        for one in (one for one in self._sources if one.responded and not one.question.batched):
-            points = one.points(self.fact)
-            confirmed.update(self.anchors.check(points, one.sent))
-            confirmed.update(self._tracer.check(points, one.sent) if self._tracer else ())
+        if self._tracer and (batch := [query for query in self._batch if query.asked is not None]):
+            points = [point for query in batch for point in query.points(self.fact)]
+            confirmed.update(self._tracer.check(points, min(query.sent for query in batch), rereads=True))
+        for query in (query for query in self._sources if query.responded and not query.question.batched):
+            points = query.points(self.fact)
+            confirmed.update(self.anchors.check(points, query.sent))
+            confirmed.update(self._tracer.check(points, query.sent) if self._tracer else ())
         return sorted(confirmed)
 
     def reread_height(self, t: float) -> int | None:

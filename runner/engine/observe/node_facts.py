@@ -71,48 +71,54 @@ class QueryState:
     _logged: dict[str, float] = field(default_factory=dict)
     """When each fact was logged."""
     _body: str = ""
-    _awaited: int = 0
-    _read: tuple[str, int | None, Reading] | None = None
+    _missed_polls: int = 0
+    _parsed: tuple[str, int | None, Reading] | None = None
+    """The last parsed response: its body, the requested height, and the resulting reading."""
 
     def update(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
-        """Take this query's part of the sample at ``t``, and return whether anything changed."""
+        """Update this query's state from the sample at ``t``, and return whether anything changed."""
         key = self.question.key
         if self.question.on_demand and self.asked is None and key not in sample.get("answers", ()):
             return False  # the usual case, at every node of a large network
-        before = self.answers, self.why, self.facts, self.dated
+        previous_facts = self.facts
+        previous_state = self.answers, self.why, previous_facts, self.dated
         self.fresh, self.asked, self.responded = {}, None, False
         self._body = sample.get("bodies", {}).get(key, self._body)
+        # The outcome is True for a success, a text for a failure, and None if no response has come.
         outcome = sample.get("answers", {}).get(key)
         if outcome is None:
             return self._on_missed_poll()
-        self._awaited, self.heard = 0, True
-        late = sample["sent"].get(key) if "sent" in sample else None
-        self.sent = t if late is None else round(t - (sample["at"] - late), 6)
-        self.dated = self.always_dated or late is not None
+        self._missed_polls, self.heard = 0, True
+        sent_at = sample["sent"].get(key) if "sent" in sample else None
+        self.sent = t if sent_at is None else round(t - (sample["at"] - sent_at), 6)
+        self.dated = self.always_dated or sent_at is not None
         if self.question.about is not None:
-            self.asked, self._absent = _number(sample.get("asked", {}).get(key)), outcome == "status 404"
-        if outcome is not True and (limit := self._own_limit(outcome)):
-            self._set_status(None, limit)
+            self.asked, self._absent = (
+                _height_as_int(sample.get("asked", {}).get(key)),
+                outcome == "status 404",
+            )
+        if outcome is not True and (limit_reason := self._observer_limit_reason(outcome)):
+            self._set_status(None, limit_reason)
         elif outcome is True or (self.question.observer.tells_errors and outcome.startswith("status")):
-            self._take_body(sample, outcome, wall_of)
+            self._parse_response(sample, outcome, wall_of)
         else:
             self._set_status(False, str(outcome))
             self.response = "error" if outcome.startswith("status") else "none"
         if self._absent and not self.facts:
-            self.facts = before[2]  # an empty slot leaves the latest block in place
+            self.facts = previous_facts  # an empty slot leaves the latest block in place
         is_new = self.dated or bool(self.fresh) or self.asked is not None
-        return is_new or before != (self.answers, self.why, self.facts, self.dated)
+        return is_new or previous_state != (self.answers, self.why, self.facts, self.dated)
 
     @property
     def failed(self) -> bool:
         """Whether there is no usable response, or only one with an error."""
-        return not self.answers or bool(self._read and self._read[2].error)
+        return not self.answers or bool(self._parsed and self._parsed[2].error)
 
     def points(self, fact: str) -> list[Point]:
         """Return all (height, hash) pairs of a fact in the latest sample's response, changed or not."""
         points = self.fresh.get(fact, [])
-        if self.asked is None and self.responded and self._read is not None:
-            points = [*self._read[2].points.get(fact, ()), self.facts.get(fact)]
+        if self.asked is None and self.responded and self._parsed is not None:
+            points = [*self._parsed[2].points.get(fact, ()), self.facts.get(fact)]
         return [(point[0], point[1]) for point in points if isinstance(point, list)]
 
     def result(self, fact: str) -> Lookup:
@@ -123,28 +129,30 @@ class QueryState:
 
     def read_again(self) -> None:
         """Treat the blocks of the next response as new, even if its body is unchanged."""
-        self._read = None
+        self._parsed = None
         if self.question.about is not None:
             self.facts = {}
 
     def discard(self, before: float) -> None:
         """Drop a response that was requested before the node restarted."""
         if self.sent < before:
-            self._read, self.responded, self.facts, self.fresh, self.asked = None, False, {}, {}, None
+            self._parsed, self.responded, self.facts, self.fresh, self.asked = None, False, {}, {}, None
             if self.answers and self.question.about is None:
                 self._set_status(None, NO_RESPONSE_YET)
 
-    def _own_limit(self, outcome: str) -> str:
+    def _observer_limit_reason(self, outcome: str) -> str:
+        """Return the reason if the failure is a limit of Seatrial's polling and not the node's fault."""
         if self.question.ask.command and outcome == "timeout":
             return "the observer command timed out; increase 'timeout'"
         return outcome if outcome.startswith((INVALID_CALL, NOT_SENT)) else OWN_LIMITS.get(outcome, "")
 
-    def _take_body(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
-        key, old_points = self.question.key, self._read[2].points if self._read else None
+    def _parse_response(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
+        """Extract the facts and blocks from a response body, and set the query's status."""
+        key, old_points = self.question.key, self._parsed[2].points if self._parsed else None
         try:
             reading = self._reading()
-        except InvalidResponse as why:
-            self._set_status(False, str(why) if outcome is True else str(outcome))
+        except InvalidResponse as error:
+            self._set_status(False, str(error) if outcome is True else str(outcome))
             self.response = "invalid" if outcome is True else "error"
             return
         self.responded = True
@@ -183,10 +191,10 @@ class QueryState:
         Otherwise a hung node's old facts would count until the query timed out. A query that already failed
         keeps its status. Queries by height never expire, because they are sent only on demand.
         """
-        self._awaited += 1
+        self._missed_polls += 1
         if self.question.about is not None or not (self.heard and self.answers):
             return False
-        if self._awaited >= self.patience:
+        if self._missed_polls >= self.patience:
             self._set_status(None, NO_RESPONSE_YET)
             return True
         was_dated, self.dated = self.dated, True
@@ -203,17 +211,17 @@ class QueryState:
 
     def _reading(self) -> Reading:
         """Parse the latest body, caching the result."""
-        if self._read is None or self._read[0] is not self._body or self._read[1] != self.asked:
-            before = self._read[2] if self._read else None
-            reading = self.question.observer.reading(self._body, self.asked, before)
-            self._read = self._body, self.asked, reading
-        return self._read[2]
+        if self._parsed is None or self._parsed[0] is not self._body or self._parsed[1] != self.asked:
+            previous_reading = self._parsed[2] if self._parsed else None
+            reading = self.question.observer.reading(self._body, self.asked, previous_reading)
+            self._parsed = self._body, self.asked, reading
+        return self._parsed[2]
 
     def _set_status(self, answers: bool | None, why: str, facts: dict[str, Any] | None = None) -> None:
         self.answers, self.why, self.facts = answers, why, facts or {}
 
 
-def _number(height: Any) -> int | None:
+def _height_as_int(height: Any) -> int | None:
     """Convert a requested height, which may be a hexadecimal string, to an integer."""
     return int(height, 16) if isinstance(height, str) else height
 
@@ -232,12 +240,12 @@ def facts_at(reading: Reading, node: str, stamp: float | None, wall_of: WallOf) 
 def initial_states(questions: Sequence[NodeQuery], round_s: float) -> list[QueryState]:
     """Create the initial state of each query; ``round_s`` is the sampling interval."""
     states = []
-    for one in questions:
-        interval = max(1, round(one.every_s / round_s))
-        max_missed_rounds = MAX_MISSED_POLLS * interval + math.ceil((one.timeout_s or 0.0) / round_s)
+    for query in questions:
+        rounds_per_poll = max(1, round(query.every_s / round_s))
+        max_missed_rounds = MAX_MISSED_POLLS * rounds_per_poll + math.ceil((query.timeout_s or 0.0) / round_s)
         states.append(
             QueryState(
-                one, max_missed_rounds, always_dated=one.every_s > round_s or one.timeout_s is not None
+                query, max_missed_rounds, always_dated=query.every_s > round_s or query.timeout_s is not None
             )
         )
     return states
@@ -248,13 +256,18 @@ def incomplete_reason(states: Sequence[QueryState]) -> str:
     first = states[0]
     if first.answers is not True or first.why:
         return first.why
-    for one in states[1:]:
-        if one.why and not one.question.on_demand and not all(map(is_peer_fact, one.question.observer.facts)):
-            return _query_error(one)
+    for state in states[1:]:
+        if (
+            state.why
+            and not state.question.on_demand
+            and not all(map(is_peer_fact, state.question.observer.facts))
+        ):
+            return _query_error(state)
     return ""
 
 
 def _query_error(query: QueryState) -> str:
+    """Return a query's error, naming the query if it got no usable response."""
     return query.why if query.answers else f"query {query.question.observer.name} failed: {query.why}"
 
 
@@ -262,10 +275,12 @@ def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict
     """Return, for each missing fact, the error of the query that provides it or one of its inputs."""
     errors: dict[str, str] = {}
     for query in by_precedence(queries):
-        ask = query.question.ask
-        for name in (n for n in query.question.observer.facts if n not in facts and not is_peer_fact(n)):
-            if ask.is_derived and (failed := inputs_of(ask.facts[name], errors)):
-                errors.setdefault(name, errors[failed[0]])
+        query_settings = query.question.ask
+        for name in (
+            fact for fact in query.question.observer.facts if fact not in facts and not is_peer_fact(fact)
+        ):
+            if query_settings.is_derived and (failed_inputs := inputs_of(query_settings.facts[name], errors)):
+                errors.setdefault(name, errors[failed_inputs[0]])
             elif query.why and not query.question.on_demand:
                 errors.setdefault(name, _query_error(query))
     return errors
@@ -273,7 +288,9 @@ def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict
 
 def by_precedence(queries: Sequence[QueryState]) -> list[QueryState]:
     """Sort queries so that the first to report a fact provides it."""
-    return sorted(queries, key=lambda one: (one.question.ask.is_derived, one.question.about is not None))
+    return sorted(
+        queries, key=lambda query: (query.question.ask.is_derived, query.question.about is not None)
+    )
 
 
 def event_times(states: Sequence[QueryState]) -> dict[str, float]:
@@ -283,25 +300,31 @@ def event_times(states: Sequence[QueryState]) -> dict[str, float]:
     """
     times: dict[str, float] = {}
     lacking: dict[str, float] = {}
-    for one in by_precedence(states):
-        if one.question.ask.is_derived:
-            known = lacking | times
-            for name in one.facts:
-                inputs = inputs_of(one.question.ask.facts[name], known)
-                times.setdefault(name, min((known[fact] for fact in inputs), default=math.inf))
+    for state in by_precedence(states):
+        if state.question.ask.is_derived:
+            input_times = lacking | times
+            for name in state.facts:
+                inputs = inputs_of(state.question.ask.facts[name], input_times)
+                times.setdefault(name, min((input_times[fact] for fact in inputs), default=math.inf))
         else:
-            at = one.sent if one.dated else math.inf
-            times = dict.fromkeys(one.facts, at) | times
-            lacking = dict.fromkeys(one.question.observer.facts, at) | lacking
-    return {name: at for name, at in times.items() if at < math.inf}
+            observed_at = state.sent if state.dated else math.inf
+            times = dict.fromkeys(state.facts, observed_at) | times
+            lacking = dict.fromkeys(state.question.observer.facts, observed_at) | lacking
+    return {name: observed_at for name, observed_at in times.items() if observed_at < math.inf}
 
 
-def _derived(query: QueryState, facts: Mapping[str, Any], queries: Sequence[QueryState]) -> dict[str, Any]:
+def _derive_facts(
+    query: QueryState, facts: Mapping[str, Any], queries: Sequence[QueryState]
+) -> dict[str, Any]:
     """Derive facts from others. The fact of a failed query is unknown, which is not the same as ``null``."""
-    failed = (q for q in queries if q.question.is_polled and q.failed)
-    unknown = {name for q in failed for name in q.question.observer.facts} - facts.keys()
+    failed = (other for other in queries if other.question.is_polled and other.failed)
+    unknown = {name for other in failed for name in other.question.observer.facts} - facts.keys()
     derived = query.question.observer.reading(json.dumps(facts)).facts
-    return {name: v for name, v in derived.items() if not inputs_of(query.question.ask.facts[name], unknown)}
+    return {
+        name: value
+        for name, value in derived.items()
+        if not inputs_of(query.question.ask.facts[name], unknown)
+    }
 
 
 def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
@@ -310,25 +333,36 @@ def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
     Points fetched by height rank below the node's own report of its tip. A point above that tip belongs to an
     abandoned fork and is dropped.
     """
-    result: dict[str, Any] = {}
-    for one in by_precedence(states):
-        if one.question.about is not None and one.facts:
+    merged: dict[str, Any] = {}
+    for state in by_precedence(states):
+        if state.question.about is not None and state.facts:
             # An old block must not stand in for a tip whose own query failed.
-            tips = {
-                f for other in states if other.question.about is None for f in other.question.observer.points
+            tip_facts = {
+                fact
+                for other in states
+                if other.question.about is None
+                for fact in other.question.observer.points
             }
-            one.facts = {name: value for name, value in one.facts.items() if name not in tips}
-        if one.question.about is not None and one.facts and isinstance(top := result.get("height"), int):
-            one.facts = {
+            state.facts = {name: value for name, value in state.facts.items() if name not in tip_facts}
+        if (
+            state.question.about is not None
+            and state.facts
+            and isinstance(tip_height := merged.get("height"), int)
+        ):
+            state.facts = {
                 name: value
-                for name, value in one.facts.items()
-                if not isinstance(value, list) or value[0] <= top
+                for name, value in state.facts.items()
+                if not isinstance(value, list) or value[0] <= tip_height
             }
-        if one.question.ask.is_derived:
-            one.facts = _derived(one, result, states)
-        for name, value in one.facts.items():
-            result.setdefault(name, value)
-        if one.why:
-            graphs = (f for f in one.question.observer.facts if f.startswith(PREFIX) and f not in result)
-            result |= {ERROR_PREFIX + fact.removeprefix(PREFIX): one.why for fact in graphs}
-    return result
+        if state.question.ask.is_derived:
+            state.facts = _derive_facts(state, merged, states)
+        for name, value in state.facts.items():
+            merged.setdefault(name, value)
+        if state.why:
+            missing_graph_facts = (
+                fact
+                for fact in state.question.observer.facts
+                if fact.startswith(PREFIX) and fact not in merged
+            )
+            merged |= {ERROR_PREFIX + fact.removeprefix(PREFIX): state.why for fact in missing_graph_facts}
+    return merged

@@ -27,15 +27,15 @@ class NodeRecord:
 
     def __init__(self, name: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
         self._name, self.queries = name, queries
-        self._polled = [one for one in queries if one.question.is_polled]
+        self._polled = [query for query in queries if query.question.is_polled]
         followed = {
             fact
-            for one in self._polled
-            for fact in one.question.observer.points
-            if one.question.about is not None or fact == "finalized" or fact in watched.facts
+            for query in self._polled
+            for fact in query.question.observer.points
+            if query.question.about is not None or fact == "finalized" or fact in watched.facts
         }
-        self.chains = {f: NodeChain(f, self._polled, watched) for f in sorted(followed)}
-        self.logged = LoggedValues(queries) if any(one.question.ask.log for one in queries) else None
+        self.chains = {fact: NodeChain(fact, self._polled, watched) for fact in sorted(followed)}
+        self.logged = LoggedValues(queries) if any(query.question.ask.log for query in queries) else None
         self.facts: dict[str, Any] = {}
         self.hashes: dict[str, dict[int, str]] = {}
         """Fact → height → the hash last written in ``points``."""
@@ -57,100 +57,116 @@ class NodeRecord:
     ) -> NodeEntry:
         """Return the node's entry for the sample at ``t``. A ``key`` frame repeats what is unchanged."""
         polled = self._polled
-        restarted_at = self._restart() if self.restarted_at <= t else None
-        changes = [one.update(sample, t, wall_of) for one in polled]
+        restarted_at = self._reset_after_restart() if self.restarted_at <= t else None
+        changes = [query.update(sample, t, wall_of) for query in polled]
         if restarted_at is not None:
-            for one in polled:
-                one.discard(before=restarted_at)
+            for query in polled:
+                query.discard(before=restarted_at)
         if len(polled) < len(self.queries):
             self._expire_logs(alive, (sample.get("born") or {}).get(self._name))
         elif polled and not (key or restarted_at is not None or any(changes)):
-            return self._confirmed(t)
+            return self._confirmed_entry(t)
         if not (polled[0].heard if polled else alive is not None):
             return {}
         status = (
             (polled[0].answers, incomplete_reason(polled)) if polled else (alive, "" if alive else NO_PROCESS)
         )
-        return self._changes(status, t, key) | self._confirmed(t)
+        return self._changed_fields(status, t, key) | self._confirmed_entry(t)
 
-    def _changes(self, status: tuple[bool | None, str], t: float, key: bool) -> NodeEntry:
-        (answers, why), facts = status, merge_facts(self.queries)
+    def _changed_fields(self, status: tuple[bool | None, str], t: float, is_key_frame: bool) -> NodeEntry:
+        """Return the parts of the node's status, facts and blocks that differ from the journalled ones."""
+        (answers, reason), facts = status, merge_facts(self.queries)
         for chain in self.chains.values():
             chain.update(facts if answers else {}, t)
         entry: NodeEntry = {}
-        errors = fact_errors(self.queries, facts) if answers and why and len(self.queries) > 1 else None
-        if key or status != self._status or errors != self._fact_errors:
+        errors = fact_errors(self.queries, facts) if answers and reason and len(self.queries) > 1 else None
+        if is_key_frame or status != self._status or errors != self._fact_errors:
             entry["answers"] = answers
-            if why:
-                entry["why"] = why
+            if reason:
+                entry["why"] = reason
             if answers is False and self._polled and self._polled[0].response != "none":
                 entry["response"] = self._polled[0].response
             if errors is not None:
                 entry["fact_errors"] = errors
         self._status, self._fact_errors = status, errors
-        if answers and (changed := self._changed_facts(facts, key)):
+        if answers and (changed := self._changed_facts(facts, is_key_frame)):
             entry["facts"] = changed
-        if answers and (observed := self._changed_times(key)):
+        if answers and (observed := self._changed_times(is_key_frame)):
             entry["observed"] = observed
         if points := self._new_points():
             entry["points"] = points
         return entry
 
-    def _restart(self) -> float:
-        """Report everything again, because the judge forgets the past of a wiped node."""
-        at, self.restarted_at = self.restarted_at, math.inf
+    def _reset_after_restart(self) -> float:
+        """Forget what was journalled, so that everything is reported again; return the restart time.
+
+        The judge forgets the past of a wiped node.
+        """
+        restarted_at, self.restarted_at = self.restarted_at, math.inf
         self.hashes, self._repeat_facts = {}, True
-        for one in self._polled:
-            one.read_again()
+        for query in self._polled:
+            query.read_again()
         for chain in self.chains.values():
-            chain.anchor("(restart)", at)
-            chain.restarted(at)
-        return at
+            chain.anchor("(restart)", restarted_at)
+            chain.restarted(restarted_at)
+        return restarted_at
 
     def _expire_logs(self, alive: bool | None, started_at: float | None) -> None:
-        for one in self.queries:
-            if one.question.ask.log is not None and (not alive or started_at):
-                one.forget(before=started_at or math.inf)
+        """Drop the facts that an earlier process logged, or all logged facts if the node is down."""
+        for query in self.queries:
+            if query.question.ask.log is not None and (not alive or started_at):
+                query.forget(before=started_at or math.inf)
 
-    def _changed_facts(self, facts: dict[str, Any], key: bool) -> dict[str, Any]:
+    def _changed_facts(self, facts: dict[str, Any], is_key_frame: bool) -> dict[str, Any]:
         """Return the facts that changed; None for one that is no longer reported."""
-        known, self.facts = self.facts, facts
-        everything, self._repeat_facts = key or self._repeat_facts, False
-        changed = {name: value for name, value in facts.items() if everything or known.get(name) != value}
+        previous, self.facts = self.facts, facts
+        report_all, self._repeat_facts = is_key_frame or self._repeat_facts, False
+        changed = {name: value for name, value in facts.items() if report_all or previous.get(name) != value}
         for name, tip in changed.items():
+            # A block-valued fact is [height, hash].
             if isinstance(tip, list) and isinstance(tip[0], int):
                 self._forget_abandoned(name, tip[0], tip[1])
-        return changed | dict.fromkeys(known.keys() - facts.keys())
+        return changed | dict.fromkeys(previous.keys() - facts.keys())
 
     def _forget_abandoned(self, fact: str, height: int, digest: str) -> None:
-        """Forget the hashes that a new tip makes the judge discard: they are news again if they come back."""
+        """Forget the hashes that a new tip makes the judge discard, so that they are journalled again."""
         hashes = self.hashes.get(fact, {})
         if hashes.get(height, digest) != digest:
             del hashes[height]
         if height < self._tips.get(fact, height):
-            self.hashes[fact] = {h: known for h, known in hashes.items() if h <= height}
+            self.hashes[fact] = {
+                stored_height: stored_hash
+                for stored_height, stored_hash in hashes.items()
+                if stored_height <= height
+            }
         self._tips[fact] = height
 
-    def _changed_times(self, key: bool) -> dict[str, float | None]:
+    def _changed_times(self, is_key_frame: bool) -> dict[str, float | None]:
         """Return the event times that changed; None for a fact that is observed at every sample again."""
-        known = self._observed
-        if not known and not any(one.dated for one in self._polled):
+        previous = self._observed
+        if not previous and not any(query.dated for query in self._polled):
             return {}
         times = self._observed = event_times(self.queries)
-        changed = {name: at for name, at in times.items() if key or known.get(name) != at}
-        return {**changed, **{name: None for name in known if name not in times}}
+        changed = {
+            name: observed_at
+            for name, observed_at in times.items()
+            if is_key_frame or previous.get(name) != observed_at
+        }
+        return {**changed, **{name: None for name in previous if name not in times}}
 
     def _new_points(self) -> dict[str, list[Any]]:
+        """Return, by fact, the [height, hash] pairs that are not journalled yet, and remember them."""
         new_points: dict[str, list[Any]] = {}
-        for one in self._polled:
-            for fact, points in one.fresh.items():
+        for query in self._polled:
+            for fact, points in query.fresh.items():
                 hashes = self.hashes.setdefault(fact, {})
-                if new := [p for p in points if hashes.get(p[0]) != p[1]]:
-                    hashes.update(new)
-                    new_points.setdefault(fact, []).extend(new)
+                if unreported := [point for point in points if hashes.get(point[0]) != point[1]]:
+                    hashes.update(unreported)
+                    new_points.setdefault(fact, []).extend(unreported)
         return new_points
 
-    def _confirmed(self, t: float) -> NodeEntry:
+    def _confirmed_entry(self, t: float) -> NodeEntry:
+        """Return the entry with the blocks that were read again and are unchanged, if there are any."""
         confirmed = {}
         for fact, chain in self.chains.items():
             if chain.awaits_reread(t) and (points := chain.confirmed(t)):

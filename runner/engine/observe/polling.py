@@ -54,7 +54,7 @@ class Observation:
         self._round_s = queries.sampling_interval_s(self._queries)
         self._sampler = Sampler(names, self._queries)
         self._schedule = HeightSchedule(self._sampler.records)
-        self._sampled = 0.0
+        self._last_sample_at = 0.0
         self._watched = _watched(scenario)
         self._planned: dict[str, float] = {}
         """Fault → its start."""
@@ -62,17 +62,19 @@ class Observation:
         self._ends: dict[str, float] = {}
         """The starts and ends that no sample has passed yet."""
         self._started = False
-        every = [one for of in self._queries.values() for one in of]
+        all_queries = [query for node_queries in self._queries.values() for query in node_queries]
         self._sent: list[dict[str, Any]] = []
         self._templates: list[dict[str, Any]] = []
         """The entries of ``_sent`` that take facts as parameters."""
         self._bound: dict[str, dict[str, Any]] = {}
         """Query key → the fields with those facts, as the monitor process has them."""
-        self._unset: dict[str, str] = {}
+        self._credential_errors: dict[str, str] = {}
         """Query key → why its credentials are unavailable."""
-        self._refused = False
+        self._has_auth_failure = False
         self.patterns = {
-            PATTERN_PREFIX + one.ask.log: one.ask.log for one in every if one.ask.log is not None
+            PATTERN_PREFIX + query.ask.log: query.ask.log
+            for query in all_queries
+            if query.ask.log is not None
         }
         """The observers' log patterns by ID."""
 
@@ -85,12 +87,17 @@ class Observation:
         )
 
     def begin(self, driver: Driver, *, swept: bool) -> None:
-        """Start observing, or restart after nodes have moved. Raises LinkError, NetworkError."""
+        """Start observing, or restart after nodes have moved. Raises LinkError, NetworkError.
+
+        With ``swept``, every sample includes a reachability scan.
+        """
         if not self._started:
             self._substitute_variables(driver)
         self._sent = self._entries(driver)
-        keys = {one.key for of in self._queries.values() for one in of if one.parameters}
-        self._templates = [entry for entry in self._sent if entry["key"] in keys]
+        parameterized_keys = {
+            query.key for node_queries in self._queries.values() for query in node_queries if query.parameters
+        }
+        self._templates = [entry for entry in self._sent if entry["key"] in parameterized_keys]
         self._bound = self._bind_facts()
         driver.link.request(
             "observe",
@@ -104,14 +111,19 @@ class Observation:
         )
 
     def _bind_facts(self) -> dict[str, dict[str, Any]]:
+        """Return, by query key, the request fields with the nodes' current facts filled in."""
         records = self._sampler.records
-        return {one["key"]: fact_parameters.bind(one, records[one["node"]].facts) for one in self._templates}
+        return {
+            entry["key"]: fact_parameters.bind(entry, records[entry["node"]].facts)
+            for entry in self._templates
+        }
 
     def _requests(self) -> dict[str, dict[str, Any]]:
         """Return the current query definitions by key."""
         return {entry["key"]: entry | self._bound.get(entry["key"], {}) for entry in self._sent}
 
     def _udp_request(self) -> dict[str, Any] | None:
+        """Return the monitor's UDP settings: automatic by default, or None if the scenario disables UDP."""
         udp = self._scenario.network.udp
         if udp is None:
             return {"automatic": True, "helpers": self._helpers}
@@ -132,17 +144,17 @@ class Observation:
     def _entries(self, driver: Driver) -> list[dict[str, Any]]:
         """Return the monitor process's query definitions, with current credentials where available."""
         entries = []
-        self._unset = {}
-        putters = node_substitutions(driver)
+        self._credential_errors = {}
+        substitutions = node_substitutions(driver)
         for node in driver.nodes:
-            put = putters[node.name]
-            for one in (one for one in self._queries[node.name] if one.is_polled):
+            substitute = substitutions[node.name]
+            for query in (query for query in self._queries[node.name] if query.is_polled):
                 try:
-                    entry = queries.fetch_entry(one, self._round_s, self._folder, node.address, put)
-                except CredentialUnavailable as why:
-                    entry = queries.entry_without_credentials(one, self._round_s, node.address, put)
-                    entry |= queries.descriptor_fields(one.ask, self._folder)
-                    self._unset[one.key] = str(why)
+                    entry = queries.fetch_entry(query, self._round_s, self._folder, node.address, substitute)
+                except CredentialUnavailable as error:
+                    entry = queries.entry_without_credentials(query, self._round_s, node.address, substitute)
+                    entry |= queries.descriptor_fields(query.ask, self._folder)
+                    self._credential_errors[query.key] = str(error)
                 except command_variables.UnknownVariable as error:
                     raise NetworkError(f"'observe': {error}") from None
                 entries.append(entry)
@@ -156,21 +168,26 @@ class Observation:
         reach: Mapping[str, Any] | None,
         runs: Mapping[str, bool],
     ) -> SampleEvent:
-        """Convert a monitor process's sample to the fields of a journal event."""
-        self._sampled = t
-        self._pass_faults(t)
+        """Convert a monitor process's sample to the fields of a journal event.
+
+        ``reach`` is the reachability from heartbeats, if known, and ``runs`` maps nodes to process liveness.
+        """
+        self._last_sample_at = t
+        self._update_anchors(t)
         answers = sample.get("answers", {})
         refused = {key: reason for key, reason in answers.items() if str(reason).startswith(AUTH_FAILURES)}
-        self._refused = bool(refused)
+        self._has_auth_failure = bool(refused)
         explained = {
-            key: f"{reason}: {self._unset[key]}" for key, reason in refused.items() if key in self._unset
+            key: f"{reason}: {self._credential_errors[key]}"
+            for key, reason in refused.items()
+            if key in self._credential_errors
         }
         return self._sampler.convert(
             {**sample, "answers": {**answers, **explained}}, t, link.wall, reach, runs
         )
 
     def follow(self, record: Mapping[str, Any]) -> None:
-        """Take a journal event, to learn when faults start and end and when nodes restart."""
+        """Process a journal event, to learn when faults start and end and when nodes restart."""
         event: RunEvent | SteadyEvent | AnewEvent | StepEvent | StartedEvent = typed(record)
         if event["event"] == "run" and event.get("led"):  # an experiment states its expectations later
             prefixes = self._watched.prefixes | _with_equivalents(self._scenario, ["finalized"])
@@ -185,15 +202,15 @@ class Observation:
         elif event["event"] == "started" and event.get("why") != "first":
             self._sampler.restarted(event["node"], event["t"])
 
-    def _pass_faults(self, t: float) -> None:
+    def _update_anchors(self, t: float) -> None:
         """Save pre-fault blocks for faults that started before ``t``; schedule re-reads for ended faults."""
         started, ended = _pop_before(self._starts, t), _pop_before(self._ends, t)
         for record in self._sampler.records.values() if started or ended else ():
             for chain in record.chains.values():
-                for name, at in started.items():
-                    chain.anchor(name, at)
-                for name, at in ended.items():
-                    chain.anchors.fault_ended(name, at)
+                for name, event_time in started.items():
+                    chain.anchor(name, event_time)
+                for name, event_time in ended.items():
+                    chain.anchors.fault_ended(name, event_time)
 
     def audit(self, nodes: Iterable[str], fetch: Fetch) -> dict[str, dict[str, NodeAudit]]:
         """Read blocks again from the running ``nodes``; return fact → the nodes of its ``audit`` event."""
@@ -207,7 +224,7 @@ class Observation:
 
     def credential_problem(self, query: queries.NodeQuery) -> str:
         """Return why a query is sent without its credentials, or an empty string."""
-        return self._unset.get(query.key, "")
+        return self._credential_errors.get(query.key, "")
 
     def add_log_line(self, event: Mapping[str, Any], link: Fleet) -> bool:
         """Consume a log line if it matched an observer's pattern; return whether it did."""
@@ -228,17 +245,18 @@ class Observation:
 
         Raises LinkError, NetworkError.
         """
-        if self._refused and self._entries(driver) != self._sent:
+        if self._has_auth_failure and self._entries(driver) != self._sent:
             self.begin(driver, swept=swept)
         bound = self._bind_facts()
         if changed := {key: fields for key, fields in bound.items() if fields != self._bound[key]}:
             _send(driver, "amend", changed)
             self._bound = bound
-        if heights := self._schedule.choose(self._sampled):
+        if heights := self._schedule.choose(self._last_sample_at):
             _send(driver, "heights", heights)
 
 
 def _send(driver: Driver, action: str, by_key: Mapping[str, Any]) -> None:
+    """Send an update of some queries to the monitor processes; a late reply is not an error."""
     try:
         driver.link.request(action, eye=True, of=by_key, within_s=HEIGHTS_TIMEOUT_S)
     except LinkError as error:
@@ -247,14 +265,17 @@ def _send(driver: Driver, action: str, by_key: Mapping[str, Any]) -> None:
 
 
 def _pop_before(times: dict[str, float], t: float) -> dict[str, float]:
+    """Remove and return the entries whose time is before ``t``."""
     return {name: times.pop(name) for name in [name for name, at in times.items() if at < t]}
 
 
 def _watched(scenario: Scenario) -> WatchedFacts:
     """Return the facts whose blocks the scenario's expectations need read again."""
-    used = [leaf for expression in expressions(scenario) for leaf in leaves(expression)]
-    anchored = [fact for leaf in used if isinstance(leaf, Named) for fact in leaf.predicate.anchored_facts()]
-    bounds = [leaf.bound for leaf in used if not isinstance(leaf, Named)]
+    conditions = [leaf for expression in expressions(scenario) for leaf in leaves(expression)]
+    anchored = [
+        fact for leaf in conditions if isinstance(leaf, Named) for fact in leaf.predicate.anchored_facts()
+    ]
+    bounds = [leaf.bound for leaf in conditions if not isinstance(leaf, Named)]
     return WatchedFacts(
         prefixes=_with_equivalents(scenario, anchored),
         reorgs=frozenset("head" for bound in bounds if bound.fact in DEPTHS),

@@ -107,6 +107,7 @@ def build_queries(
         if put_of is not None and any("$" in str(spec.facts) for spec in specs):
             specs = tuple(replace(spec, facts=map_strings(spec.facts, put_of[name])) for spec in specs)
             queries = _group_queries(specs, group, scenario.network.units, watched)
+        # This node has its own ports, so it cannot share its group's queries.
         elif group is not groups[name]:
             queries = _group_queries(specs, group, scenario.network.units, watched)
         elif group.name in by_group:
@@ -142,23 +143,25 @@ def _group_queries(
                     )
                 )
     # A query has one request in flight, so watched facts get a second one: comparisons need the first.
-    polled = [q for q in queries if q.about is not None and not q.on_demand]
-    queries += [replace(q, on_demand=True) for q in polled if q.observer.points & watched.facts]
-    traced = [q for q in polled if q.observer.points & watched.reorgs and not q.ask.command]
-    return queries + [replace(q, on_demand=True, batched=True) for q in traced[:1]] * BATCH_SIZE
+    polled = [query for query in queries if query.about is not None and not query.on_demand]
+    queries += [replace(query, on_demand=True) for query in polled if query.observer.points & watched.facts]
+    traced = [query for query in polled if query.observer.points & watched.reorgs and not query.ask.command]
+    return queries + [replace(query, on_demand=True, batched=True) for query in traced[:1]] * BATCH_SIZE
 
 
-def _height_fact(ask: Observe, observer: Observer) -> tuple[str | None, bool]:
+def _height_fact(spec: Observe, observer: Observer) -> tuple[str | None, bool]:
     """Return the block fact that a query fetches by height, and whether the height is hexadecimal."""
     request = json.dumps([observer.path, dict(observer.request)], default=str)
     if QUERIED_HEIGHT not in request:
         return None, False
-    return next((fact for fact in ask.facts if fact in observer.points), None), HEX in request
+    return next((fact for fact in spec.facts if fact in observer.points), None), HEX in request
 
 
 def sampling_interval_s(asked: Queries) -> float:
     """Return the sampling interval in seconds: the shortest interval of any query."""
-    return min((one.every_s for of in asked.values() for one in of), default=DEFAULT_EVERY_S)
+    return min(
+        (query.every_s for node_queries in asked.values() for query in node_queries), default=DEFAULT_EVERY_S
+    )
 
 
 def fetch_entry(
@@ -168,11 +171,11 @@ def fetch_entry(
 
     ``put`` substitutes the node's variables. Raises ``credentials.CredentialUnavailable``.
     """
-    ask, entry = question.ask, entry_without_credentials(question, round_s, address, put)
-    if ask.command:
-        env = {name: resolve_credential(value, folder, put) for name, value in ask.env.items()}
+    spec, entry = question.ask, entry_without_credentials(question, round_s, address, put)
+    if spec.command:
+        env = {name: resolve_credential(value, folder, put) for name, value in spec.env.items()}
         return {**entry, "env": env, "cwd": str(folder)}
-    return entry | descriptor_fields(ask, folder) | credential_fields(ask, folder, put)
+    return entry | descriptor_fields(spec, folder) | credential_fields(spec, folder, put)
 
 
 def descriptor_fields(ask: Observe, folder: Path) -> dict[str, str]:
@@ -183,17 +186,20 @@ def descriptor_fields(ask: Observe, folder: Path) -> dict[str, str]:
 def entry_without_credentials(
     question: NodeQuery, round_s: float, address: str, put: Substitute
 ) -> dict[str, Any]:
-    """Build a query definition for the monitor process, without credentials."""
-    ask, observer = question.ask, question.observer
+    """Build a query definition for the monitor process, without credentials.
+
+    ``round_s`` is the sampling interval, and ``put`` substitutes the node's variables.
+    """
+    spec, observer = question.ask, question.observer
     entry = {"key": question.key, "node": question.node, **map_strings(observer.request, put)}
-    if ask.command:
+    if spec.command:
         entry["timeout"] = COMMAND_TIMEOUT_S
     else:
         entry |= {"port": observer.port, "path": put(observer.path)}
-        if ask.at_address and address:
+        if spec.at_address and address:
             entry["host"] = address
-        if ask.tls is not None:
-            entry["tls"] = {"verify": ask.tls.verify}  # never plain text, even while a file is missing
+        if spec.tls is not None:
+            entry["tls"] = {"verify": spec.tls.verify}  # never plain text, even while a file is missing
     if question.timeout_s is not None:
         entry["timeout"] = question.timeout_s
     if question.every_s > round_s:
@@ -204,10 +210,13 @@ def entry_without_credentials(
 def at_height(request: Mapping[str, Any], height: int | str) -> dict[str, Any]:
     """Return a request with ``$height`` filled in. On its own, ``$height`` becomes a number."""
 
-    def put(text: str) -> int | str:
+    def fill_height(text: str) -> int | str:
         return height if text == QUERIED_HEIGHT else text.replace(QUERIED_HEIGHT, str(height))
 
-    return {k: map_strings(v, put) if k in ("path", "post", "command") else v for k, v in request.items()}
+    return {
+        key: map_strings(value, fill_height) if key in ("path", "post", "command") else value
+        for key, value in request.items()
+    }
 
 
 def map_strings(value: Any, put: Callable[[str], Any]) -> Any:
@@ -215,12 +224,12 @@ def map_strings(value: Any, put: Callable[[str], Any]) -> Any:
     if isinstance(value, str):
         return put(value)
     if isinstance(value, Mapping):
-        return {key: map_strings(one, put) for key, one in value.items()}
-    return [map_strings(one, put) for one in value] if isinstance(value, list | tuple) else value
+        return {key: map_strings(item, put) for key, item in value.items()}
+    return [map_strings(item, put) for item in value] if isinstance(value, list | tuple) else value
 
 
 def observer_of(ask: Observe, group: Group) -> Observer:
-    """Create the observer for a query to a group's nodes."""
+    """Create the observer that sends the query ``ask`` to a group's nodes and parses the response."""
     port = _port(ask, group)
     if ask.use is not None:
         program = catalogue()[ask.use]

@@ -41,25 +41,28 @@ Pair = tuple[str, str]
 def watched_pairs(models: Iterable[NetworkModel], names: tuple[str, ...], seed: int) -> list[Pair]:
     """Choose two node pairs per ordered pair of groups in each model, or fewer above ``MAX_PAIRS``."""
     if len(names) * (len(names) - 1) <= ALL_PAIRS_LIMIT:
-        return [(a, b) for a in names for b in names if a != b]
-    for each in (PAIRS_PER_LINK, 1):
-        pairs = _pairs(models, names, seed, each)
+        return [(name, b) for name in names for b in names if name != b]
+    for pairs_per_link in (PAIRS_PER_LINK, 1):
+        pairs = _choose_pairs(models, names, seed, pairs_per_link)
         if len(pairs) <= MAX_PAIRS:
             return pairs
     return random.Random(seed).sample(pairs, MAX_PAIRS)
 
 
-def _pairs(models: Iterable[NetworkModel], names: tuple[str, ...], seed: int, each: int) -> list[Pair]:
-    order = {n: i for i, n in enumerate(names)}
+def _choose_pairs(
+    models: Iterable[NetworkModel], names: tuple[str, ...], seed: int, pairs_per_link: int
+) -> list[Pair]:
+    """Choose random node pairs until each ordered pair of groups has ``pairs_per_link`` of them."""
+    order = {name: index for index, name in enumerate(names)}
     pairs: dict[Pair, None] = {}
     for model in models:
-        blocks = [sorted(b, key=order.__getitem__) for b in model.blocks()]
+        blocks = [sorted(block, key=order.__getitem__) for block in model.blocks()]
         for sources in blocks:
             for targets in blocks:
                 rng = random.Random(f"{seed} {sources} {targets}")
                 pair_count = sum(1 for a, b in pairs if a in set(sources) and b in set(targets))
                 tries = 0
-                while pair_count < min(each, len(sources) * len(targets)) and tries < 20:
+                while pair_count < min(pairs_per_link, len(sources) * len(targets)) and tries < 20:
                     tries += 1
                     pair = (rng.choice(sources), rng.choice(targets))
                     if pair[0] != pair[1] and pair not in pairs:
@@ -77,17 +80,20 @@ def infer_reachability(model: NetworkModel, beats: Mapping[Pair, bool]) -> dict[
     if len(beats) == len(model.nodes) * (len(model.nodes) - 1):
         return group_into_blocks({pair for pair, passes in beats.items() if not passes}, model.nodes)
     blocks = model.blocks()
-    of = {n: i for i, b in enumerate(blocks) for n in b}
-    through: dict[tuple[int, int], set[bool]] = {}
+    block_index = {node: i for i, block in enumerate(blocks) for node in block}
+    results: dict[tuple[int, int], set[bool]] = {}
     for (a, b), passes in beats.items():
-        through.setdefault((of[a], of[b]), set()).add(passes)
-    order = {n: i for i, n in enumerate(model.nodes)}
-    named = [sorted(b, key=order.__getitem__) for b in blocks]
-    size = range(len(blocks))
-    block_pairs = [(i, j) for i in size for j in size if i != j or len(blocks[i]) > 1]
-    if any(len(through.get(pair, ())) != 1 for pair in block_pairs):
+        results.setdefault((block_index[a], block_index[b]), set()).add(passes)
+    order = {node: i for i, node in enumerate(model.nodes)}
+    sorted_blocks = [sorted(block, key=order.__getitem__) for block in blocks]
+    indices = range(len(blocks))
+    block_pairs = [(i, j) for i in indices for j in indices if i != j or len(blocks[i]) > 1]
+    if any(len(results.get(pair, ())) != 1 for pair in block_pairs):
         return None
-    return {"blocks": named, "cut": sorted([i, j] for (i, j), passes in through.items() if passes == {False})}
+    return {
+        "blocks": sorted_blocks,
+        "cut": sorted([i, j] for (i, j), passes in results.items() if passes == {False}),
+    }
 
 
 class ReachabilityMonitor:
@@ -100,9 +106,9 @@ class ReachabilityMonitor:
         self._probed: list[Probe] = []
         self._tolerances: dict[str, Any] | None = None
         self._model = NetworkModel(names)
-        self._silent: list[Pair | Probe] = []
+        self._expected_cut: list[Pair | Probe] = []
         self._is_slow = False
-        self._checked: set[str] = set()
+        self._checked_occurrences: set[str] = set()
         self.beats: dict[Pair, bool] = {}
         self.changed_at = float("-inf")
         """When a heartbeat last changed state, on the runner's CLOCK_MONOTONIC."""
@@ -118,10 +124,10 @@ class ReachabilityMonitor:
         ``restart`` resends an unchanged configuration, because nodes have moved.
         """
         self._warn_if_unverifiable(plan)
-        models = [c.model for c in changes(plan)]
+        models = [change.model for change in changes(plan)]
         pairs = watched_pairs(models or [NetworkModel(self._names)], self._names, self._seed)
-        planned = self._measurements.probes(plan, models)
-        probes = [*self._probed, *(p for p in planned if p not in self._probed)]
+        planned_probes = self._measurements.probes(plan, models)
+        probes = [*self._probed, *(probe for probe in planned_probes if probe not in self._probed)]
         pairs += [(a, b) for a, b, _ in probes if (a, b) not in pairs]
         self._measurements.schedule_baselines(plan)
         tolerances = link_tolerances([healthy_model(plan, 0.0), *models], self._names)
@@ -131,9 +137,9 @@ class ReachabilityMonitor:
         )
         if unchanged and not restart:
             return
-        all_pairs = [*self._watched, *(p for p in pairs if p not in set(self._watched))]
-        rows = [list(p) for p in all_pairs]
-        ports: dict[str, Any] = {"ports": [list(p) for p in probes]} if probes else {}
+        all_pairs = [*self._watched, *(pair for pair in pairs if pair not in set(self._watched))]
+        rows = [list(pair) for pair in all_pairs]
+        ports: dict[str, Any] = {"ports": [list(probe) for probe in probes]} if probes else {}
         self._link.request("watch", eye=True, pairs=rows, hz=20, patience=tolerances, within_s=20, **ports)
         self._watched, self._probed, self._tolerances = all_pairs, probes, tolerances
         self._is_slow = False
@@ -141,12 +147,21 @@ class ReachabilityMonitor:
 
     def _warn_if_unverifiable(self, plan: Plan) -> None:
         """Announce each new fault occurrence that cannot be verified on these hosts."""
-        new = [t for t in plan.occurrences if t.name not in self._checked] if self._link.several else []
-        self._checked.update(occurrence.name for occurrence in new)
-        problems = (
-            unverifiable(plan, occurrence, self._link.probe_routes, self._link.host_of) for occurrence in new
+        unchecked = (
+            [
+                occurrence
+                for occurrence in plan.occurrences
+                if occurrence.name not in self._checked_occurrences
+            ]
+            if self._link.several
+            else []
         )
-        for text in dict.fromkeys(one.text for one in problems if one):
+        self._checked_occurrences.update(occurrence.name for occurrence in unchecked)
+        problems = (
+            unverifiable(plan, occurrence, self._link.probe_routes, self._link.host_of)
+            for occurrence in unchecked
+        )
+        for text in dict.fromkeys(problem.text for problem in problems if problem):
             emit(self._write, ProgressEvent, text=f"warning: {text}")
 
     def _expect_silence(self, *, resend: bool = False) -> None:
@@ -159,26 +174,26 @@ class ReachabilityMonitor:
             return
         model = self._model
         cut: list[Pair | Probe] = [pair for pair in self._watched if model.is_cut(*pair)]
-        for a, b, port in self._probed:
-            if (closed := model.on_link(a, b, PortCut)) and port in closed.ports:
-                cut.append((a, b, port))
-        if resend or cut != self._silent:
+        for source, target, port in self._probed:
+            if (port_cut := model.on_link(source, target, PortCut)) and port in port_cut.ports:
+                cut.append((source, target, port))
+        if resend or cut != self._expected_cut:
             with suppress(LinkError):  # the cut then stays unverified
                 self._link.request("silence", eye=True, cut=cut, within_s=2)
-                self._silent, self._is_slow = cut, False
+                self._expected_cut, self._is_slow = cut, False
 
     def set_quiet(self, quiet: bool) -> None:
         """Slow the heartbeats down in a quiet period, if they all pass and scans report reachability."""
         slow = quiet and self.scans_every_sample and all(self.beats.values())
         if slow != self._is_slow:
             with suppress(LinkError):  # the next call tries again
-                self._link.request("silence", eye=True, cut=self._silent, slow=slow, within_s=2)
+                self._link.request("silence", eye=True, cut=self._expected_cut, slow=slow, within_s=2)
                 self._is_slow = slow
 
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard these fault occurrences' state, so that later ones with the same names are measured."""
         self._measurements.forget(occurrences)
-        self._checked.difference_update(occurrences)
+        self._checked_occurrences.difference_update(occurrences)
 
     def on_heartbeat(self, event: Mapping[str, Any]) -> None:
         """Record and journal a change in a heartbeat's state."""
@@ -213,5 +228,5 @@ class ReachabilityMonitor:
 
     def scan(self) -> None:
         """Probe the reachability of every ordered pair of nodes once."""
-        swept = self._link.request("sweep", eye=True, within_s=30)
-        emit(self._write, SweepEvent, reach=swept["reach"], at=self._clock.from_monotonic(swept["at"]))
+        reply = self._link.request("sweep", eye=True, within_s=30)
+        emit(self._write, SweepEvent, reach=reply["reach"], at=self._clock.from_monotonic(reply["at"]))

@@ -24,38 +24,43 @@ class ReorgTracer:
         """Height → the time of the sample that first showed its current block."""
         self._now = -inf
         self._tip: Point | None = None
-        self._left: dict[int, float] = {}
+        self._former_tips: dict[int, float] = {}
         """Former tips that were not read again yet → when the node was seen to leave them."""
-        self._ahead: list[int] = []
+        self._heights_above_tip: list[int] = []
         """Known heights above a tip that fell, lowest first. Each is read again once the node reaches it."""
         self._suspects: list[int] = []
         """Known heights below a replaced block that may be replaced too, highest first."""
         self._postponed: dict[int, tuple[float, float]] = {}
         """Heights replaced above a running search → the times that their searches will start with."""
         self._step = 0
+        """How many suspects the next query skips. It grows while replaced blocks are found."""
         self._searched_from = inf
         self._old_chain_seen = inf
         """When the replaced block was first seen. A block first seen later may be on the new chain."""
         self._attempts = (-1, 0)
+        """The height that was chosen last, and how many times in a row."""
 
     def saw_tip(self, tip: Point, t: float) -> None:
         """Record the node's current chain tip, before the other blocks of the sample at ``t``."""
+        # A tip is (height, hash).
         self._now = t
         if tip == self._tip:
             return
         if self._tip is not None and self._tip[0] != tip[0]:
-            self._left.setdefault(self._tip[0], t)
-            while len(self._left) > BACKLOG:
-                del self._left[list(self._left)[BACKLOG // 2]]
-        old_seen = self._store(*tip)
+            self._former_tips.setdefault(self._tip[0], t)
+            while len(self._former_tips) > BACKLOG:
+                del self._former_tips[list(self._former_tips)[BACKLOG // 2]]
+        replaced_seen_at = self._store(*tip)
         if self._tip is not None and tip[0] < self._tip[0]:
-            old_seen = self._first_seen.get(self._tip[0], t)
-            self._ahead = sorted(h for h, digest in self._blocks.items() if h > tip[0] and digest != EMPTY)
-        if passed := bisect_right(self._ahead, tip[0]):
-            self._left.setdefault(self._ahead[passed - 1], t)
-            del self._ahead[:passed]
-        if old_seen is not None:
-            self._search_below(tip[0], t, old_seen)
+            replaced_seen_at = self._first_seen.get(self._tip[0], t)
+            self._heights_above_tip = sorted(
+                height for height, digest in self._blocks.items() if height > tip[0] and digest != EMPTY
+            )
+        if reached_count := bisect_right(self._heights_above_tip, tip[0]):
+            self._former_tips.setdefault(self._heights_above_tip[reached_count - 1], t)
+            del self._heights_above_tip[:reached_count]
+        if replaced_seen_at is not None:
+            self._search_below(tip[0], t, replaced_seen_at)
         self._tip = tip
         if len(self._blocks) > BLOCKS_KEPT:
             oldest = next(iter(self._blocks))
@@ -68,24 +73,25 @@ class ReorgTracer:
         """
         confirmed = []
         for height, digest in sorted(points, reverse=True):
-            suspect = height in self._suspects and sent >= self._searched_from
-            if left := self._left.get(height, inf) <= sent:
-                del self._left[height]
+            is_suspect = height in self._suspects and sent >= self._searched_from
+            if is_former_tip := self._former_tips.get(height, inf) <= sent:
+                del self._former_tips[height]
             is_reread = rereads and height in self._blocks
-            if (old_seen := self._store(height, digest)) is not None:
-                if suspect:
+            # A replaced block moves the search further down; an unchanged one bounds the fork from below.
+            if (replaced_seen_at := self._store(height, digest)) is not None:
+                if is_suspect:
                     self._suspects, self._step = (
-                        [h for h in self._suspects if h < height],
+                        [other for other in self._suspects if other < height],
                         GALLOP * (self._step + 1),
                     )
                 elif not self._suspects or height > self._suspects[0]:
-                    self._search_below(height, sent, old_seen)
-            elif (suspect or left or is_reread) and digest != EMPTY:
+                    self._search_below(height, sent, replaced_seen_at)
+            elif (is_suspect or is_former_tip or is_reread) and digest != EMPTY:
                 confirmed.append((height, digest))
-                if suspect and self._first_seen[height] > self._old_chain_seen:
+                if is_suspect and self._first_seen[height] > self._old_chain_seen:
                     self._suspects.remove(height)  # the fork may still be below it
-                elif suspect:
-                    self._suspects = [h for h in self._suspects if h > height]
+                elif is_suspect:
+                    self._suspects = [other for other in self._suspects if other > height]
         return confirmed
 
     def next_height(self, tip: int) -> int | None:
@@ -94,31 +100,39 @@ class ReorgTracer:
             lowest = min(self._postponed)
             self._search_below(lowest, *self._postponed.pop(lowest))
         if self._suspects:
+            # Skip further down after each replaced block, but at most to the middle of the suspects.
             height = self._suspects[min(self._step, len(self._suspects) // 2)]
-        elif (height := next((h for h in self._left if h <= tip), -1)) < 0:
+        elif (height := next((former_tip for former_tip in self._former_tips if former_tip <= tip), -1)) < 0:
             return None
+        # Count consecutive queries of the same height.
         self._attempts = height, self._attempts[1] + 1 if self._attempts[0] == height else 1
         if self._attempts[1] >= MAX_ATTEMPTS:
-            self._left.pop(height, None)
-            self._suspects = [h for h in self._suspects if h > height]
+            self._former_tips.pop(height, None)
+            self._suspects = [suspect for suspect in self._suspects if suspect > height]
         return height
 
     def _store(self, height: int, digest: str) -> float | None:
         """Store a block. If it replaces another, return when that one was first seen."""
         if self._blocks.get(height) == digest:
             return None
-        old_seen = self._first_seen.get(height)
+        replaced_seen_at = self._first_seen.get(height)
         self._blocks[height], self._first_seen[height] = digest, self._now
-        return old_seen
+        return replaced_seen_at
 
-    def _search_below(self, height: int, t: float, old_seen: float) -> None:
+    def _search_below(self, height: int, t: float, replaced_seen_at: float) -> None:
+        """Start searching for the fork below a replaced block, or postpone that while a search is running."""
         if self._suspects and height > self._suspects[0]:
             # The new search would end at a block of the earlier reorg, and leave that reorg's depth open.
-            self._postponed[height] = t, old_seen
+            self._postponed[height] = t, replaced_seen_at
             if len(self._postponed) > BACKLOG:
                 del self._postponed[max(self._postponed)]
             return
         self._suspects = sorted(
-            (h for h, x in self._blocks.items() if h < height and x != EMPTY), reverse=True
+            (
+                known_height
+                for known_height, digest in self._blocks.items()
+                if known_height < height and digest != EMPTY
+            ),
+            reverse=True,
         )
-        self._step, self._searched_from, self._old_chain_seen = 0, t, old_seen
+        self._step, self._searched_from, self._old_chain_seen = 0, t, replaced_seen_at

@@ -41,7 +41,7 @@ class Sampler:
         self._udp = udp or UdpEdges(names, None)
         interval_s = sampling_interval_s(asked)
         self.records = {
-            n: NodeRecord(n, initial_states(asked.get(n, ()), interval_s), watched) for n in names
+            name: NodeRecord(name, initial_states(asked.get(name, ()), interval_s), watched) for name in names
         }
         self._unchained: defaultdict[str, UnchainedHashes] = defaultdict(UnchainedHashes)
         self._graph: dict[str, Edges] | None = None
@@ -74,10 +74,12 @@ class Sampler:
         is_key_frame = t - self._key_at >= KEY_FRAME_S
         if is_key_frame:
             self._key_at = t
-        earlier = dict(self._start_times) if sample.get("born") else {}
+        previous_starts = dict(self._start_times) if sample.get("born") else {}
         start_times = self._process_starts(sample, t)
         self._replaced = {
-            n for n, at in start_times.items() if abs((at or 0) - (earlier.get(n, at) or 0)) > SAME_START_S
+            name
+            for name, started_at in start_times.items()
+            if abs((started_at or 0) - (previous_starts.get(name, started_at) or 0)) > SAME_START_S
         }
         nodes = {}
         for name, record in self.records.items():
@@ -87,13 +89,13 @@ class Sampler:
         event: SampleEvent = {"n": self._count, "key": is_key_frame, "nodes": nodes}
         self._add_logged_values(event)
         self._add_unchained_heights(event)
-        changed = sample.get("processes") or {}
-        self._processes.update(changed)
+        changed_processes = sample.get("processes") or {}
+        self._processes.update(changed_processes)
         self._add_graphs(event, sample, t, reach, is_key_frame)
         scanned_at = sample.get("swept") if reach is None else sample["at"] - KNOWN_AFTER_S
         if scanned_at is not None and sample["at"] - scanned_at > SCAN_AGE_S:
             event["swept"] = round(t - (sample["at"] - scanned_at), 6)
-        if processes := self._processes if is_key_frame else changed:
+        if processes := self._processes if is_key_frame else changed_processes:
             event["processes"] = dict(processes)
             event["born"] = dict(self._start_times if is_key_frame else start_times)
         return event
@@ -103,11 +105,12 @@ class Sampler:
     ) -> None:
         """Pass a log line to the node's queries that use this pattern. ``skipped``: lines were dropped."""
         record = self.records[node]
-        for one in record.queries:
-            if one.question.ask.log == pattern and record.logged:
-                record.logged.add(one, one.add_log_line(line, t, wall_of), skipped=skipped)
+        for query in record.queries:
+            if query.question.ask.log == pattern and record.logged:
+                record.logged.add(query, query.add_log_line(line, t, wall_of), skipped=skipped)
 
     def _add_logged_values(self, sample: SampleEvent) -> None:
+        """Add to the sample the values of log facts that later lines replaced, and the skipped facts."""
         for name, record in self.records.items():
             if record.logged:
                 lines, skipped = record.logged.take(record.facts)
@@ -117,6 +120,7 @@ class Sampler:
                     sample.setdefault("skipped", {})[name] = skipped
 
     def _add_unchained_heights(self, sample: SampleEvent) -> None:
+        """Add to the sample the heights at which block lists differ although a later block is the same."""
         for name in (name for name, entry in sample["nodes"].items() if "points" in entry):
             for query in self.records[name].queries:
                 for fact, points in query.fresh.items():
@@ -135,12 +139,14 @@ class Sampler:
     def _process_starts(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
         """Return the changed process start times. They also reveal restarts by a node's own supervisor."""
         start_times: dict[str, float | None] = {}
-        for name, at in (sample.get("born") or {}).items():
-            since = start_times[name] = None if at is None else round(t - (sample["at"] - at), 2)
-            if since is not None and name in self._start_times:
-                self.restarted(name, since)
-            elif since is not None:
-                self._restarts[name] = since
+        for name, agent_time in (sample.get("born") or {}).items():
+            started_at = start_times[name] = (
+                None if agent_time is None else round(t - (sample["at"] - agent_time), 2)
+            )
+            if started_at is not None and name in self._start_times:
+                self.restarted(name, started_at)
+            elif started_at is not None:
+                self._restarts[name] = started_at
         self._start_times.update(start_times)
         return start_times
 
@@ -149,38 +155,41 @@ class Sampler:
         event: SampleEvent,
         sample: Mapping[str, Any],
         t: float,
-        beats: Mapping[str, Any] | None,
-        key: bool,
+        heartbeat_reach: Mapping[str, Any] | None,
+        is_key_frame: bool,
     ) -> None:
-        is_new = key or self._graph is None
+        """Add the reachability and the connection graphs to the event, if they changed or in a key frame."""
+        is_new = is_key_frame or self._graph is None
         if sample.get("sockets") is not None:
             self._raw_sockets, is_new = sample["sockets"], True
-        reach = sample.get("reach") if beats is None else beats
-        if reach is not None and (key or reach != self._reach):
+        reach = sample.get("reach") if heartbeat_reach is None else heartbeat_reach
+        if reach is not None and (is_key_frame or reach != self._reach):
             event["reach"] = reach
             self._reach, is_new = reach, True
-        is_new |= self._update_udp(event, sample, t, key)
+        is_new |= self._update_udp(event, sample, t, is_key_frame)
         if "unread_s" in sample or "problem" in (self._udp.status or ()):
             # Earlier connections are no evidence. The judge excuses short gaps.
-            if key or self._graph is not None:
+            if is_key_frame or self._graph is not None:
                 event["graph"] = self._graph = None
         elif self._raw_sockets is not None and is_new:
             edges = self._raw_sockets["edges"]
-            passes = _passes(self._reach)
+            passes = _reachability_test(self._reach)
             graph = {
                 "overlay": [[a, b] for a, b, ack_ms, _ in edges if passes(a, b, ack_ms)],
                 "sockets": [[a, b] for a, b, _, _ in edges],
             }
-            for listed in graph.values() if self._udp.edges else ():
-                listed += map(list, sorted(self._udp.edges - {(a, b) for a, b in listed}))
-            if key or graph != self._graph:
+            for graph_edges in graph.values() if self._udp.edges else ():
+                graph_edges += map(list, sorted(self._udp.edges - {(a, b) for a, b in graph_edges}))
+            if is_key_frame or graph != self._graph:
                 event["graph"] = graph
                 self._graph = graph
 
-    def _update_udp(self, event: SampleEvent, sample: Mapping[str, Any], t: float, key: bool) -> bool:
+    def _update_udp(
+        self, event: SampleEvent, sample: Mapping[str, Any], t: float, is_key_frame: bool
+    ) -> bool:
         """Update the UDP edges, journal a change of their status, and return whether they changed."""
-        udp, passes = self._udp, _passes(self._reach)
-        edges, status = udp.edges, udp.status
+        udp, passes = self._udp, _reachability_test(self._reach)
+        old_edges, old_status = udp.edges, udp.status
         stopped = {name for name, state in self._processes.items() if state != "running"}
         udp.forget(self._replaced)
         udp.update(
@@ -189,19 +198,23 @@ class Sampler:
             self._raw_sockets["edges"] if self._raw_sockets else (),
             lambda a, b: a not in stopped and b not in stopped and passes(a, b, 0),
         )
-        if udp.status != status or (key and status):
+        if udp.status != old_status or (is_key_frame and old_status):
             event["udp"] = udp.status
-        return udp.edges != edges
+        return udp.edges != old_edges
 
 
-def _passes(reach: Mapping[str, Any] | None) -> Any:
+def _reachability_test(reach: Mapping[str, Any] | None) -> Any:
+    """Return a function that tells whether packets pass between two nodes in both directions.
+
+    Without reachability data for the pair, a recent TCP ACK decides.
+    """
     if reach is None:
         return lambda a, b, ack_ms: ack_ms <= FRESH_MS
-    block = {n: i for i, names in enumerate(reach["blocks"]) for n in names}
+    block_index = {name: i for i, names in enumerate(reach["blocks"]) for name in names}
     cut = {(i, j) for i, j in reach["cut"]}
 
     def passes(a: str, b: str, ack_ms: float) -> bool:
-        i, j = block.get(a), block.get(b)
+        i, j = block_index.get(a), block_index.get(b)
         if i is None or j is None:
             return ack_ms <= FRESH_MS
         return (i, j) not in cut and (j, i) not in cut

@@ -50,7 +50,9 @@ class UdpEdges:
     def forget(self, restarted: set[str]) -> None:
         """Drop the earlier traffic of restarted nodes: a new process has none of the old connections."""
         if restarted:
-            self._traffic = {pair: seen for pair, seen in self._traffic.items() if restarted.isdisjoint(pair)}
+            self._traffic = {
+                pair: traffic for pair, traffic in self._traffic.items() if restarted.isdisjoint(pair)
+            }
 
     def update(
         self,
@@ -67,7 +69,7 @@ class UdpEdges:
         self._counted_since = min(self._counted_since, t)
         problems = [text for text in senders.values() if isinstance(text, str)]
         problems += [
-            f"the UDP counters of {n} were not read" for n in sorted(self._receivers - senders.keys())
+            f"the UDP counters of {node} were not read" for node in sorted(self._receivers - senders.keys())
         ]
         if not problems:
             self._resumed_at = t if t - self._read_at > SUSTAINED_S else self._resumed_at
@@ -77,9 +79,9 @@ class UdpEdges:
                 earlier = self._traffic.get((source, target))
                 self._traffic[source, target] = _Traffic(earlier.first if earlier else t, t)
         self._traffic = {
-            pair: seen
-            for pair, seen in self._traffic.items()
-            if t - seen.last <= self._forget_s and usable(*pair)
+            pair: traffic
+            for pair, traffic in self._traffic.items()
+            if t - traffic.last <= self._forget_s and usable(*pair)
         }
         problems += self._find_edges(t)
         self._had_edge = self._had_edge or bool(self.edges)
@@ -95,6 +97,7 @@ class UdpEdges:
             self.status = {"idle_s": self._idle_s}
 
     def _uses_tcp(self, t: float, tcp_edges: Iterable[Sequence[Any]]) -> bool:
+        """Return whether to ignore UDP, because the nodes are connected by TCP and UDP is not declared."""
         if self._declared or self._is_tcp_network:
             return self._is_tcp_network
         connected = any(self._helpers.isdisjoint(edge[:2]) for edge in tcp_edges)
@@ -110,6 +113,7 @@ class UdpEdges:
             if backward is None or self._order[a] > self._order[b]:
                 continue
             if min(forward.last - forward.first, backward.last - backward.first) < SUSTAINED_S:
+                # Too short to be an edge, unless it began during a gap in the readings that just ended.
                 if max(forward.first, backward.first) <= self._resumed_at > t - SUSTAINED_S:
                     return [f"the UDP traffic between {a} and {b} began while it was not observed"]
             elif t - min(forward.last, backward.last) <= self._idle_s:

@@ -19,7 +19,11 @@ class _BlockList(NamedTuple):
     hashes: Mapping[int, str]
 
     def shares_block_above(self, other: _BlockList, height: int) -> bool:
-        return any(h > height and other.hashes.get(h) == digest for h, digest in self.hashes.items())
+        """Return whether both lists contain the same block at some height above ``height``."""
+        return any(
+            own_height > height and other.hashes.get(own_height) == digest
+            for own_height, digest in self.hashes.items()
+        )
 
 
 @dataclass
@@ -38,24 +42,25 @@ class UnchainedHashes:
         self._previous: Sequence[Sequence[Any]] = ()
 
     def check(self, points: Sequence[Sequence[Any]]) -> list[list[int]]:
-        """Take one response's blocks, lowest first. Return [height, heights listed] for new differences.
+        """Compare one response's blocks, lowest first, with the lists that were reported before.
 
-        A difference is returned again when the lists grow, as they do on a young chain.
+        Return [height, list length] for each new height at which two lists differ although they share a
+        higher block. A difference is returned again when the lists grow, as they do on a young chain.
         """
         if points == self._previous:
             return []
-        self._previous, confirmed = points, []
-        block_list = _BlockList(points[-1][0], {p[0]: canonical(str(p[1])) for p in points})
+        self._previous, differences = points, []
+        block_list = _BlockList(points[-1][0], {point[0]: canonical(str(point[1])) for point in points})
         span = block_list.top - points[0][0] + 1
         for height, digest in block_list.hashes.items():
-            known = self._heights.get(height) or self._heights.setdefault(height, _Height())
-            if known.lists.get(digest, block_list).top <= block_list.top:
-                known.lists[digest] = block_list
-            if len(known.lists) > 1 and span > known.span:
-                rivals = (other for rival, other in known.lists.items() if rival != digest)
+            at_height = self._heights.get(height) or self._heights.setdefault(height, _Height())
+            if at_height.lists.get(digest, block_list).top <= block_list.top:
+                at_height.lists[digest] = block_list
+            if len(at_height.lists) > 1 and span > at_height.span:
+                rivals = (other for rival, other in at_height.lists.items() if rival != digest)
                 if any(block_list.shares_block_above(other, height) for other in rivals):
-                    known.span = span
-                    confirmed.append([height, span])
+                    at_height.span = span
+                    differences.append([height, span])
         while len(self._heights) > max(HEIGHTS_KEPT, 2 * len(points)):
             del self._heights[next(iter(self._heights))]
-        return confirmed
+        return differences

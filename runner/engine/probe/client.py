@@ -28,7 +28,10 @@ class ProbeClient:
             fail_on_exited_nodes(self.live)
 
     def request(self, do: str, takes_s: float = 0.0, **fields: Any) -> Any:
-        """Send a request to the monitor processes, and handle the events that precede its reply."""
+        """Send a request to the monitor processes, and handle the events that precede its reply.
+
+        ``do`` names the request, and ``takes_s`` is how long the agents may need for it.
+        """
         within_s = takes_s + _REPLY_MARGIN_S
         reply = self.live.driver.link.request(do, eye=True, within_s=within_s, meanwhile=self._poll, **fields)
         self._poll()
@@ -36,12 +39,16 @@ class ProbeClient:
 
     def fetch(self, queries: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
         """Send queries to nodes concurrently, and return their replies in the same order."""
-        gets = [{**query, "key": str(index)} for index, query in enumerate(queries)]
+        requests = [{**query, "key": str(index)} for index, query in enumerate(queries)]
         longest_s = max((query.get("timeout", 0.0) for query in queries), default=0.0)
-        replies = self.request("fetch", longest_s, gets=gets) if gets else {}
-        return [replies.get(get["key"]) or {"status": 0, "why": "its host is unreachable"} for get in gets]
+        replies = self.request("fetch", longest_s, gets=requests) if requests else {}
+        return [
+            replies.get(request["key"]) or {"status": 0, "why": "its host is unreachable"}
+            for request in requests
+        ]
 
     def _poll(self) -> None:
+        """Process queued events and renew the lease; raise NetworkError if the run has ended."""
         live = self.live
         live.process_events(0)
         if live.stop.asked or live.agent_lost or live.over:

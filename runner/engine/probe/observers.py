@@ -32,26 +32,41 @@ class ObserverProbe:
         queries = [pair for node in nodes for pair in self._client.live.observation.queries_of(node)]
         results = self._send([(query, entry, None) for query, entry in queries if entry and not query.about])
         pending = [(query, entry) for query, entry in queries if entry and query.about]
-        for back in range(_BLOCKS_BACK):
-            results |= self._send([(query, entry, self._height(query, back)) for query, entry in pending])
+        for blocks_back in range(_BLOCKS_BACK):
+            results |= self._send(
+                [(query, entry, self._height(query, blocks_back)) for query, entry in pending]
+            )
             pending = [(query, entry) for query, entry in pending if not results[query.key].ok]
         exchanges = [results.get(query.key) or self._unpolled(query) for query, _ in queries]
-        provided = {(one.node, fact) for one in exchanges for fact in one.facts}
+        # A fact is not missing if another query to the same node provides it.
+        provided = {(exchange.node, fact) for exchange in exchanges for fact in exchange.facts}
         return [
-            replace(one, missing={f: why for f, why in one.missing.items() if (one.node, f) not in provided})
-            for one in exchanges
+            replace(
+                exchange,
+                missing={
+                    fact: missing_fact
+                    for fact, missing_fact in exchange.missing.items()
+                    if (exchange.node, fact) not in provided
+                },
+            )
+            for exchange in exchanges
         ]
 
-    def _height(self, query: NodeQuery, back: int) -> int:
+    def _height(self, query: NodeQuery, blocks_back: int) -> int:
+        """Return the height ``blocks_back`` below the node's tip; without a tip, count up from 1."""
         facts = self._sampled.get(query.node, {})
         block = facts.get(query.about or "")
-        top = block[0] if isinstance(block, list | tuple) else facts.get("height")
-        return max(1, top - back) if isinstance(top, int) else 1 + back
+        tip = block[0] if isinstance(block, list | tuple) else facts.get("height")
+        return max(1, tip - blocks_back) if isinstance(tip, int) else 1 + blocks_back
 
     def _send(
         self, queries: Sequence[tuple[NodeQuery, Mapping[str, Any], int | None]]
     ) -> dict[str, Exchange]:
-        requests = [entry if h is None else at_height(entry, query.height(h)) for query, entry, h in queries]
+        """Send (query, fetch entry, optional height) triples, and return the exchanges by query key."""
+        requests = [
+            entry if height is None else at_height(entry, query.height(height))
+            for query, entry, height in queries
+        ]
         replies = self._client.fetch(requests)
         return {
             query.key: self._parse(query, request, reply, height)
@@ -61,6 +76,7 @@ class ObserverProbe:
     def _parse(
         self, query: NodeQuery, request: Mapping[str, Any], reply: Mapping[str, Any], height: int | None
     ) -> Exchange:
+        """Extract the facts from a reply, and explain each required fact that it lacks."""
         exchange, failure = exchange_of(_ROLE, request, reply), self._failure(query, reply)
         if failure and not (reply["status"] and query.observer.tells_errors):
             return replace(exchange, error=failure)
@@ -80,24 +96,27 @@ class ObserverProbe:
         document = parse_output(reply["body"])
         document = document.get("result") if query.ask.rpc else document
         hints = {name: explain_missing(document, name, path, height) for name, path in absent.items()}
-        missing = {name: MissingFact(why or reading.why, path) for name, (why, path) in hints.items()}
+        missing = {
+            name: MissingFact(reason or reading.why, suggestion)
+            for name, (reason, suggestion) in hints.items()
+        }
         return replace(exchange, facts=facts, missing=missing)
 
     def _failure(self, query: NodeQuery, reply: Mapping[str, Any]) -> str:
         """Describe a failed request with its likely remedy; return an empty string for a success."""
         if reply["status"] // 100 == 2:
             return ""
-        why = str(reply.get("why") or f"status {reply['status']}")
-        if why == "refused":
+        reason = str(reply.get("why") or f"status {reply['status']}")
+        if reason == "refused":
             ports = self._listening.get(query.node, ())
             if query.observer.port in ports:
                 return "connection refused; the port is bound to another address: set or remove 'on: address'"
             return f"connection refused; the node listens on {', '.join(map(str, ports)) or 'no TCP port'}"
         if unavailable := self._client.live.observation.credential_problem(query):
-            return f"{why}: {unavailable}"
+            return f"{reason}: {unavailable}"
         if reply["status"] in (401, 403):
-            return f"{why}; check 'login', 'token' and 'headers'"
-        return "timeout; increase 'timeout'" if why == "timeout" else OWN_LIMITS.get(why, why)
+            return f"{reason}; check 'login', 'token' and 'headers'"
+        return "timeout; increase 'timeout'" if reason == "timeout" else OWN_LIMITS.get(reason, reason)
 
     def _missing_series(
         self, selectors: Mapping[str, str], request: Mapping[str, Any], reading: Reading
@@ -114,11 +133,11 @@ class ObserverProbe:
 
     def _unpolled(self, query: NodeQuery) -> Exchange:
         """Report the sampled values of facts that come from the log or from other facts."""
-        known, log = self._sampled.get(query.node, {}), query.ask.log
+        sampled_facts, log = self._sampled.get(query.node, {}), query.ask.log
         missing = {
             name: MissingFact("no log line has matched" if log else f"'{path}' has no value")
             for name, path in query.ask.facts.items()
-            if name not in known
+            if name not in sampled_facts
         }
-        facts = {name: known[name] for name in query.ask.facts if name in known}
+        facts = {name: sampled_facts[name] for name in query.ask.facts if name in sampled_facts}
         return Exchange(query.node, _ROLE, f"log {log}" if log else "derived", facts=facts, missing=missing)

@@ -16,9 +16,13 @@ def register_problems(results: Sequence[Mapping[str, Any]], *, has_cas: bool) ->
     history = RegisterHistory("", has_cas)
     for result in results:
         history.record("", 0, result.get("operations", ()), _ONE_CLOCK)
-    reasons = {why for result in results for kind in ("refused", "unknown") for why in result.get(kind, ())}
+    reasons = {
+        reason for result in results for kind in ("refused", "unknown") for reason in result.get(kind, ())
+    }
     problems = {}
-    if not any(one.kind in (WRITE, CAS) and one.outcome == OK for one in history.operations):
+    if not any(
+        operation.kind in (WRITE, CAS) and operation.outcome == OK for operation in history.operations
+    ):
         problems["send"] = "not acknowledged"
     if not history.reads_written:
         problems["read"] = "no written value was returned: check 'value' and 'coded'"

@@ -59,12 +59,18 @@ def probe(
     """Try a scenario's observers and workloads. User and network errors are returned, not raised."""
     scenario = _without_faults(scenario)
     groups = scenario.network.groups
-    known = [name for group in groups for name in group.members]
-    problems = [f"there is no node '{n}'{nearest_or_all(n, known)}" for n in nodes if n not in known]
+    all_nodes = [name for group in groups for name in group.members]
+    problems = [
+        f"there is no node '{name}'{nearest_or_all(name, all_nodes)}"
+        for name in nodes
+        if name not in all_nodes
+    ]
     problems += [] if allow_exec else map(str, exec_problems(scenario))
     observed = {name for group in groups if queries_of(scenario.network, group) for name in group.members}
-    started = (group for group in groups if not group.waits)
-    chosen = list(dict.fromkeys(nodes)) or [n for group in started for n in group.members[:NODES_PER_GROUP]]
+    started_groups = (group for group in groups if not group.waits)
+    chosen = list(dict.fromkeys(nodes)) or [
+        name for group in started_groups for name in group.members[:NODES_PER_GROUP]
+    ]
     if not problems and not scenario.workload and observed.isdisjoint(chosen):
         problems.append("there is nothing to probe: add 'observe' to the network, or a 'workload'")
     try:
@@ -79,6 +85,7 @@ def probe(
 def _probe_live(
     plan: Plan, nodes: Sequence[str], wait_s: float | None, progress: Callable[[str], None]
 ) -> ProbeResult:
+    """Bring the network up in a temporary directory, probe the nodes, and tear it down."""
     scenario, result = plan.scenario, ProbeResult()
     parent = Path(tempfile.mkdtemp(prefix="seatrial-probe-"))
     directory = RunDirectory.named(parent, folder_name(scenario.name))
@@ -94,16 +101,18 @@ def _probe_live(
             if live.over:
                 raise NetworkError(live.why)
             result.exchanges.extend(_exchanges(ProbeClient(live), scenario, nodes, wait_s, progress))
-            result.exit_code = exit_codes.HELD if all(e.ok for e in result.exchanges) else exit_codes.VIOLATED
+            result.exit_code = (
+                exit_codes.HELD if all(exchange.ok for exchange in result.exchanges) else exit_codes.VIOLATED
+            )
         except (PreflightError, Missing) as error:
             result.exit_code = exit_codes.BAD_INPUT
             result.problems += error.problems if isinstance(error, PreflightError) else [str(error)]
         except (NetworkError, LinkError) as error:
             result.problems.append(str(error))
             result.logs = None if stop.asked else directory.logs
-        if left := live.tear_down():
+        if leftovers := live.tear_down():
             result.exit_code, result.logs = exit_codes.NOT_HEALED, directory.logs
-            result.problems += left
+            result.problems += leftovers
     if result.logs is None:
         shutil.rmtree(parent, ignore_errors=True)
     return result
@@ -130,28 +139,34 @@ def _exchanges(
     wait_s: float | None,
     progress: Callable[[str], None],
 ) -> Iterator[Exchange]:
+    """Probe the observers, then each workload. Raises NetworkError if a node is not ready."""
     yield from _observe(client, nodes, wait_s)
     if unready := _unready(client, nodes):
         raise NetworkError(grouped(unready))
-    for load in scenario.workload:
-        progress(f"workload '{load.name}': sending a write" + (" and reading it back" if load.find else ""))
-        yield from WorkloadProbe(client, load, Path(scenario.folder), wait_s).exchanges(nodes)
+    for workload in scenario.workload:
+        progress(
+            f"workload '{workload.name}': sending a write" + (" and reading it back" if workload.find else "")
+        )
+        yield from WorkloadProbe(client, workload, Path(scenario.folder), wait_s).exchanges(nodes)
 
 
 def _observe(client: ProbeClient, nodes: Sequence[str], wait_s: float | None) -> list[Exchange]:
     """Repeat the observers until they all succeed or the wait is over; return the last attempt."""
     clock = client.live.clock
-    until = clock.now() + (wait_s or START_S)
+    deadline = clock.now() + (wait_s or START_S)
     while True:
         client.pause(_RETRY_S)
         listening = client.request("sockets").get("listening", {})
         exchanges = ObserverProbe(client, listening).exchanges(nodes)
         is_ready = not _unready(client, nodes)
-        if clock.now() >= until or (is_ready and all(one.ok for one in exchanges)):
+        if clock.now() >= deadline or (is_ready and all(exchange.ok for exchange in exchanges)):
             return exchanges
-        has_started = all(one.ok or one.response is not None or listening.get(one.node) for one in exchanges)
+        has_started = all(
+            exchange.ok or exchange.response is not None or listening.get(exchange.node)
+            for exchange in exchanges
+        )
         if is_ready and has_started and wait_s is None:
-            until = min(until, clock.now() + SETTLE_S)
+            deadline = min(deadline, clock.now() + SETTLE_S)
 
 
 def _unready(client: ProbeClient, nodes: Sequence[str]) -> dict[str, str]:

@@ -54,7 +54,9 @@ class WorkloadProbe:
         self._words = RandomWords(_SEED)
         self._timeout_s = load.timeout.seconds(live.driver.network.units)
         self._within_s = wait_s or load.within.seconds(live.driver.network.units)
-        heights = [h for facts in live.watch.facts().values() if isinstance(h := facts.get("height"), int)]
+        heights = [
+            height for facts in live.watch.facts().values() if isinstance(height := facts.get("height"), int)
+        ]
         self._first_height = max(1, min(heights, default=1))
         self._events: list[Mapping[str, Any]] = []
         live.loads.on_other_event = self._events.append
@@ -67,7 +69,7 @@ class WorkloadProbe:
             for selected in map(select, (load.to, load.at, load.read_at or load.at))
         )
         if load.register:
-            yield from self._register(senders[0])
+            yield from self._probe_register(senders[0])
             return
         number, attempts = self._write(senders)
         yield from attempts
@@ -75,29 +77,35 @@ class WorkloadProbe:
             return
         if load.read:
             request = {"node": readers[-1], **self._requests.build(load.read, readers[-1])}
-            yield from self._look_up("read", request, number)
+            yield from self._read_back("read", request, number)
         if load.find:
             request = self._requests.read_back_request(load, finders[-1])
             by_height = load.find.by_height
             yield from (
-                self._in_blocks(request, number) if by_height else self._look_up("find", request, number)
+                self._find_in_blocks(request, number)
+                if by_height
+                else self._read_back("find", request, number)
             )
 
-    def _register(self, node: str) -> Iterator[Exchange]:
+    def _probe_register(self, node: str) -> Iterator[Exchange]:
         """Run a register workload at one node until each of its requests has passed its control."""
         request, clock = self._requests.send_request(self._load, node), self._client.live.clock
-        steps = {"send": request, "read": request["register"]["read"], "cas": request["register"]["cas"]}
-        until = clock.now() + self._within_s
+        requests_by_step = {
+            "send": request,
+            "read": request["register"]["read"],
+            "cas": request["register"]["cas"],
+        }
+        deadline = clock.now() + self._within_s
         with self._generator(streams=[{**request, "node": node, "stream": 0}], every=_REGISTER_EVERY_S):
             while True:
                 self._client.pause(_RETRY_S)
                 results = [event["nodes"][node] for event in self._events]
-                problems = register_problems(results, has_cas=bool(steps["cas"]))
-                if not problems or clock.now() > until:
+                problems = register_problems(results, has_cas=bool(requests_by_step["cas"]))
+                if not problems or clock.now() > deadline:
                     break
-        for step, own in steps.items():
-            if own:
-                exchange = exchange_of(f"{self._load.name} {step}", {**own, "node": node}, {})
+        for step, step_request in requests_by_step.items():
+            if step_request:
+                exchange = exchange_of(f"{self._load.name} {step}", {**step_request, "node": node}, {})
                 yield replace(
                     exchange, error=problems.get(step, ""), outcome="" if step in problems else "works"
                 )
@@ -108,63 +116,80 @@ class WorkloadProbe:
         for _ in range(_SEND_ROUNDS):
             for node, number in zip(senders, numbers, strict=False):
                 request = {"node": node, **self._requests.build(self._load.send, node)}
-                exchange, (kind, why) = self._send("send", request, number)
+                exchange, (kind, reason) = self._send("send", request, number)
                 if kind == ACKED:
                     return number, [replace(exchange, outcome="acknowledged")]
-                failures[node] = replace(exchange, error=f"not acknowledged: {why}")
+                failures[node] = replace(exchange, error=f"not acknowledged: {reason}")
             self._client.pause(_RETRY_S)
         return None, list(failures.values())
 
-    def _look_up(self, step: str, request: Request, number: int) -> Iterator[Exchange]:
+    def _read_back(self, step: str, request: Request, number: int) -> Iterator[Exchange]:
+        """Read a write back until it is found, then check that a key that was never sent is not found."""
         clock = self._client.live.clock
-        until = clock.now() + self._within_s
-        exchange, (kind, why) = self._send(step, request, number)
-        while kind != ACKED and clock.now() < until:
+        deadline = clock.now() + self._within_s
+        exchange, (kind, reason) = self._send(step, request, number)
+        while kind != ACKED and clock.now() < deadline:
             self._client.pause(_RETRY_S)
-            exchange, (kind, why) = self._send(step, request, number)
+            exchange, (kind, reason) = self._send(step, request, number)
         if kind != ACKED:
-            yield replace(exchange, error=f"the write was not found within {self._within_s:g} s: {why}")
+            yield replace(exchange, error=f"the write was not found within {self._within_s:g} s: {reason}")
             return
         yield replace(exchange, outcome="found")
-        exchange, (kind, why) = self._send(f"{step} control", request, _NEVER_SENT)
+        exchange, (kind, reason) = self._send(f"{step} control", request, _NEVER_SENT)
         if kind == ACKED:
             yield replace(exchange, error="a key that was never sent counts as found: add 'ok' or 'value'")
         else:
-            yield replace(exchange, outcome=f"a key that was never sent is not found ({why})")
+            yield replace(exchange, outcome=f"a key that was never sent is not found ({reason})")
 
-    def _in_blocks(self, request: Request, number: int) -> Iterator[Exchange]:
+    def _find_in_blocks(self, request: Request, number: int) -> Iterator[Exchange]:
         """Search the blocks for a write, and show the request for the first block."""
-        kind, why = self._seek(number, self._within_s, walks=[{**request, "from": self._first_height}])
-        first = {**request, "post": request["hash"]} if "hash" in request else request
-        first = at_height(first, f"{self._first_height:x}" if HEX in str(first) else self._first_height)
-        exchange = exchange_of(f"{self._load.name} find", first, self._client.fetch([first])[0])
-        blocks = f"in the blocks from height {self._first_height} on (the first is shown)"
+        kind, reason = self._find_with_generator(
+            number, self._within_s, walks=[{**request, "from": self._first_height}]
+        )
+        first_request = {**request, "post": request["hash"]} if "hash" in request else request
+        first_request = at_height(
+            first_request, f"{self._first_height:x}" if HEX in str(first_request) else self._first_height
+        )
+        exchange = exchange_of(
+            f"{self._load.name} find", first_request, self._client.fetch([first_request])[0]
+        )
+        searched_range = f"in the blocks from height {self._first_height} on (the first is shown)"
         if kind == ACKED:
-            yield replace(exchange, outcome=f"found {blocks}")
+            yield replace(exchange, outcome=f"found {searched_range}")
         else:
-            yield replace(exchange, error=f"the write was not found {blocks}: {why}")
+            yield replace(exchange, error=f"the write was not found {searched_range}: {reason}")
 
     def _send(self, step: str, request: Request, number: int) -> tuple[Exchange, Outcome]:
+        """Send one request for the key with this number, and classify the response."""
         role, is_write = f"{self._load.name} {step}", step == "send"
         if "program" in request:
-            outcome = self._generate(request, number) if is_write else self._seek(number, _RETRY_S, [request])
+            outcome = (
+                self._send_with_generator(request, number)
+                if is_write
+                else self._find_with_generator(number, _RETRY_S, [request])
+            )
             return exchange_of(role, request, {}), outcome
         key = key_text(self._prefix, (0, number))
         fill = partial(substitute, key=key, number=number, word=self._words.of(0, number))
-        query = {k: map_strings(v, fill) if k in _TEMPLATED else v for k, v in request.items()}
+        query = {
+            field_name: map_strings(template, fill) if field_name in _TEMPLATED else template
+            for field_name, template in request.items()
+        }
         if "post" in query:
             query["post"] = map_strings(
                 query["post"], lambda text: number if text == "$number" else fill(text)
             )
         [reply] = self._client.fetch([{**query, "timeout": self._timeout_s}])
         if not reply["status"] or reply.get("why"):
-            kind, why = UNKNOWN, reply.get("why", "no response")
+            kind, reason = UNKNOWN, reply.get("why", "no response")
         elif "command" in request:
-            kind, why = value.compare(reply["body"].encode(), fill) if (value := value_of(request)) else DONE
+            kind, reason = (
+                value.compare(reply["body"].encode(), fill) if (value := value_of(request)) else DONE
+            )
         else:
             classifier = ResponseClassifier(request, finding=not is_write)
-            kind, why = classifier.judge(reply["status"], reply["body"].encode(), fill)
-        return exchange_of(role, query, reply), (kind, why.partition(CUT)[0])
+            kind, reason = classifier.judge(reply["status"], reply["body"].encode(), fill)
+        return exchange_of(role, query, reply), (kind, reason.partition(CUT)[0])
 
     @contextmanager
     def _generator(self, **fields: Any) -> Iterator[None]:
@@ -175,18 +200,23 @@ class WorkloadProbe:
         yield
         self._client.request("drop", load=self._prefix)
 
-    def _generate(self, request: Request, number: int) -> Outcome:
+    def _send_with_generator(self, request: Request, number: int) -> Outcome:
+        """Send one write through the load generator, and return its outcome."""
+        # The phase cancels out the generator's interval of 1e6 s, so this write is due at once.
         with self._generator(streams=[{**request, "stream": 0, "number": number, "phase": -number * 1e6}]):
             while not self._events:
                 self._client.pause(0.1)
             self._client.request("unload", self._timeout_s, load=self._prefix)
         results = [event["nodes"][request["node"]] for event in self._events]
-        reasons = [why for result in results for kind in (REFUSED, UNKNOWN) for why in result.get(kind, ())]
+        reasons = [
+            reason for result in results for kind in (REFUSED, UNKNOWN) for reason in result.get(kind, ())
+        ]
         return DONE if any(result.get(ACKED) for result in results) else (UNKNOWN, "; ".join(reasons))
 
-    def _seek(
+    def _find_with_generator(
         self, number: int, within_s: float, lookups: Sequence[Request] = (), walks: Sequence[Request] = ()
     ) -> Outcome:
+        """Make the load generator search for one write, by key (``lookups``) or in blocks (``walks``)."""
         with self._generator(walks=walks):
             fields = {"load": self._prefix, "of": {"0": str(number)}, "within": within_s, "streams": lookups}
             [result] = self._client.request("seek", 2 * within_s, **fields)["nodes"].values()

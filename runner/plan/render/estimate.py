@@ -39,9 +39,9 @@ def estimate(plan: Plan) -> Estimate:
     assumptions = [WORST_CASE_NOTE] if estimated.open_steps != plan.open_steps else []
     rejected: dict[str, str] = {}
     while due := {
-        name: at
+        name: at_s
         for name in estimated.open_steps
-        if name not in tried and (at := _start_s(estimated, name)) is not None
+        if name not in tried and (at_s := _start_s(estimated, name)) is not None
     }:
         name = min(due, key=due.__getitem__)
         tried.add(name)
@@ -62,24 +62,39 @@ def estimate(plan: Plan) -> Estimate:
 
 def _start_s(plan: Plan, name: str) -> float | None:
     """Return an open step's assumed start; None while it depends on another open step."""
-    at = planner.opens_at(plan, name, genesis_s=0.0)
-    if at is None or not plan.steps[name].after_recovery:
-        return None if at is None else max(at, 0.0)
-    above = set(takewhile(lambda step: step != name, plan.steps))
-    occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in above]
-    if above.intersection(plan.open_steps) or any(occurrence.pending for occurrence in occurrences):
+    opens_s = planner.opens_at(plan, name, genesis_s=0.0)
+    if opens_s is None or not plan.steps[name].after_recovery:
+        return None if opens_s is None else max(opens_s, 0.0)
+    earlier_steps = set(takewhile(lambda step: step != name, plan.steps))
+    occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps]
+    if earlier_steps.intersection(plan.open_steps) or any(occurrence.pending for occurrence in occurrences):
         return None
-    ended = max((t.start_s if t.end_s is None else t.end_s for t in occurrences), default=0.0)
-    recoveries = (e for e in plan.scenario.expect if (e.phase, e.of) == ("after", "faults"))
+    ended_s = max(
+        (occurrence.start_s if occurrence.end_s is None else occurrence.end_s for occurrence in occurrences),
+        default=0.0,
+    )
+    recoveries = (
+        expectation
+        for expectation in plan.scenario.expect
+        if (expectation.phase, expectation.of) == ("after", "faults")
+    )
     units = plan.scenario.network.units
-    return max(at, ended + max((times.seconds(e.within, units) for e in recoveries if e.within), default=0.0))
+    return max(
+        opens_s,
+        ended_s
+        + max(
+            (times.seconds(expectation.within, units) for expectation in recoveries if expectation.within),
+            default=0.0,
+        ),
+    )
 
 
 def _assumptions(plan: Plan, name: str) -> list[str]:
+    """Return the assumptions on which a step's estimated start time rests."""
     step = plan.steps[name]
-    known = {
+    candidates = {
         "protocol time is assumed to begin at 0s": step.at is not None and step.at.anchor in ("next", "nth"),
         "conditions are assumed to hold at once": step.when is not None,
         "recoveries are assumed to take until their deadline": step.after_recovery,
     }
-    return [text for text, applies in known.items() if applies]
+    return [text for text, applies in candidates.items() if applies]

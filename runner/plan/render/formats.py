@@ -30,18 +30,23 @@ def text(plan: Plan, width: int = 100) -> str:
     """Render targets, timeline, phases and warnings as text in ``width`` columns (at least 80)."""
     width, estimated = max(width, MIN_WIDTH), estimate(plan)
     parts = [
-        f"{plan.scenario.name}: {_size(plan)}, seed {plan.seed}",
-        *_section("topology", [line for one in topology.lines(plan) for line in _wrapped(one, "  ", width)]),
-        *_section("baseline link conditions", list(_links(plan, width))),
+        f"{plan.scenario.name}: {_describe_size(plan)}, seed {plan.seed}",
+        *_section(
+            "topology",
+            [line for description in topology.lines(plan) for line in _wrapped(description, "  ", width)],
+        ),
+        *_section("baseline link conditions", list(_baseline_link_lines(plan, width))),
         *_section("faults and targets", list(_fault_lines(plan, estimated, width))),
         *_section("workloads", list(_workload_lines(plan, width))),
-        *_section("external programs", list(_programs(plan, width))),
-        *_section("timeline", list(_timeline(estimated, width))),
+        *_section("external programs", list(_program_lines(plan, width))),
+        *_section("timeline", list(_timeline_lines(estimated, width))),
         *_section(
             "predicted network state",
-            list(_phases(estimated.plan if estimated.steps else plan, estimated, width)),
+            list(_phase_lines(estimated.plan if estimated.steps else plan, estimated, width)),
         ),
-        *_section("warnings", [line for w in all_warnings(plan) for line in _wrapped(w, "  ! ", width)]),
+        *_section(
+            "warnings", [line for warning in all_warnings(plan) for line in _wrapped(warning, "  ! ", width)]
+        ),
     ]
     return "\n".join(line.rstrip() for line in parts) + "\n"
 
@@ -50,40 +55,45 @@ def _section(title: str, lines: Sequence[str]) -> list[str]:
     return ["", title, *lines] if lines else []
 
 
-def _wrapped(words: str, indent: str, width: int) -> list[str]:
+def _wrapped(paragraph: str, indent: str, width: int) -> list[str]:
     return textwrap.wrap(
-        words, width, initial_indent=indent, subsequent_indent=" " * len(indent), break_on_hyphens=False
+        paragraph, width, initial_indent=indent, subsequent_indent=" " * len(indent), break_on_hyphens=False
     )
 
 
-def _links(plan: Plan, width: int) -> Iterator[str]:
+def _baseline_link_lines(plan: Plan, width: int) -> Iterator[str]:
     for line in shaping.describe_baseline_links(plan):
         yield from _wrapped(line, "  ", width)
 
 
 def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
+    """Describe each step: its fault, its times or what it waits for, and its targets."""
     for step in plan.scenario.timeline:
         is_estimate = step.name in estimated.steps
         occurrences = [
-            t for t in (estimated.occurrences if is_estimate else plan.occurrences) if t.step == step.name
+            occurrence
+            for occurrence in (estimated.occurrences if is_estimate else plan.occurrences)
+            if occurrence.step == step.name
         ]
         yield from _wrapped(f"{step.name}: {descriptions.describe_fault(step.fault)}", "  ", width)
-        manner = descriptions.describe_modifiers(step)
+        modifiers = descriptions.describe_modifiers(step)
         if step.name in plan.open_steps:
             yield from _wrapped(
                 f"scheduled at run time: waits for {planner.why_open(plan, step.name)}", "      ", width
             )
             for line in descriptions.describe_ranges(step.fault):
                 yield from _wrapped(line, "      ", width)
-            if why := estimated.rejected.get(step.name):
-                yield from _wrapped(f"at its estimated time, the run would stop: {why}", "      ", width)
-        if manner and len(occurrences) > 1:
-            yield from _wrapped("; ".join(manner), "      ", width)
+            if rejection := estimated.rejected.get(step.name):
+                yield from _wrapped(
+                    f"at its estimated time, the run would stop: {rejection}", "      ", width
+                )
+        if modifiers and len(occurrences) > 1:
+            yield from _wrapped("; ".join(modifiers), "      ", width)
         redrawn = step.repeat is not None and step.repeat.redraw
         for number, occurrence in enumerate(occurrences):
             prefix = f"{occurrence.name} " if step.repeat is not None else ""
             times = descriptions.describe_duration(occurrence) + (
-                "; " + "; ".join(manner) if manner and len(occurrences) == 1 else ""
+                "; " + "; ".join(modifiers) if modifiers and len(occurrences) == 1 else ""
             )
             yield from _wrapped(prefix + "estimated: " * is_estimate + times, "      ", width)
             if number == 0 or redrawn:
@@ -92,18 +102,18 @@ def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
 
 
 def _workload_lines(plan: Plan, width: int) -> Iterator[str]:
-    for load in plan.scenario.workload:
-        text = f"{load.name}: {load.about} to {describe(load.to)}"
-        if load.find is None:
+    for workload in plan.scenario.workload:
+        text = f"{workload.name}: {workload.about} to {describe(workload.to)}"
+        if workload.find is None:
             text += "; no 'find' is set, so writes are not read back"
         yield from _wrapped(text, "  ", width)
 
 
-def _programs(plan: Plan, width: int) -> Iterator[str]:
+def _program_lines(plan: Plan, width: int) -> Iterator[str]:
     """List the external programs, except activities, which are shown with their steps."""
     when = {"probe": "polled once a second", "rollback": "at the end", "control": "around each activity"}
     when["workload"] = "one process per node"
-    for program in {(p.kind, p.runs): p for p in plan.scenario.programs}.values():
+    for program in {(program.kind, program.runs): program for program in plan.scenario.programs}.values():
         if program.kind != "activity":
             text = f"{program.kind} {program.name}: {program.runs}, {when.get(program.kind, 'at the start')}"
             yield from _wrapped(text, "  ", width)
@@ -121,128 +131,161 @@ class _Scale:
         return min(self.columns, max(0, round(at_s / self.end_s * self.columns)))
 
 
-def _timeline(estimated: Estimate, width: int) -> Iterator[str]:
+def _timeline_lines(estimated: Estimate, width: int) -> Iterator[str]:
     """Draw one row per step, followed by the expectation windows.
 
     A bar is solid while the fault applies to all its units, and shaded while it applies to some.
     """
     if estimated.assumptions:
         yield from _wrapped(f"({'; '.join(estimated.assumptions)})", "  ", width)
-    plan, rows = estimated.plan, estimated.plan.scenario.timeline
+    plan, steps = estimated.plan, estimated.plan.scenario.timeline
     if not plan.occurrences:
         return
     windows = _windows(plan)
-    label = min(24, max(len(n) for n in [*(s.name for s in rows), *(w.expectation for w in windows)]))
-    scale = _Scale(label, width - label - 4, _horizon(plan, windows))
-    yield " " * (label + 4) + _axis(scale)
-    for step in rows:
+    label_width = min(
+        24,
+        max(
+            len(name)
+            for name in [*(step.name for step in steps), *(window.expectation for window in windows)]
+        ),
+    )
+    scale = _Scale(label_width, width - label_width - 4, _horizon(plan, windows))
+    yield " " * (label_width + 4) + _axis(scale)
+    for step in steps:
         bar = [" "] * (scale.columns + 1)
         for occurrence in plan.occurrences:
             if occurrence.step == step.name:
-                _draw(bar, occurrence, scale)
+                _draw_occurrence(bar, occurrence, scale)
         if step.name in plan.open_steps:
             bar = list(
                 f"scheduled at run time: waits for {planner.why_open(plan, step.name)}".ljust(scale.columns)
             )
-        yield f"  {_fit(step.name, label)}  {''.join(bar[: scale.columns])}"
-    for name in dict.fromkeys(w.expectation for w in windows):
+        yield f"  {_fit(step.name, label_width)}  {''.join(bar[: scale.columns])}"
+    for name in dict.fromkeys(window.expectation for window in windows):
         bar = [" "] * (scale.columns + 1)
         for window in windows:
             if window.expectation == name:
-                _bracket(bar, window, scale)
-        yield f"  {_fit(name, label)}  {''.join(bar[: scale.columns])}"
+                _draw_window(bar, window, scale)
+        yield f"  {_fit(name, label_width)}  {''.join(bar[: scale.columns])}"
 
 
 def _fit(name: str, width: int) -> str:
+    """Pad or truncate a name to exactly ``width`` characters."""
     return (name if len(name) <= width else name[: width - 1] + "…").ljust(width)
 
 
 def _windows(plan: Plan) -> list[PlannedWindow]:
+    """Return the non-empty windows of the ``during`` and ``after`` expectations."""
     return [
-        w
-        for e in plan.scenario.expect
-        if e.phase in ("during", "after")
-        for w in occurrence_windows(plan, e)
-        if not w.empty
+        window
+        for expectation in plan.scenario.expect
+        if expectation.phase in ("during", "after")
+        for window in occurrence_windows(plan, expectation)
+        if not window.empty
     ]
 
 
 def _horizon(plan: Plan, windows: Sequence[PlannedWindow]) -> float:
     """Return the end of the time axis: the last end of a fault or window, plus a margin."""
-    known = [e for t in plan.occurrences for e in (t.start_s, t.end_s) if e is not None]
-    known += [w.closes_s for w in windows if w.closes_s is not None]
-    return max(1.0, max(known) * 1.02)
+    times_s = [
+        time_s
+        for occurrence in plan.occurrences
+        for time_s in (occurrence.start_s, occurrence.end_s)
+        if time_s is not None
+    ]
+    times_s += [window.closes_s for window in windows if window.closes_s is not None]
+    return max(1.0, max(times_s) * 1.02)
 
 
 def _axis(scale: _Scale) -> str:
-    step = next(s for s in descriptions.tick_intervals() if s / scale.end_s * scale.columns >= 12)
+    """Draw the time axis, with round tick labels at least 12 columns apart."""
+    interval_s = next(
+        candidate
+        for candidate in descriptions.tick_intervals()
+        if candidate / scale.end_s * scale.columns >= 12
+    )
     line = [" "] * (scale.columns + 12)
     count = 0
-    while count * step <= scale.end_s:
-        mark = "|" + descriptions.format_time(count * step)
-        at = scale.column(count * step)
-        if at + len(mark) <= scale.columns:
-            line[at : at + len(mark)] = mark
+    while count * interval_s <= scale.end_s:
+        mark = "|" + descriptions.format_time(count * interval_s)
+        column = scale.column(count * interval_s)
+        if column + len(mark) <= scale.columns:
+            line[column : column + len(mark)] = mark
         count += 1
     return "".join(line).rstrip()
 
 
-def _draw(bar: list[str], occurrence: PlannedOccurrence, scale: _Scale) -> None:
+def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scale) -> None:
+    """Draw a fault occurrence into the characters of ``bar``.
+
+    ``█`` means active on all its units, ``▒`` on some, ``▌`` only briefly, and ``·`` not at present. ``▲``
+    marks a momentary fault.
+    """
     end = scale.end_s if occurrence.end_s is None else occurrence.end_s
     if not occurrence.fault.momentary or occurrence.fault.beside:
-        for i in range(scale.column(occurrence.start_s), scale.column(end)):
-            bar[i] = "·"
+        for column in range(scale.column(occurrence.start_s), scale.column(end)):
+            bar[column] = "·"
     unit_count = (
         len(occurrence.fault.units(occurrence.chosen))
-        if any(s.units is not None for s in occurrence.spans)
+        if any(span.units is not None for span in occurrence.spans)
         else 0
     )
-    for i in range(scale.columns):
-        low, high = i / scale.columns * scale.end_s, (i + 1) / scale.columns * scale.end_s
-        middle = (low + high) / 2
-        here = [
-            s
-            for s in occurrence.spans
-            if s.start_s < high and (s.end_s is None or s.end_s > low or s.start_s >= low)
+    for column in range(scale.columns):
+        column_start_s, column_end_s = (
+            column / scale.columns * scale.end_s,
+            (column + 1) / scale.columns * scale.end_s,
+        )
+        middle_s = (column_start_s + column_end_s) / 2
+        overlapping = [
+            span
+            for span in occurrence.spans
+            if span.start_s < column_end_s
+            and (span.end_s is None or span.end_s > column_start_s or span.start_s >= column_start_s)
         ]
         if occurrence.fault.momentary:
-            if any(low <= s.start_s < high for s in here):
-                bar[i] = "▲"
+            if any(column_start_s <= span.start_s < column_end_s for span in overlapping):
+                bar[column] = "▲"
             continue
-        on = [s for s in here if s.start_s <= middle and (s.end_s is None or s.end_s > middle)]
-        count = sum(len(s.units) if s.units is not None else unit_count or 1 for s in on)
-        if count:
-            bar[i] = "█" if count >= max(unit_count, 1) else "▒"
-        elif here and any(low <= s.start_s < high for s in here):
-            bar[i] = "▌"
+        active = [
+            span
+            for span in overlapping
+            if span.start_s <= middle_s and (span.end_s is None or span.end_s > middle_s)
+        ]
+        active_count = sum(len(span.units) if span.units is not None else unit_count or 1 for span in active)
+        if active_count:
+            bar[column] = "█" if active_count >= max(unit_count, 1) else "▒"
+        elif overlapping and any(column_start_s <= span.start_s < column_end_s for span in overlapping):
+            bar[column] = "▌"
 
 
-def _bracket(bar: list[str], window: PlannedWindow, scale: _Scale) -> None:
+def _draw_window(bar: list[str], window: PlannedWindow, scale: _Scale) -> None:
+    """Draw an expectation's window into ``bar`` as ``├──┤``, without the end mark if it never closes."""
     first = scale.column(window.opens_s)
     last = scale.columns - 1 if window.closes_s is None else max(first, scale.column(window.closes_s) - 1)
     last = min(last, scale.columns - 1)
-    for i in range(first, last + 1):
-        bar[i] = "─"
+    for column in range(first, last + 1):
+        bar[column] = "─"
     bar[min(first, scale.columns - 1)] = "├"
     if last > first and window.closes_s is not None:
         bar[last] = "┤"
 
 
-def _phases(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
-    rows, uncertain = list(_merge_phases(phases(plan), plan)), estimated.times()
+def _phase_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
+    """Yield the table of predicted phases, up to ``MAX_PHASES`` rows."""
+    rows, estimated_times = list(_merge_phases(phases(plan), plan)), estimated.times()
 
-    def time(at_s: float) -> str:
-        return "~" * (at_s in uncertain) + descriptions.format_time(at_s)
+    def format_boundary(at_s: float) -> str:
+        return "~" * (at_s in estimated_times) + descriptions.format_time(at_s)
 
-    if uncertain:
+    if estimated_times:
         yield "  (~ marks an estimated time; faults may overlap differently in the run)"
     yield f"  {'from':>9} {'to':>9}  {'components':<12}{'sizes':<12}{'quorum':<14}conditions; faults"
     for phase, counts in rows[:MAX_PHASES]:
-        end = "end" if phase.end_s is None else time(phase.end_s)
+        end = "end" if phase.end_s is None else format_boundary(phase.end_s)
         head = (
-            f"  {time(phase.start_s):>9} {end:>9}  {len(phase.components):<12}"
+            f"  {format_boundary(phase.start_s):>9} {end:>9}  {len(phase.components):<12}"
             f"{_truncate(descriptions.format_sizes(phase.components, plan.participants.count), 11):<12}"
-            f"{_truncate(_quorum(phase, plan), 13):<14}"
+            f"{_truncate(_describe_quorum(phase, plan), 13):<14}"
         )
         text = "; ".join([*counts, ", ".join(phase.active)] if phase.active else counts)
         yield from textwrap.wrap(
@@ -256,15 +299,15 @@ def _phases(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
         yield f"  … and {len(rows) - MAX_PHASES} more"
 
 
-def _size(plan: Plan) -> str:
+def _describe_size(plan: Plan) -> str:
     members = [node.name for node in plan.nodes if not node.helper]
     if plan.participants.declared:
         return f"{plan.participants.count(members)} participants ({len(members)} nodes)"
     return f"{len(plan.nodes)} nodes"
 
 
-def _truncate(words: str, width: int) -> str:
-    return words if len(words) <= width else words[: width - 1] + "…"
+def _truncate(content: str, width: int) -> str:
+    return content if len(content) <= width else content[: width - 1] + "…"
 
 
 def _merge_phases(planned: Sequence[PlannedPhase], plan: Plan) -> Iterator[tuple[PlannedPhase, list[str]]]:
@@ -286,11 +329,12 @@ def _display_key(phase: PlannedPhase, conditions: list[str]) -> tuple[object, ..
     return phase.active, phase.components, phase.votes, conditions
 
 
-def _quorum(phase: PlannedPhase, plan: Plan) -> str:
+def _describe_quorum(phase: PlannedPhase, plan: Plan) -> str:
+    """Describe the stake of each component that has a quorum, out of the total stake."""
     total = participants_at(plan, phase.start_s).stake(phase.model.nodes)
     if not phase.quorate:
         return "no quorum"
-    return " and ".join(f"{one:g}" for one in phase.votes) + f" of {total:g}"
+    return " and ".join(f"{stake:g}" for stake in phase.votes) + f" of {total:g}"
 
 
 def _condition_counts(phase: PlannedPhase, plan: Plan) -> list[str]:
@@ -298,9 +342,9 @@ def _condition_counts(phase: PlannedPhase, plan: Plan) -> list[str]:
     present = set(phase.model.nodes)
     counts: dict[str, int] = {}
     for kind in node_condition_kinds().values():
-        suffering = phase.model.on_nodes(kind)
-        called = sorted(condition.called() for node, condition in suffering.items() if node in present)
-        counts |= Counter(called)
+        conditions = phase.model.on_nodes(kind)
+        labels = sorted(condition.called() for node, condition in conditions.items() if node in present)
+        counts |= Counter(labels)
     counts["degraded links"] = shaping.count_degraded_links(phase, plan)
     counts |= ports.blocked_link_counts(phase.model)
     return [f"{count} {description}" for description, count in counts.items() if description and count]
@@ -315,38 +359,38 @@ def as_json(plan: Plan) -> dict[str, Any]:
     estimated = estimate(plan)
     predicted = {
         "assumptions": list(estimated.assumptions),
-        "trials": [_occurrence(t) for t in estimated.occurrences],
+        "trials": [_occurrence_data(occurrence) for occurrence in estimated.occurrences],
         "phases": _phase_data(estimated.plan) if estimated.steps else [],
         "rejected": dict(estimated.rejected),
     }
     return {
         "scenario": plan.scenario.name,
         "seed": plan.seed,
-        "nodes": [n.name for n in plan.nodes],
+        "nodes": [node.name for node in plan.nodes],
         **({"topology": topology.as_json(plan)} if plan.scenario.network.topology else {}),
-        "trials": [_occurrence(t) for t in plan.occurrences],
+        "trials": [_occurrence_data(occurrence) for occurrence in plan.occurrences],
         "workload": [{"load": load.name, "about": load.about} for load in plan.scenario.workload],
-        "open": [{"step": s, "waits_for": planner.why_open(plan, s)} for s in plan.open_steps],
+        "open": [{"step": step, "waits_for": planner.why_open(plan, step)} for step in plan.open_steps],
         "changes": [
             {
-                "at_s": c.at_s,
-                "key": c.key,
-                "starts": list(c.starts),
-                "ends": list(c.ends),
-                "events": list(c.events),
+                "at_s": change.at_s,
+                "key": change.key,
+                "starts": list(change.starts),
+                "ends": list(change.ends),
+                "events": list(change.events),
             }
-            for c in changes(plan)
+            for change in changes(plan)
         ],
         "phases": _phase_data(plan),
         "windows": [
             {
-                "expectation": w.expectation,
-                "trial": w.occurrence,
-                "opens_s": w.opens_s,
-                "closes_s": w.closes_s,
+                "expectation": window.expectation,
+                "trial": window.occurrence,
+                "opens_s": window.opens_s,
+                "closes_s": window.closes_s,
             }
-            for e in plan.scenario.expect
-            for w in occurrence_windows(plan, e)
+            for expectation in plan.scenario.expect
+            for window in occurrence_windows(plan, expectation)
         ],
         "warnings": all_warnings(plan),
         **({"estimated": predicted} if estimated.steps or estimated.rejected else {}),
@@ -356,39 +400,43 @@ def as_json(plan: Plan) -> dict[str, Any]:
 def _phase_data(plan: Plan) -> list[dict[str, Any]]:
     return [
         {
-            "start_s": p.start_s,
-            "end_s": p.end_s,
-            "active": list(p.active),
-            "components": [_ordered(c, plan) for c in p.components],
-            "quorate": [_ordered(c, plan) for c in p.quorate],
-            "state": p.model.describe(),
+            "start_s": phase.start_s,
+            "end_s": phase.end_s,
+            "active": list(phase.active),
+            "components": [_in_node_order(component, plan) for component in phase.components],
+            "quorate": [_in_node_order(component, plan) for component in phase.quorate],
+            "state": phase.model.describe(),
         }
-        for p in phases(plan)
+        for phase in phases(plan)
     ]
 
 
-def _ordered(members: frozenset[str], plan: Plan) -> list[str]:
-    return [n.name for n in plan.nodes if n.name in members]
+def _in_node_order(members: frozenset[str], plan: Plan) -> list[str]:
+    return [node.name for node in plan.nodes if node.name in members]
 
 
-def _occurrence(occurrence: PlannedOccurrence) -> dict[str, Any]:
+def _occurrence_data(occurrence: PlannedOccurrence) -> dict[str, Any]:
     return {
         "step": occurrence.step,
         "name": occurrence.name,
         "kind": occurrence.kind,
         "what": descriptions.describe_fault(occurrence.fault),
         "targets": list(occurrence.chosen.targets),
-        "sides": {k: list(v) for k, v in occurrence.chosen.sides.items()},
-        "draws": {k: dict(v) for k, v in occurrence.chosen.draws.items()},
+        "sides": {name: list(members) for name, members in occurrence.chosen.sides.items()},
+        "draws": {name: dict(draw) for name, draw in occurrence.chosen.draws.items()},
         "start_s": occurrence.start_s,
         "end_s": occurrence.end_s,
         "heals_s": occurrence.heals_s,
         "spans": [
-            [s.start_s, s.end_s, None if s.units is None else [_unit(u) for u in sorted(s.units, key=str)]]
-            for s in occurrence.spans
+            [
+                span.start_s,
+                span.end_s,
+                None if span.units is None else [_unit_data(unit) for unit in sorted(span.units, key=str)],
+            ]
+            for span in occurrence.spans
         ],
     }
 
 
-def _unit(unit: str | tuple[str, str]) -> Any:
+def _unit_data(unit: str | tuple[str, str]) -> Any:
     return unit if isinstance(unit, str) else list(unit)

@@ -40,19 +40,30 @@ def svg(plan: Plan) -> str:
     estimated = estimate(plan)
     plan, note = estimated.plan, "; ~ marks estimated times" if estimated.steps else ""
     expectations = [
-        (e.name, [w for w in occurrence_windows(plan, e) if not w.empty])
-        for e in plan.scenario.expect
-        if e.phase in ("during", "after")
+        (expectation.name, [window for window in occurrence_windows(plan, expectation) if not window.empty])
+        for expectation in plan.scenario.expect
+        if expectation.phase in ("during", "after")
     ]
     expectations = [(name, windows) for name, windows in expectations if windows]
-    ends = [e for t in plan.occurrences for e in (t.start_s, t.end_s) if e is not None]
-    ends += [w.closes_s for _, windows in expectations for w in windows if w.closes_s is not None]
+    ends = [
+        time_s
+        for occurrence in plan.occurrences
+        for time_s in (occurrence.start_s, occurrence.end_s)
+        if time_s is not None
+    ]
+    ends += [
+        window.closes_s for _, windows in expectations for window in windows if window.closes_s is not None
+    ]
     horizon = max([1.0, *ends]) * 1.03
-    steps = [s.name for s in plan.scenario.timeline if any(t.step == s.name for t in plan.occurrences)]
+    steps = [
+        step.name
+        for step in plan.scenario.timeline
+        if any(occurrence.step == step.name for occurrence in plan.occurrences)
+    ]
     lanes = len(steps) + len(expectations) + 1
     height = 64 + lanes * LANE + 12
 
-    def x(at_s: float) -> float:
+    def x_of(at_s: float) -> float:
         return round(LABEL + min(at_s, horizon) / horizon * (WIDTH - LABEL - 16), 1)
 
     parts = [
@@ -63,37 +74,42 @@ def svg(plan: Plan) -> str:
         f'<rect width="{WIDTH}" height="{height}" fill="#ffffff"/>',
         f'<text x="12" y="22" font-weight="600">{escape(plan.scenario.name)}</text>',
         f'<text class="soft" x="{LABEL}" y="22">{len(plan.nodes)} nodes, seed {plan.seed}{note}</text>',
-        *_grid(horizon, height, x),
+        *_grid(horizon, height, x_of),
     ]
     y = 56
     for name in steps:
         parts.append(_label("~" * (name in estimated.steps) + name, y))
         for occurrence in plan.occurrences:
             if occurrence.step == name:
-                parts += _bars(occurrence, y, horizon, x)
+                parts += _bars(occurrence, y, horizon, x_of)
         y += LANE
     for name, windows in expectations:
         parts.append(_label(name, y, soft=True))
-        for w in windows:
-            left, right = x(w.opens_s), x(horizon if w.closes_s is None else w.closes_s)
+        for window in windows:
+            left, right = x_of(window.opens_s), x_of(horizon if window.closes_s is None else window.closes_s)
             middle = y + BAR / 2
             bracket = f"M{left} {y + 3}v{BAR - 6}M{left} {middle}H{right}M{right} {y + 3}v{BAR - 6}"
             parts.append(f'<path class="window" d="{bracket}"/>')
         y += LANE
     parts.append(_label("network components", y, soft=True))
-    parts += _component_lane(plan, y, horizon, x)
+    parts += _component_lane(plan, y, horizon, x_of)
     return "\n".join([*parts, "</svg>"]) + "\n"
 
 
-def _grid(horizon: float, height: int, x: Columns) -> Iterator[str]:
-    step = next(s for s in descriptions.tick_intervals() if s / horizon * (WIDTH - LABEL) >= 70)
+def _grid(horizon: float, height: int, x_of: Columns) -> Iterator[str]:
+    """Yield the grid lines and their time labels, at round intervals at least 70 pixels apart."""
+    interval_s = next(
+        candidate
+        for candidate in descriptions.tick_intervals()
+        if candidate / horizon * (WIDTH - LABEL) >= 70
+    )
     count = 0
-    while count * step <= horizon:
-        at = x(count * step)
-        yield f'<line class="line" x1="{at}" x2="{at}" y1="46" y2="{height - 10}"/>'
+    while count * interval_s <= horizon:
+        x = x_of(count * interval_s)
+        yield f'<line class="line" x1="{x}" x2="{x}" y1="46" y2="{height - 10}"/>'
         yield (
-            f'<text class="soft" x="{at}" y="41" '
-            f'text-anchor="middle">{descriptions.format_time(count * step)}</text>'
+            f'<text class="soft" x="{x}" y="41" '
+            f'text-anchor="middle">{descriptions.format_time(count * interval_s)}</text>'
         )
         count += 1
 
@@ -103,11 +119,17 @@ def _label(name: str, y: int, *, soft: bool = False) -> str:
     return f'<text{SOFT if soft else ""} x="12" y="{y + 12}">{escape(shown)}</text>'
 
 
-def _bars(occurrence: PlannedOccurrence, y: int, horizon: float, x: Columns) -> Iterator[str]:
-    colour = next((c for claim, c in COLOURS.items() if claim in occurrence.fault.claims()), OTHER)
+def _bars(occurrence: PlannedOccurrence, y: int, horizon: float, x_of: Columns) -> Iterator[str]:
+    """Yield a bar for each span of an occurrence, or a triangle for a momentary fault.
+
+    A bar's opacity is the fraction of the fault's units that the span covers.
+    """
+    colour = next(
+        (claim_colour for claim, claim_colour in COLOURS.items() if claim in occurrence.fault.claims()), OTHER
+    )
     unit_count = (
         len(occurrence.fault.units(occurrence.chosen))
-        if any(s.units is not None for s in occurrence.spans)
+        if any(span.units is not None for span in occurrence.spans)
         else 1
     )
     title = escape(
@@ -115,28 +137,30 @@ def _bars(occurrence: PlannedOccurrence, y: int, horizon: float, x: Columns) -> 
     )
     yield f"<g><title>{title}</title>"
     for span in occurrence.spans:
-        left = x(span.start_s)
+        left = x_of(span.start_s)
         if occurrence.fault.momentary:
             yield f'<path fill="{colour}" d="M{left} {y + BAR}l-5 -{BAR}h10z"/>'
             continue
-        right = x(horizon if span.end_s is None else span.end_s)
-        share = 1.0 if span.units is None else max(0.15, len(span.units) / max(unit_count, 1))
-        wide = max(1.5, round(right - left, 1))
-        box = f'x="{left}" y="{y}" width="{wide}" height="{BAR}" rx="2"'
-        yield f'<rect {box} fill="{colour}" opacity="{share:.2g}"/>'
+        right = x_of(horizon if span.end_s is None else span.end_s)
+        opacity = 1.0 if span.units is None else max(0.15, len(span.units) / max(unit_count, 1))
+        width = max(1.5, round(right - left, 1))
+        box = f'x="{left}" y="{y}" width="{width}" height="{BAR}" rx="2"'
+        yield f'<rect {box} fill="{colour}" opacity="{opacity:.2g}"/>'
     yield "</g>"
 
 
-def _component_lane(plan: Plan, y: int, horizon: float, x: Columns) -> Iterator[str]:
+def _component_lane(plan: Plan, y: int, horizon: float, x_of: Columns) -> Iterator[str]:
+    """Yield a box for each phase, coloured by whether the network is whole, split or without a quorum."""
     for phase in phases(plan):
-        left, right = x(phase.start_s), x(horizon if phase.end_s is None else phase.end_s)
-        kind = "none" if not phase.quorate else "whole" if len(phase.components) == 1 else "part"
+        left, right = x_of(phase.start_s), x_of(horizon if phase.end_s is None else phase.end_s)
+        css_class = "none" if not phase.quorate else "whole" if len(phase.components) == 1 else "part"
         sizes = escape(descriptions.format_sizes(phase.components, plan.participants.count))
         quorum = "a quorum" if phase.quorate else "no quorum"
         yield (
-            f'<g><title>{sizes}; {quorum}</title><rect class="{kind}" x="{left}" y="{y}" '
+            f'<g><title>{sizes}; {quorum}</title><rect class="{css_class}" x="{left}" y="{y}" '
             f'width="{max(0.5, round(right - left - 0.5, 1))}" height="{BAR}"/>'
         )
+        # Label the box only if the text fits, at about 7 pixels per character.
         if right - left > 7 * len(sizes) + 4:
             yield f'<text x="{round((left + right) / 2, 1)}" y="{y + 12}" text-anchor="middle">{sizes}</text>'
         yield "</g>"

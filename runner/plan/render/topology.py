@@ -25,7 +25,7 @@ def as_json(plan: Plan) -> dict[str, Any]:
     except ChoiceError as error:
         return {"error": str(error)}
     graph: nx.Graph[str] = nx.empty_graph(list(peers))
-    graph.add_edges_from((node, peer) for node, of in peers.items() for peer in of)
+    graph.add_edges_from((node, peer) for node, node_peers in peers.items() for peer in node_peers)
     return {
         "edges": graph.size(),
         "components": nx.number_connected_components(graph),
@@ -42,9 +42,12 @@ def lines(plan: Plan) -> Iterator[str]:
         yield f"a run with this seed would stop: {graph['error']}"
         return
     peers, vertices = graph["neighbours"], graph["vertices"]
-    degrees = [len(of) for of in peers.values()]
-    parts = "connected" if graph["components"] == 1 else f"{graph['components']} separate components"
-    yield f"nodes: {len(peers)}, edges: {graph['edges']}, degree: {min(degrees)} to {max(degrees)}, {parts}"
+    degrees = [len(node_peers) for node_peers in peers.values()]
+    connectivity = "connected" if graph["components"] == 1 else f"{graph['components']} separate components"
+    yield (
+        f"nodes: {len(peers)}, edges: {graph['edges']}, "
+        f"degree: {min(degrees)} to {max(degrees)}, {connectivity}"
+    )
     for node in list(peers)[:MAX_NODES]:
         vertex = f" (vertex {vertices[node][:60]!r})" if vertices.get(node, node) != node else ""
         yield f"{node}{vertex}: {', '.join(peers[node]) or 'no neighbours'}"

@@ -13,14 +13,14 @@ def worst_case_plan(plan: Plan) -> Plan:
 
     Stops at the first activity for which this would make the plan invalid.
     """
-    while waits := [
-        (t.start_s + t.fault.longest_wait_s(), t.name)
-        for t in plan.occurrences
-        if t.awaited and t.fault.beside
+    while deadlines := [
+        (occurrence.start_s + occurrence.fault.longest_wait_s(), occurrence.name)
+        for occurrence in plan.occurrences
+        if occurrence.awaited and occurrence.fault.beside
     ]:
-        over_s, name = min(waits)
+        deadline_s, name = min(deadlines)
         try:
-            plan = finish(plan, name, over_s)
+            plan = finish(plan, name, deadline_s)
         except PlanError:
             break
     return plan

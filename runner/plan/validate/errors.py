@@ -22,12 +22,12 @@ from runner.plan.validate.restartability import unrestartable_nodes
 
 def plan_errors(plan: Plan) -> list[PlanProblem]:
     """Return the problems that prevent this plan from running, each with its step's line."""
-    kinds = (
+    checks = (
         _dependency_cycles,
         _starts_after_time_limit,
         _conflicts,
         _unknown_versions,
-        _ports,
+        _unblockable_ports,
         _unsupported_links,
         _unsupported_storage,
         _unsupported_interception,
@@ -36,7 +36,7 @@ def plan_errors(plan: Plan) -> list[PlanProblem]:
         _no_quorum,
         _no_stake,
     )
-    return [problem for kind in kinds for problem in kind(plan)]
+    return [problem for check in checks for problem in check(plan)]
 
 
 def _problem(plan: Plan, occurrence: PlannedOccurrence, text: str) -> PlanProblem:
@@ -46,9 +46,9 @@ def _problem(plan: Plan, occurrence: PlannedOccurrence, text: str) -> PlanProble
 def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
     """Report unscheduled steps whose start times form a dependency cycle."""
     waits_for = {
-        s.name: s.at.name.split(".")[0]
-        for s in plan.scenario.timeline
-        if s.name in plan.open_steps and s.at is not None and s.at.anchor in ("start", "end")
+        step.name: step.at.name.split(".")[0]
+        for step in plan.scenario.timeline
+        if step.name in plan.open_steps and step.at is not None and step.at.anchor in ("start", "end")
     }
     acyclic: set[str] = set()
     for step in plan.scenario.timeline:
@@ -57,7 +57,7 @@ def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
             path[name] = None
             name = waits_for.get(name)
         if name == step.name:
-            chain = ", which waits for ".join(f"'{n}'" for n in [*list(path)[1:], name])
+            chain = ", which waits for ".join(f"'{waiting}'" for waiting in [*list(path)[1:], name])
             yield PlanProblem(
                 f"dependency cycle: this step waits for {chain}; give one of these steps a fixed 'at'",
                 step.name,
@@ -68,12 +68,13 @@ def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
 
 
 def _starts_after_time_limit(plan: Plan) -> Iterator[PlanProblem]:
+    """Report fault occurrences that start at or after the run's time limit."""
     limit = plan.scenario.limits.time
     if limit is None:
         return
-    end = times.seconds(limit, plan.scenario.network.units)
+    limit_s = times.seconds(limit, plan.scenario.network.units)
     for occurrence in plan.occurrences:
-        if occurrence.start_s >= end:
+        if occurrence.start_s >= limit_s:
             yield _problem(
                 plan,
                 occurrence,
@@ -84,42 +85,54 @@ def _starts_after_time_limit(plan: Plan) -> Iterator[PlanProblem]:
 
 def _conflicts(plan: Plan) -> Iterator[PlanProblem]:
     """Report overlapping faults that cannot be active together."""
-    before = OccurrenceIndex()
-    for one in plan.occurrences:
-        for two in before.within(one.start_s, one.last_s):
-            if not _overlap(one, two):
+    earlier = OccurrenceIndex()
+    for occurrence in plan.occurrences:
+        for other in earlier.within(occurrence.start_s, occurrence.last_s):
+            if not _overlap(occurrence, other):
                 continue
-            others = set(two.chosen.targets)
-            both = [n for n in one.chosen.targets if n in others]
-            why = _conflict(one, two, both)
-            if why:
-                yield _problem(plan, one, f"{why}: this step overlaps '{two.name}'")
-        before.add(one)
+            other_targets = set(other.chosen.targets)
+            shared = [node for node in occurrence.chosen.targets if node in other_targets]
+            reason = _conflict(occurrence, other, shared)
+            if reason:
+                yield _problem(plan, occurrence, f"{reason}: this step overlaps '{other.name}'")
+        earlier.add(occurrence)
 
 
-def _conflict(one: PlannedOccurrence, two: PlannedOccurrence, shared: list[str]) -> str | None:
-    if one.kind == two.kind:
-        return one.fault.conflict(two.fault, shared)
-    if shared and {"crash_pause", "fsync"} <= one.fault.claims() | two.fault.claims():
+def _conflict(first: PlannedOccurrence, second: PlannedOccurrence, shared: list[str]) -> str | None:
+    """Return why two overlapping faults with the ``shared`` targets cannot be active together, if so."""
+    if first.kind == second.kind:
+        return first.fault.conflict(second.fault, shared)
+    if shared and {"crash_pause", "fsync"} <= first.fault.claims() | second.fault.claims():
         return "a crash point cannot pause a node during an fsync fault"
     return None
 
 
-def _overlap(one: PlannedOccurrence, two: PlannedOccurrence) -> bool:
-    begins = (one.end_s is None or two.start_s < one.end_s, two.end_s is None or one.start_s < two.end_s)
-    return one.start_s == two.start_s or all(begins)
+def _overlap(first: PlannedOccurrence, second: PlannedOccurrence) -> bool:
+    starts_before_other_ends = (
+        first.end_s is None or second.start_s < first.end_s,
+        second.end_s is None or first.start_s < second.end_s,
+    )
+    return first.start_s == second.start_s or all(starts_before_other_ends)
 
 
 def _unknown_versions(plan: Plan) -> Iterator[PlanProblem]:
     """Report upgrades to a version that the target's group does not define."""
-    known = {m: {g.version, *g.versions} - {None} for g in plan.scenario.network.groups for m in g.members}
-    for occurrence in (o for o in plan.occurrences if "version" in o.fault.claims()):
+    versions_by_node = {
+        member: {group.version, *group.versions} - {None}
+        for group in plan.scenario.network.groups
+        for member in group.members
+    }
+    for occurrence in (
+        occurrence for occurrence in plan.occurrences if "version" in occurrence.fault.claims()
+    ):
         versions = occurrence.fault.effect(
             healthy_model(plan, occurrence.start_s), Hit(occurrence.chosen, 0.0)
         ).on_nodes(Version)
-        unknown = [n for n, version in versions.items() if version.name not in known.get(n, ())]
+        unknown = [
+            node for node, version in versions.items() if version.name not in versions_by_node.get(node, ())
+        ]
         if unknown:
-            defined = ", ".join(sorted(map(str, known.get(unknown[0], ())))) or "none"
+            defined = ", ".join(sorted(map(str, versions_by_node.get(unknown[0], ())))) or "none"
             subject = (
                 f"{unknown[0]} and {len(unknown) - 1} more have" if len(unknown) > 1 else f"{unknown[0]} has"
             )
@@ -127,7 +140,7 @@ def _unknown_versions(plan: Plan) -> Iterator[PlanProblem]:
             yield _problem(plan, occurrence, text)
 
 
-def _ports(plan: Plan) -> Iterator[PlanProblem]:
+def _unblockable_ports(plan: Plan) -> Iterator[PlanProblem]:
     """Report ports that a fault cannot block."""
     for occurrence in plan.occurrences:
         yield from (_problem(plan, occurrence, text) for text in port_errors(plan, occurrence))
@@ -136,9 +149,11 @@ def _ports(plan: Plan) -> Iterator[PlanProblem]:
 def _unsupported_links(plan: Plan) -> Iterator[PlanProblem]:
     """Report link conditions that the network's driver does not support."""
     conditions = [(rule.condition, "links", 0) for rule in plan.normal]
-    for s in plan.scenario.timeline:
-        fault: object = s.fault
-        conditions += [(fault.condition(), s.name, s.line)] if isinstance(fault, Shape) else []
+    for timeline_step in plan.scenario.timeline:
+        fault: object = timeline_step.fault
+        conditions += (
+            [(fault.condition(), timeline_step.name, timeline_step.line)] if isinstance(fault, Shape) else []
+        )
     for condition, step, line in conditions:
         for text in unable(plan.scenario.network, condition):
             yield PlanProblem(text, step, line)
@@ -177,25 +192,28 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
     limit = plan.scenario.limits.hit
     if limit is None:
         return
-    members = {n.name for n in plan.nodes if not n.helper}
-    worst: tuple[int, float, list[PlannedOccurrence]] = (0, 0.0, [])
+    members = {node.name for node in plan.nodes if not node.helper}
+    # The peak is (number of disrupted participants, time, responsible occurrences).
+    peak: tuple[int, float, list[PlannedOccurrence]] = (0, 0.0, [])
     for at in change_times(plan):
-        hit: set[str] = set()
+        disrupted: set[str] = set()
         occurrences = []
         for occurrence in plan.index.within(at, at):
             nodes = _disrupted_nodes(occurrence, at) & members
-            hit |= nodes
+            disrupted |= nodes
             occurrences += [occurrence] if nodes else []
-        if plan.participants.count(hit) > worst[0]:
-            worst = (plan.participants.count(hit), at, occurrences)
-    (count, at, occurrences), size = worst, plan.participants.count(members)
+        if plan.participants.count(disrupted) > peak[0]:
+            peak = (plan.participants.count(disrupted), at, occurrences)
+    (count, at, occurrences), size = peak, plan.participants.count(members)
     if count > limit * size + 1e-9:
         together = (
-            " together with " + ", ".join(t.name for t in occurrences[:-1]) if len(occurrences) > 1 else ""
+            " together with " + ", ".join(other.name for other in occurrences[:-1])
+            if len(occurrences) > 1
+            else ""
         )
-        share = 100 * count / size
+        percent = 100 * count / size
         noun = plan.participants.noun
-        text = f"at {at:g}s this step{together} affects {count} of {size} {noun} ({share:.3g}%)"
+        text = f"at {at:g}s this step{together} affects {count} of {size} {noun} ({percent:.3g}%)"
         yield _problem(
             plan,
             occurrences[-1],
@@ -210,23 +228,25 @@ def _disrupted_nodes(occurrence: PlannedOccurrence, at: float) -> set[str]:
     """
     disrupted = occurrence.fault.harmed(occurrence.chosen)
     if occurrence.fault.stays:
-        units = [s.units for s in occurrence.spans if at in (s.start_s, s.end_s)]
+        unit_sets = [span.units for span in occurrence.spans if at in (span.start_s, span.end_s)]
     elif occurrence.fault.momentary:
-        units = [s.units for s in occurrence.spans if s.start_s == at]
+        unit_sets = [span.units for span in occurrence.spans if span.start_s == at]
     else:
-        units = list(active_units(occurrence.spans, at).values())
+        unit_sets = list(active_units(occurrence.spans, at).values())
     nodes: set[str] = set()
-    for some in units:
-        links = some is not None and any(isinstance(u, tuple) for u in some)
-        nodes.update(n for n in disrupted if some is None or links or n in some)
+    for span_units in unit_sets:
+        has_links = span_units is not None and any(isinstance(unit, tuple) for unit in span_units)
+        nodes.update(node for node in disrupted if span_units is None or has_links or node in span_units)
     return nodes
 
 
 def _no_stake(plan: Plan) -> Iterator[PlanProblem]:
     """Report a membership change after which no node votes."""
-    for at, _, trial in stake_changes(plan):
+    for at, _, occurrence in stake_changes(plan):
         if not participants_at(plan, at).stake(node.name for node in plan.nodes):
-            yield _problem(plan, trial, f"at {at:g}s this step leaves no node with stake: target fewer nodes")
+            yield _problem(
+                plan, occurrence, f"at {at:g}s this step leaves no node with stake: target fewer nodes"
+            )
             return
 
 
@@ -234,11 +254,13 @@ def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
     """Report when half of the stake or more is down, unless ``limits.lose_quorum`` is set."""
     if plan.scenario.limits.lose_quorum:
         return
-    stake = {n.name: n.stake for n in plan.nodes}
+    stake = {node.name: node.stake for node in plan.nodes}
     reported: set[str] = set()
     for at in change_times(plan):
         kills = [
-            o for o in plan.index.within(at, at) if "down" in o.fault.claims() and active_units(o.spans, at)
+            occurrence
+            for occurrence in plan.index.within(at, at)
+            if "down" in occurrence.fault.claims() and active_units(occurrence.spans, at)
         ]
         if not kills or kills[-1].name in reported:
             continue
@@ -246,7 +268,11 @@ def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
         surviving, total = surviving_stake(plan, model, at)
         if 2 * surviving <= total:
             reported.add(kills[-1].name)
-            together = " together with " + ", ".join(o.name for o in kills[:-1]) if len(kills) > 1 else ""
+            together = (
+                " together with " + ", ".join(occurrence.name for occurrence in kills[:-1])
+                if len(kills) > 1
+                else ""
+            )
             unit = "stake" if set(stake.values()) != {1.0} else plan.participants.noun
             yield _problem(
                 plan,

@@ -102,8 +102,8 @@ def required_capabilities(plan: Plan) -> dict[str, RequiredBy]:
     if any(rule.condition for rule in plan.normal):
         required["shape"] = RequiredBy("links")
     for step in plan.scenario.timeline:
-        for need in _fault_requirements(step.fault):
-            required.setdefault(need, RequiredBy(step.name, step.line))
+        for requirement in _fault_requirements(step.fault):
+            required.setdefault(requirement, RequiredBy(step.name, step.line))
     return required
 
 
@@ -114,33 +114,45 @@ def faulted_disks(plan: Plan) -> dict[str, bool]:
     """
     disks: dict[str, bool] = {}
     for step in plan.scenario.timeline:
-        if needs := {"disk_full", "disk_rate", "power_loss"}.intersection(_fault_requirements(step.fault)):
+        if requirements := {"disk_full", "disk_rate", "power_loss"}.intersection(
+            _fault_requirements(step.fault)
+        ):
             for name in _possible_targets(plan, step.name):
-                disks[name] = disks.get(name, False) or needs != {"disk_full"}
+                disks[name] = disks.get(name, False) or requirements != {"disk_full"}
     return disks
 
 
 def intercepted_nodes(plan: Plan) -> frozenset[str]:
     """Return the nodes that must start with system call interception."""
-    steps = [s.name for s in plan.scenario.timeline if "intercept" in _fault_requirements(s.fault)]
+    steps = [step.name for step in plan.scenario.timeline if "intercept" in _fault_requirements(step.fault)]
     return frozenset(name for step in steps for name in _possible_targets(plan, step))
 
 
 def _possible_targets(plan: Plan, step: str) -> set[str]:
+    """Return the nodes that a step targets; all nodes if it is still open."""
     if step in plan.open_steps:
-        return {n.name for n in plan.nodes}
-    return {name for t in plan.occurrences if t.step == step for name in t.chosen.targets}
+        return {node.name for node in plan.nodes}
+    return {
+        name
+        for occurrence in plan.occurrences
+        if occurrence.step == step
+        for name in occurrence.chosen.targets
+    }
 
 
 def last_fault_end_s(plan: Plan) -> float | None:
     """Return the end time of the last fault, or None if unknown or if an effect is permanent."""
     ends = [occurrence.end_s for occurrence in plan.occurrences]
-    known = [end for end in ends if end is not None]
-    return max(known) if known == ends and known and not (plan.open_steps or plan.normal) else None
+    known_ends = [end for end in ends if end is not None]
+    return (
+        max(known_ends)
+        if known_ends == ends and known_ends and not (plan.open_steps or plan.normal)
+        else None
+    )
 
 
 def _fault_requirements(fault: Fault) -> Iterator[str]:
-    yield from (need for claim, need in REQUIREMENT_BY_CLAIM.items() if claim in fault.claims())
+    yield from (requirement for claim, requirement in REQUIREMENT_BY_CLAIM.items() if claim in fault.claims())
     yield from fault.host_requirements()
 
 
@@ -180,12 +192,16 @@ def shaping_mismatch(
 
 
 def _missing_reason(requirement: str, capabilities: Mapping[str, Any]) -> str:
+    """Return why a host meets a requirement by none of its alternatives; empty if one of them works."""
     spec = _REQUIREMENTS[requirement]
     machine = capabilities.get("machine", CLOCK_MACHINES[0])
     if requirement == "clock" and machine not in CLOCK_MACHINES:
         problem = f"the vDSO clock patch does not support {machine}, only {' and '.join(CLOCK_MACHINES)}"
         return f"{problem}: remove the step, or run on a supported architecture"
-    missing = [[n for n in names if capabilities.get(n, spec.assumed) is not True] for names in spec.by]
+    missing = [
+        [capability for capability in names if capabilities.get(capability, spec.assumed) is not True]
+        for names in spec.by
+    ]
     if not all(missing):
         return ""
     reasons = [f"{name}: {_capability_reason(capabilities.get(name))}" for names in missing for name in names]

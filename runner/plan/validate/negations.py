@@ -17,8 +17,8 @@ def negation_warnings(plan: Plan) -> Iterator[str]:
     for expectation in plan.scenario.expect if len(nodes) > 1 else ():
         for leaf in _negated(expectation.that):
             subject = leaf if isinstance(leaf, Is) else leaf.predicate
-            of: tuple[str, ...] = vars(subject).get("of") or ()
-            is_single = len(of) == 1 and (of[0] in nodes or _has_one_target(plan, of[0]))
+            selectors: tuple[str, ...] = vars(subject).get("of") or ()
+            is_single = len(selectors) == 1 and (selectors[0] in nodes or _has_one_target(plan, selectors[0]))
             if not is_single and "share" not in subject.model_fields_set and (name := _per_node_name(leaf)):
                 yield (
                     f"{expectation.name}: 'not: {name}' holds as soon as one node fails '{name}': for "
@@ -27,6 +27,7 @@ def negation_warnings(plan: Plan) -> Iterator[str]:
 
 
 def _negated(expression: That, *, negated: bool = False) -> Iterator[Is | Named]:
+    """Yield the leaf conditions that are under an odd number of ``not``."""
     if isinstance(expression, All):
         for part in expression.parts:
             yield from _negated(part, negated=negated)
@@ -37,6 +38,7 @@ def _negated(expression: That, *, negated: bool = False) -> Iterator[Is | Named]
 
 
 def _per_node_name(leaf: Is | Named) -> str:
+    """Return the condition's name if it is evaluated per node, otherwise an empty string."""
     if isinstance(leaf, Is):
         return "" if leaf.bound.fact in GRAPH_FACTS else str(leaf.bound)
     return leaf.predicate.name if leaf.predicate.name in PER_NODE_PREDICATES else ""
@@ -44,4 +46,4 @@ def _per_node_name(leaf: Is | Named) -> str:
 
 def _has_one_target(plan: Plan, step: str) -> bool:
     occurrences = plan.index.by_name(step)
-    return bool(occurrences) and all(len(one.chosen.targets) == 1 for one in occurrences)
+    return bool(occurrences) and all(len(occurrence.chosen.targets) == 1 for occurrence in occurrences)

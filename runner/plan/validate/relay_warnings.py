@@ -17,11 +17,11 @@ def relaying_helpers(plan: Plan, activate: Activate | None) -> Iterator[str]:
     if not any(node.helper for node in plan.nodes):
         return
     warned = set()
-    for within, occurrence in _occurrences(plan, activate):
+    for containing_plan, occurrence in _occurrences(plan, activate):
         if (
             occurrence.step not in warned
             and "cut" in occurrence.fault.claims()
-            and (relays := _relays(within, occurrence))
+            and (relays := _relays(containing_plan, occurrence))
         ):
             warned.add(occurrence.step)
             listed = ", ".join(relays[:3]) + (f" and {len(relays) - 3} more" if len(relays) > 3 else "")

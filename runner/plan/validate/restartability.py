@@ -12,10 +12,11 @@ from runner.plan.model import Plan, PlannedOccurrence, PlanProblem
 
 def unrestartable_nodes(plan: Plan) -> Iterator[PlanProblem]:
     """Report faults that stop nodes which cannot be restarted, with node names and a remedy."""
-    unrestartable = {n.name for n in plan.nodes if not n.comes_back}
+    unrestartable = {node.name for node in plan.nodes if not node.comes_back}
     for occurrence in plan.occurrences if unrestartable else ():
         down = sorted(
-            unrestartable & {n for span in occurrence.spans for n in _down(plan, occurrence, span.start_s)}
+            unrestartable
+            & {name for span in occurrence.spans for name in _down(plan, occurrence, span.start_s)}
         )
         if down:
             listing = ", ".join(down[:5]) + (" …" if len(down) > 5 else "")
@@ -24,5 +25,6 @@ def unrestartable_nodes(plan: Plan) -> Iterator[PlanProblem]:
 
 
 def _down(plan: Plan, occurrence: PlannedOccurrence, at_s: float) -> list[str]:
+    """Return the nodes that this fault occurrence alone keeps down at ``at_s``."""
     status = model_at(plan, at_s, among=[occurrence]).on_nodes(NodeStatus)
-    return [n for n, s in status.items() if s.status is Status.DOWN]
+    return [node for node, node_status in status.items() if node_status.status is Status.DOWN]

@@ -38,6 +38,7 @@ def check_spans(step: Step, total: int) -> None:
 
 
 def _flaps(step: Step, units: Mapping[str, float]) -> int:
+    """Return how many times a step flaps; 1 if it does not flap or its times are invalid."""
     if step.flap is not None and step.lasting is not None and step.lasting != "rest":
         with suppress(times.TimeError, Undecided, ZeroDivisionError):  # the planner reports invalid times
             cycles = times.seconds(step.lasting, units) / times.seconds(step.flap.every, units)

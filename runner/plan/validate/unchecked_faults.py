@@ -19,12 +19,17 @@ def all_warnings(plan: Plan) -> list[str]:
 
 
 def _missing_expectations(plan: Plan) -> Iterator[str]:
+    """Warn if there are no expectations, and about faults that start after the last window."""
     if not plan.scenario.expect:
         yield "the scenario has no expectations, so the run checks nothing: add them under 'expect'"
         return
     last_check_s = max(_last_window_end(plan, expectation) for expectation in plan.scenario.expect)
-    unseen = [t.step for t in plan.occurrences if t.start_s >= last_check_s and not t.fault.beside]
-    for step in dict.fromkeys(unseen):
+    unchecked_steps = [
+        occurrence.step
+        for occurrence in plan.occurrences
+        if occurrence.start_s >= last_check_s and not occurrence.fault.beside
+    ]
+    for step in dict.fromkeys(unchecked_steps):
         yield (
             f"{step}: no expectation applies during or after this fault, so its impact is not checked: add"
             f" one with 'after: {step}' or 'always'"
@@ -38,6 +43,8 @@ def _last_window_end(plan: Plan, expectation: Expectation) -> float:
     if expectation.of in plan.open_steps:
         return math.inf  # the step may start at any later time
     if expectation.phase == "before":
-        return max((t.start_s for t in plan.index.by_name(expectation.of)), default=-math.inf)
-    ends = [w.closes_s for w in occurrence_windows(plan, expectation)]
+        return max(
+            (occurrence.start_s for occurrence in plan.index.by_name(expectation.of)), default=-math.inf
+        )
+    ends = [window.closes_s for window in occurrence_windows(plan, expectation)]
     return max((math.inf if end is None else end for end in ends), default=math.inf)

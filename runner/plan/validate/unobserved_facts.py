@@ -63,13 +63,13 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
     """Warn about facts that can never have a value, then about expectations that cannot be evaluated."""
     yield from dict.fromkeys(_valueless_facts(plan.scenario.network))
     yield from dict.fromkeys(_mixed_facts(plan.scenario.network))
-    known = _group_facts(plan.scenario.network)
+    group_facts = _group_facts(plan.scenario.network)
     for expectation in plan.scenario.expect:
         for expression in _leaves(expectation.that):
-            if why := _unobserved_reason(expression, known) or _impossible_reason(
+            if reason := _unobserved_reason(expression, group_facts) or _impossible_reason(
                 expression, expectation, plan
             ):
-                yield f"{expectation.name}: '{_text(expression)}' cannot be evaluated: {why}"
+                yield f"{expectation.name}: '{_text(expression)}' cannot be evaluated: {reason}"
             elif isinstance(expression, Is) and expression.bound.value in COUNT_FACTS:
                 yield (
                     f"{expectation.name}: '{expression.bound}' compares with the text "
@@ -80,6 +80,7 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
 
 
 def _valueless_facts(network: Network) -> Iterator[str]:
+    """Warn about facts whose JSON path or derivation can never yield a value."""
     for group in network.groups:
         queries = queries_of(network, group)
         available = facts_of(query for query in queries if not query.is_derived)
@@ -99,18 +100,19 @@ def _mixed_facts(network: Network) -> Iterator[str]:
         presets = dict.fromkeys(query.preset for query in queries if query.preset)
         facts = {name: facts_of(query for query in queries if query.preset == name) for name in presets}
         for first, second in combinations(presets, 2):
-            if both := ", ".join(sorted(facts[first] & facts[second])):
+            if shared := ", ".join(sorted(facts[first] & facts[second])):
                 yield (
-                    f"observe: the presets '{first}' and '{second}' both report {both}, and their values are "
-                    "mixed: give each program its own node group, or write queries with other fact names"
+                    f"observe: the presets '{first}' and '{second}' both report {shared}, "
+                    "and their values are mixed: give each program its own node group, "
+                    "or write queries with other fact names"
                 )
 
 
 def _group_facts(network: Network) -> list[_GroupFacts]:
     by_group = [(group, queries_of(network, group)) for group in network.groups]
     return [
-        _GroupFacts(g.name, facts_of(queries), points_in(queries), g.helper, any(g.participants))
-        for g, queries in by_group
+        _GroupFacts(group.name, facts_of(queries), points_in(queries), group.helper, any(group.participants))
+        for group, queries in by_group
     ]
 
 
@@ -133,17 +135,19 @@ def _unobserved_reason(condition: Is | Named, groups: list[_GroupFacts]) -> str:
     if (
         isinstance(condition, Named)
         and subject.name in HASH_PREDICATES
-        and not any(fact in g.points for g in groups)
+        and not any(fact in group.points for group in groups)
     ):
         return (
             f"no node is queried for the height and hash of '{fact}'; add {fact}: [HEIGHT, HASH] to the"
             " facts in 'observe'"
         )
     for name in (fact, getattr(subject, "per", None)):
-        by_partner = any(g.is_client and g.reports(str(name)) for g in groups)
-        needed = (g for g in groups if not (g.helper or (g.is_client and by_partner)))
-        missing = [g.group for g in needed if name and not g.reports(name)]
-        unreported = bool(name) and not any(g.reports(str(name)) for g in groups)
+        is_reported_by_client = any(group.is_client and group.reports(str(name)) for group in groups)
+        required_groups = (
+            group for group in groups if not (group.helper or (group.is_client and is_reported_by_client))
+        )
+        missing = [group.group for group in required_groups if name and not group.reports(name)]
+        unreported = bool(name) and not any(group.reports(str(name)) for group in groups)
         needs_all = getattr(subject, "share", "all") == "all" and not _narrows(subject)
         needs_all = needs_all and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
         if missing and (needs_all or unreported):
@@ -157,15 +161,21 @@ def _impossible_reason(expression: Is | Named, expectation: Expectation, plan: P
     subject: Any = expression if isinstance(expression, Is) else expression.predicate
     network = plan.scenario.network
     fact = expression.bound.fact if isinstance(expression, Is) else getattr(subject, "fact", None)
-    mute = {k.group for k in _group_facts(network) if isinstance(fact, str) and not k.reports(fact)}
-    if (named := getattr(subject, "of", None)) and mute.issuperset(named):
-        return f"the nodes of {', '.join(named)} are not queried for '{fact}'"
+    unqueried_groups = {
+        group_facts.group
+        for group_facts in _group_facts(network)
+        if isinstance(fact, str) and not group_facts.reports(fact)
+    }
+    if (selectors := getattr(subject, "of", None)) and unqueried_groups.issuperset(selectors):
+        return f"the nodes of {', '.join(selectors)} are not queried for '{fact}'"
     if isinstance(expression, Is):
         return ""
     proposers = None
     if plan.participants.declared:
         beacons = Layers(plan.nodes, declarations(network)).providers("parent")
-        proposers = plan.participants.count(n.name for n in plan.nodes if n.name in beacons and not n.helper)
+        proposers = plan.participants.count(
+            node.name for node in plan.nodes if node.name in beacons and not node.helper
+        )
     return expression.predicate.why_undecidable(network.units, _window_s(expectation, plan), proposers)
 
 
@@ -177,8 +187,18 @@ def _window_s(expectation: Expectation, plan: Plan) -> float:
         return expectation.within.seconds(units) + (
             expectation.hold.seconds(units) if expectation.hold else usual_hold_s
         )
-    own = (one for one in plan.occurrences if expectation.phase == "during" and one.step == expectation.of)
-    return max((inf if one.end_s is None else one.end_s - one.start_s for one in own), default=inf)
+    step_occurrences = (
+        occurrence
+        for occurrence in plan.occurrences
+        if expectation.phase == "during" and occurrence.step == expectation.of
+    )
+    return max(
+        (
+            inf if occurrence.end_s is None else occurrence.end_s - occurrence.start_s
+            for occurrence in step_occurrences
+        ),
+        default=inf,
+    )
 
 
 def _narrows(targets: Any) -> bool:

@@ -63,7 +63,7 @@ def plan_warnings(plan: Plan, activate: Activate | None = None) -> list[str]:
         relaying_helpers(plan, activate),
         _missing_backups(plan),
     )
-    return list(dict.fromkeys(warning for kind in warnings for warning in kind))
+    return list(dict.fromkeys(warning for category in warnings for warning in category))
 
 
 def _missing_backups(plan: Plan) -> Iterator[str]:
@@ -75,34 +75,39 @@ def _missing_backups(plan: Plan) -> Iterator[str]:
         claims, targets = occurrence.fault.claims(), occurrence.chosen.targets
         if "backup" in claims:
             saved.update(targets)
-        elif "restore" in claims and (missing := [n for n in targets if n not in saved]):
+        elif "restore" in claims and (missing := [node for node in targets if node not in saved]):
             yield f"{occurrence.name}: no backup of {missing[0]} is scheduled before it: add a 'backup' step"
 
 
 def _no_op_faults(plan: Plan) -> Iterator[str]:
     """Warn about faults that have no effect."""
     times = change_times(plan)
-    shaped = bool(plan.normal) or any({"shaped", "port_cut"} & o.fault.claims() for o in plan.occurrences)
+    compares_shaping = bool(plan.normal) or any(
+        {"shaped", "port_cut"} & occurrence.fault.claims() for occurrence in plan.occurrences
+    )
     for occurrence in plan.occurrences:
         if occurrence.fault.beside:
             continue
-        if occurrence.fault.timed and any(s.start_s == s.end_s for s in occurrence.spans):
+        if occurrence.fault.timed and any(span.start_s == span.end_s for span in occurrence.spans):
             continue  # a node joins, which always has an effect
         reason = (
             _no_op_event(plan, occurrence)
             if occurrence.fault.momentary
-            else _no_op_effect(plan, occurrence, times, shaped)
+            else _no_op_effect(plan, occurrence, times, compares_shaping)
         )
         if reason or (reason := _no_op_upgrade(plan, occurrence)):
             yield f"{occurrence.name}: the fault has no effect: {reason}"
 
 
 def _no_op_event(plan: Plan, occurrence: PlannedOccurrence) -> str:
+    """Return why a momentary fault has no effect on any of its targets, or an empty string."""
     for span in occurrence.spans:
         before = model_at(plan, span.start_s - 1e-6)
-        down = {n for n in before.nodes if before.status_of(n).status is Status.DOWN}
+        down = {node for node in before.nodes if before.status_of(node).status is Status.DOWN}
         waiting = waiting_nodes(plan.scenario) - set(before.nodes)
-        targets = {t for t in occurrence.chosen.targets if span.units is None or t in span.units}
+        targets = {
+            target for target in occurrence.chosen.targets if span.units is None or target in span.units
+        }
         if "started" in occurrence.fault.claims():
             if targets & waiting:
                 return ""
@@ -118,12 +123,12 @@ def _no_op_upgrade(plan: Plan, occurrence: PlannedOccurrence) -> str:
     """Return a reason if the fault upgrades nodes to the version they started with."""
     if "version" not in occurrence.fault.claims():
         return ""
-    initial = {m: g.version for g in plan.scenario.network.groups for m in g.members}
-    model = occurrence.fault.effect(
+    initial = {member: group.version for group in plan.scenario.network.groups for member in group.members}
+    versions = occurrence.fault.effect(
         healthy_model(plan, occurrence.start_s), Hit(occurrence.chosen, 0.0)
     ).on_nodes(Version)
-    same = model and all(initial.get(n) == version.name for n, version in model.items())
-    return "its targets already run that version" if same else ""
+    is_unchanged = versions and all(initial.get(node) == version.name for node, version in versions.items())
+    return "its targets already run that version" if is_unchanged else ""
 
 
 def _no_op_skew(occurrence: PlannedOccurrence) -> str:
@@ -145,21 +150,25 @@ def _no_op_effect(plan: Plan, occurrence: PlannedOccurrence, times: Sequence[flo
     """Return why a sustained fault never changes the model, or an empty string if it does."""
     if reason := _no_op_skew(occurrence):
         return reason
-    idle, hidden = True, "shaped" in occurrence.fault.claims()
-    stays = any(s.end_s is None for s in occurrence.spans)
+    is_no_op_alone, is_masked_by_cuts = True, "shaped" in occurrence.fault.claims()
+    outlasts_step = any(span.end_s is None for span in occurrence.spans)
     for at in times[bisect_left(times, occurrence.start_s) :]:
-        if occurrence.end_s is not None and at >= occurrence.end_s and not stays:
+        if occurrence.end_s is not None and at >= occurrence.end_s and not outlasts_step:
             break
-        others = [o for o in plan.index.within(at, at) if o is not occurrence]
+        others = [other for other in plan.index.within(at, at) if other is not occurrence]
         if not _equivalent(model_at(plan, at), model_at(plan, at, among=others), shaped):
             return ""
-        idle = idle and _equivalent(model_at(plan, at, among=[occurrence]), healthy_model(plan, at), shaped)
-        hidden = hidden and (not active_units(occurrence.spans, at) or shaping.all_cut(plan, occurrence, at))
+        is_no_op_alone = is_no_op_alone and _equivalent(
+            model_at(plan, at, among=[occurrence]), healthy_model(plan, at), shaped
+        )
+        is_masked_by_cuts = is_masked_by_cuts and (
+            not active_units(occurrence.spans, at) or shaping.all_cut(plan, occurrence, at)
+        )
     if not occurrence.spans:
         return ""
-    if hidden:
+    if is_masked_by_cuts:
         return "other faults cut its links for its whole duration"
-    if not idle:
+    if not is_no_op_alone:
         return "overlapping faults already have the same effect"
     unstarted = set(occurrence.chosen.targets) - set(healthy_model(plan, occurrence.start_s).nodes)
     return (
@@ -169,19 +178,24 @@ def _no_op_effect(plan: Plan, occurrence: PlannedOccurrence, times: Sequence[flo
     )
 
 
-def _equivalent(one: NetworkModel, other: NetworkModel, shaped: bool) -> bool:
+def _equivalent(model: NetworkModel, other: NetworkModel, shaped: bool) -> bool:
     """Return whether two models have the same effect on started nodes and on packets.
 
     With ``shaped``, link conditions are compared too, except on cut links. Cheap parts are compared first,
     because most faults show up in one of them.
     """
-    return all(a == b for a, b in zip(_parts(one, shaped), _parts(other, shaped), strict=True))
+    return all(a == b for a, b in zip(_parts(model, shaped), _parts(other, shaped), strict=True))
 
 
 def _parts(model: NetworkModel, shaped: bool) -> Iterator[object]:
+    """Yield the comparable parts of a model: its node conditions by kind, then its link conditions."""
     all_nodes = set(model.nodes)
     for kind in node_condition_kinds().values():  # a version also applies to nodes that start later
-        yield {n: c for n, c in model.on_nodes(kind).items() if c and (n in all_nodes or kind is Version)}
+        yield {
+            node: condition
+            for node, condition in model.on_nodes(kind).items()
+            if condition and (node in all_nodes or kind is Version)
+        }
     blocks, conditions = model.felt_blocks() if shaped else model.cut_blocks()
     yield (blocks, conditions) if conditions else None
 
@@ -192,20 +206,29 @@ def _too_short(plan: Plan) -> Iterator[str]:
         if occurrence.fault.momentary:
             continue
         step = plan.steps[occurrence.step]
-        needed = [MIN_DURATION_BY_CLAIM.get(claim, MIN_DURATION_S) for claim in occurrence.fault.claims()]
-        min_s = MIN_DURATION_S if step.flap is not None else max(needed, default=MIN_DURATION_S)
-        ons = [s.end_s - s.start_s for s in occurrence.spans if s.end_s is not None and s.end_s > s.start_s]
-        if ons and min(ons) < min_s - 1e-9:
-            short = f"too short to verify that it took effect (minimum: {min_s:g}s)"
-            yield f"{occurrence.name}: the fault lasts {min(ons):g}s, {short}"
+        minimums_s = [MIN_DURATION_BY_CLAIM.get(claim, MIN_DURATION_S) for claim in occurrence.fault.claims()]
+        min_s = MIN_DURATION_S if step.flap is not None else max(minimums_s, default=MIN_DURATION_S)
+        active_durations = [
+            span.end_s - span.start_s
+            for span in occurrence.spans
+            if span.end_s is not None and span.end_s > span.start_s
+        ]
+        if active_durations and min(active_durations) < min_s - 1e-9:
+            explanation = f"too short to verify that it took effect (minimum: {min_s:g}s)"
+            yield f"{occurrence.name}: the fault lasts {min(active_durations):g}s, {explanation}"
         if step.flap is not None:
-            offs = [b.start_s - a.end_s for a, b in pairwise(occurrence.spans) if a.end_s is not None]
-            if offs and min(offs) < MIN_DURATION_S - 1e-9:
-                short = f"too short to verify that it was healed (minimum: {MIN_DURATION_S:g}s)"
-                yield f"{occurrence.name}: the flapping fault is off for {min(offs):g}s, {short}"
+            pauses = [
+                later.start_s - earlier.end_s
+                for earlier, later in pairwise(occurrence.spans)
+                if earlier.end_s is not None
+            ]
+            if pauses and min(pauses) < MIN_DURATION_S - 1e-9:
+                explanation = f"too short to verify that it was healed (minimum: {MIN_DURATION_S:g}s)"
+                yield f"{occurrence.name}: the flapping fault is off for {min(pauses):g}s, {explanation}"
 
 
 def _empty_windows(plan: Plan) -> Iterator[str]:
+    """Warn about ``during`` expectations whose ``within`` leaves no time to evaluate them."""
     for expectation in plan.scenario.expect:
         if expectation.phase == "during":
             for window in occurrence_windows(plan, expectation):
@@ -248,13 +271,17 @@ def _quorum_killed(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
     if plan.scenario.limits.lose_quorum:
         return
     for phase in predicted:
-        down = {n for n, s in phase.model.on_nodes(NodeStatus).items() if s.status is Status.DOWN}
-        left, total = surviving_stake(plan, phase.model, phase.start_s)
-        killers = [n for n in phase.active if "down" in plan.index.by_name(n)[0].fault.claims()]
-        if down and killers and not holds_quorum(left, total, plan):
+        down = {
+            node
+            for node, node_status in phase.model.on_nodes(NodeStatus).items()
+            if node_status.status is Status.DOWN
+        }
+        surviving, total = surviving_stake(plan, phase.model, phase.start_s)
+        kills = [name for name in phase.active if "down" in plan.index.by_name(name)[0].fault.claims()]
+        if down and kills and not holds_quorum(surviving, total, plan):
             yield (
-                f"{', '.join(killers)}: the running nodes have no quorum during this fault (stake: {left:g}"
-                f" of {total:g})"
+                f"{', '.join(kills)}: the running nodes have no quorum during this fault (stake: "
+                f"{surviving:g} of {total:g})"
             )
 
 
@@ -262,7 +289,7 @@ def _undecided_quorums(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterato
     """Warn about cuts of only some layers if the network does not name the layer that carries the votes."""
     participants = plan.participants
     for phase in predicted if participants.declared and not participants.consensus else ():
-        running = [n for n in phase.model.nodes if any(n in part for part in phase.components)]
+        running = [node for node in phase.model.nodes if any(node in part for part in phase.components)]
         if len(voting.components(participants, phase.model, running, lenient=True)) < len(phase.components):
             yield (
                 f"{', '.join(phase.active)}: only some layers are cut, so the predicted quorum may be wrong: "
@@ -274,13 +301,15 @@ def _unsatisfiable(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
     """Warn about expectations that contradict the predicted phases."""
     for expectation in plan.scenario.expect:
         for window in occurrence_windows(plan, expectation):
-            inside = _phases_in(window, predicted)
+            overlapping = _phases_in(window, predicted)
             occurrence = next(iter(plan.index.by_name(window.occurrence)), None)
             for leaf in _leaves(expectation.that):
-                reasons = [r for p in inside if (r := _contradicts(plan, leaf, p, occurrence))]
+                reasons = [
+                    reason for phase in overlapping if (reason := _contradicts(plan, leaf, phase, occurrence))
+                ]
                 # For `after`, the hold period may lie anywhere in the window. Otherwise every sample must
                 # hold.
-                if reasons and (expectation.phase != "after" or len(reasons) == len(inside)):
+                if reasons and (expectation.phase != "after" or len(reasons) == len(overlapping)):
                     yield f"{_subject(expectation, window)} {reasons[0]}"
 
 
@@ -326,17 +355,21 @@ def _contradicts(
         return ""
     if predicate.name in QUORUM_PREDICATES:
         quorate = frozenset().union(*phase.quorate)
-        if lost := [n for n in nodes if n not in quorate]:
+        if without_quorum := [node for node in nodes if node not in quorate]:
             problem = (
                 "no node can reach a quorum"
                 if not quorate
-                else f"{abbreviate(lost, 4)} cannot reach a quorum"
+                else f"{abbreviate(without_quorum, 4)} cannot reach a quorum"
             )
             return f"expects '{leaf.text or predicate.name}', but {problem} {_describe_interval(phase)}"
     if predicate.name == "connected":
-        parts = {i for n in nodes for i, c in enumerate(phase.components) if n in c}
-        if len(parts) > 1:
-            split = f"the network is split into {len(parts)} components {_describe_interval(phase)}"
+        occupied_components = {
+            index for node in nodes for index, component in enumerate(phase.components) if node in component
+        }
+        if len(occupied_components) > 1:
+            split = (
+                f"the network is split into {len(occupied_components)} components {_describe_interval(phase)}"
+            )
             return f"expects '{leaf.text or predicate.name}', but {split}"
     return ""
 
@@ -356,8 +389,8 @@ def _component_mismatch(expression: Is, phase: PlannedPhase) -> str:
 
 def _describe_interval(phase: PlannedPhase) -> str:
     until = "onwards" if phase.end_s is None else f"to {phase.end_s:g}s"
-    by = f" ({', '.join(phase.active)})" if phase.active else ""
-    return f"from {phase.start_s:g}s {until}{by}"
+    causes = f" ({', '.join(phase.active)})" if phase.active else ""
+    return f"from {phase.start_s:g}s {until}{causes}"
 
 
 def _running_targets(
@@ -366,7 +399,7 @@ def _running_targets(
     """Return the predicate's targets (by default all nodes) that should be running in a phase."""
     running = set(phase.model.running())
     if not isinstance(predicate, Targets):
-        return tuple(n for n in phase.model.nodes if n in running)
+        return tuple(node for node in phase.model.nodes if node in running)
     at = occurrence.start_s if occurrence else phase.start_s
     pool = Pool(
         plan.nodes, Random(0), plan.scenario.network.quorum, hits=StepTargets(plan.steps, plan.index, "", at)
@@ -375,4 +408,4 @@ def _running_targets(
         chosen = select(predicate, pool, avoid_busy=False)
     except (ChoiceError, Undecided, times.TimeError):
         return ()
-    return tuple(n for n in chosen if n in running)
+    return tuple(node for node in chosen if node in running)

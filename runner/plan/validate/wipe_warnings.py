@@ -18,11 +18,11 @@ def unknown_disks(plan: Plan) -> Iterator[str]:
     supports_data = keys.groups is None or "data" not in keys.groups.refused
     remedy = "set 'data' in the node group, or set 'wipe: false'" if supports_data else "set 'wipe: false'"
     for occurrence in plan.occurrences:
-        targets = [n for n in occurrence.chosen.targets if n in unknown]
+        targets = [node for node in occurrence.chosen.targets if node in unknown]
         if targets and getattr(occurrence.fault, "wipe", False):
-            who = ", ".join(targets[:5]) + (" …" if len(targets) > 5 else "")
+            listing = ", ".join(targets[:5]) + (" …" if len(targets) > 5 else "")
             yield (
-                f"{occurrence.name}: the disk of {who} cannot be wiped because the data "
+                f"{occurrence.name}: the disk of {listing} cannot be wiped because the data "
                 "directory is unknown, so"
                 f" the trial will be inconclusive: {remedy}"
             )
