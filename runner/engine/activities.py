@@ -138,6 +138,7 @@ class Activities:
         return problems
 
     def _all_activities(self) -> Iterator[tuple[str, Mapping[str, Any]]]:
+        """Yield each activity, probe and rollback of the scenario, with its kind."""
         for step in self._scenario.timeline:
             if activity := step.fault.toolkit_activity():
                 yield "activity", activity

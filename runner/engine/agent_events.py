@@ -130,6 +130,7 @@ class AgentEvents:
         emit(self._live.write, ProgressEvent, text=str(event["why"]))
 
     def _on_command_exit(self, event: Mapping[str, Any]) -> None:
+        """Record the exit code of an ``exec`` command, and reply to the clients that wait for it."""
         self.codes[event["pid"]] = event["code"]
         for reply in self.waiting.pop(event["pid"], ()):
             reply({"code": event["code"]})

@@ -249,6 +249,7 @@ class LiveRun:
         self._control = ControlServer(self._directory.path, self._events.put)
 
     def _write_header(self) -> None:
+        """Journal the ``run`` event, which describes the scenario, the nodes and this machine."""
         header = journal_entries.header(self._plan, self.driver.nodes, self._directory.path.name)
         header |= {
             "log_patterns": list(self.watch.patterns()),

@@ -254,5 +254,6 @@ class Scheduler:
         return state
 
     def _reconcile(self, messages: list[dict[str, Any]]) -> None:
+        """Send the agents a new generation of changes, which replaces all pending ones."""
         self._generation += 1
         self._fleet.request("reconcile", generation=self._generation, changes=messages)

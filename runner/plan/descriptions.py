@@ -120,6 +120,7 @@ def describe_random_values(chosen: Chosen) -> list[str]:
 
 
 def _format_random_value(name: str, value: float) -> str:
+    """Format a value of the named fault field with its unit, and its sign where that matters."""
     if name in FORMATTERS:
         return FORMATTERS[name](value)
     return f"{value:{'+' if name in SIGNED else ''}.9g}{UNITS.get(name, '')}"

@@ -341,6 +341,7 @@ def text(described: Mapping[str, Any]) -> str:
 
 
 def _field_lines(fields: list[dict[str, Any]]) -> list[str]:
+    """Format each field as two lines: its name, type and default, then its description."""
     width = max(len(field["name"]) for field in fields)
     lines = []
     for field in fields:
@@ -352,6 +353,7 @@ def _field_lines(fields: list[dict[str, Any]]) -> list[str]:
 
 
 def _topics_text(described: Mapping[str, Any]) -> str:
+    """Format the list of all topics, grouped by kind."""
     lines = []
     for kind, names in described.items():
         lines.append("sections:" if kind == "parts" else f"{kind}:")

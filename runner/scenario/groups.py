@@ -430,6 +430,7 @@ def _assign_zones(
 def _round_robin(
     values: list[Any], members: tuple[str, ...], loc: Loc, context: Context
 ) -> tuple[Any, ...] | None:
+    """Assign the values to the members in rotation; report an empty list and return None."""
     if not values:
         context.report.add(loc, "the list is empty: give at least one value to assign to the nodes")
         return None

@@ -159,7 +159,8 @@ def _read_driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | No
         context.report.add(
             (*loc, "driver"),
             context.plugins.problem(DRIVERS, str(driver))
-            or f"'{driver}' is not a known driver ({', '.join(known_drivers)}){spelling_hint(str(driver), known_drivers)}",
+            or f"'{driver}' is not a known driver ({', '.join(known_drivers)})"
+            f"{spelling_hint(str(driver), known_drivers)}",
         )
         return "local" if closest_name(str(driver), known_drivers) == "local" else None
     context.plugins.add(DRIVERS.plugin(str(driver)))
@@ -174,7 +175,10 @@ def _check_keys(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context)
     for key in raw:
         if key not in known_keys:
             if not (owners := driver_settings.drivers_with_key(key)):
-                message = f"unknown key '{key}' in the network{nearest_or_all(key, known_keys, limit=len(known_keys))}"
+                message = (
+                    f"unknown key '{key}' in the network"
+                    f"{nearest_or_all(key, known_keys, limit=len(known_keys))}"
+                )
                 context.report.add((*loc, key), message, key=True)
             elif driver in DRIVERS:
                 message = f"'{key}' belongs to driver {' and '.join(owners)}, not to {driver}"
@@ -284,6 +288,7 @@ def _read_udp(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Cont
 
 
 def _read_quorum(raw: Mapping[str, Any], loc: Loc, context: Context) -> float:
+    """Return the quorum as a fraction of the stake, and report any value but 2/3 and 1/2."""
     quorum = raw.get("quorum", "2/3")
     if quorum not in ("2/3", "1/2"):
         context.report.add(

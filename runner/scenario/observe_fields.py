@@ -80,6 +80,7 @@ class FactFields(Values):
 
     @model_validator(mode="after")
     def _one_meaning(self) -> FactFields:
+        """Require exactly one form of fact: ``not``, ``set``, or ``each`` with ``point``."""
         set_fields = self.model_fields_set
         if set_fields not in ({"not_"}, {"set_"}, {"each", "point"}) or not all(
             getattr(self, name) for name in set_fields

@@ -67,6 +67,7 @@ def _read_string(raw: str, loc: Loc, context: Context) -> That | None:
 
 
 def _read_bound(raw: Any, loc: Loc, context: Context) -> That | None:
+    """Parse a comparison such as ``height >= 100``; report an invalid one and return None."""
     try:
         bound = parse_bound(raw)
     except PydanticCustomError as error:

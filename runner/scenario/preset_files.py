@@ -34,6 +34,7 @@ def describe_testing(tried: str, ran_against: str) -> str:
 
 
 def _path(name: str, value: object) -> Path:
+    """Convert a plug-in's value to the path of its preset file. Raises PluginError."""
     if not isinstance(value, str | os.PathLike) or not os.path.isfile(value):
         raise PluginError("it must be the path of a preset file that is installed with the package")
     return Path(value)

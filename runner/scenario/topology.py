@@ -62,6 +62,7 @@ def read_topology(
 
 
 def _check_network(network: Network) -> None:
+    """Raise ValueError if the network cannot have a ``topology``."""
     if not driver_keys(network.driver).starts_nodes:
         raise ValueError("it applies only to networks that Seatrial starts, not to an existing network")
     if any(VARIABLE in group.lists for group in network.groups) or any(
@@ -71,6 +72,7 @@ def _check_network(network: Network) -> None:
 
 
 def _check_names(labels: Iterable[str], names: Sequence[str]) -> None:
+    """Raise ValueError at the first label that is not a node's name."""
     known = set(names)
     for label in labels:
         if label not in known:

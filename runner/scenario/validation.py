@@ -206,6 +206,7 @@ class Checker:
         return read_workload(self.data["workload"], ("workload",), self.context, variables)
 
     def _check_links(self, parsed_network: ParsedNetwork) -> None:
+        """Check the baseline ``links`` against the nodes, if all nodes are known and valid."""
         if parsed_network.complete and all(group.made is not None for group in parsed_network.groups):
             loc = ("network", "links")
             check_links(

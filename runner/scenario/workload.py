@@ -351,6 +351,7 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
 
 
 def _preset_register(file: PresetFile, data: Any, send: RequestTemplate) -> Register | None:
+    """Parse the ``register`` section of a preset file; None if it is invalid."""
     parts = _validate_requests(data["register"], ("register",), file.context, _REGISTER_REQUESTS)
     fields = None if parts is None else validate_model(RegisterFields, parts, ("register",), file.report)
     return None if fields is None else parse_register(fields, data, send, None, (), file.context)

@@ -121,6 +121,7 @@ def _awaited_conditions(
 
 
 def _predicates(expression: That) -> Iterator[Predicate]:
+    """Yield the named predicates in a condition, including negated ones."""
     if isinstance(expression, All):
         for part in expression.parts:
             yield from _predicates(part)

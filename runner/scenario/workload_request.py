@@ -76,6 +76,7 @@ def parse_request(
 
 
 def _to_request(fields: RequestFields) -> RequestTemplate:
+    """Convert validated fields to a request template. Other requests get the defaults of ``find``."""
     program = tuple(fields.program or ())
     lookup_fields = fields if isinstance(fields, LookupFields) else LookupFields()
     lookup_options = lookup_fields.coded, lookup_fields.behind, lookup_fields.counts, lookup_fields.hash

@@ -42,6 +42,7 @@ class ControlServer:
             self._path.unlink()
 
     def _serve(self) -> None:
+        """Accept connections, each in its own thread, until the socket is closed."""
         while True:
             try:
                 connection, _ = self._socket.accept()

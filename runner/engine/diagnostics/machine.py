@@ -129,6 +129,7 @@ def _agent() -> Capability:
 
 
 def _dummy_node(name: str) -> dict[str, Any]:
+    """Return the agent's description of a node that runs nothing."""
     return {
         "name": name,
         "run": ["true"],

@@ -113,7 +113,7 @@ class UdpEdges:
             if backward is None or self._order[a] > self._order[b]:
                 continue
             if min(forward.last - forward.first, backward.last - backward.first) < SUSTAINED_S:
-                # Too short to be an edge, unless it began during a gap in the readings that just ended.
+                # Too short for an edge. The pair is uncertain if it may have begun in a recent reading gap.
                 if max(forward.first, backward.first) <= self._resumed_at > t - SUSTAINED_S:
                     return [f"the UDP traffic between {a} and {b} began while it was not observed"]
             elif t - min(forward.last, backward.last) <= self._idle_s:

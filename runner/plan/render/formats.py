@@ -300,6 +300,7 @@ def _phase_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
 
 
 def _describe_size(plan: Plan) -> str:
+    """Describe the network's size, in participants if it declares them."""
     members = [node.name for node in plan.nodes if not node.helper]
     if plan.participants.declared:
         return f"{plan.participants.count(members)} participants ({len(members)} nodes)"
@@ -398,6 +399,7 @@ def as_json(plan: Plan) -> dict[str, Any]:
 
 
 def _phase_data(plan: Plan) -> list[dict[str, Any]]:
+    """Return the plan's predicted phases as JSON-compatible data."""
     return [
         {
             "start_s": phase.start_s,
@@ -416,6 +418,7 @@ def _in_node_order(members: frozenset[str], plan: Plan) -> list[str]:
 
 
 def _occurrence_data(occurrence: PlannedOccurrence) -> dict[str, Any]:
+    """Return a fault occurrence as JSON-compatible data."""
     return {
         "step": occurrence.step,
         "name": occurrence.name,

@@ -108,6 +108,7 @@ def _conflict(first: PlannedOccurrence, second: PlannedOccurrence, shared: list[
 
 
 def _overlap(first: PlannedOccurrence, second: PlannedOccurrence) -> bool:
+    """Return whether two fault occurrences start together or are active at the same time."""
     starts_before_other_ends = (
         first.end_s is None or second.start_s < first.end_s,
         second.end_s is None or first.start_s < second.end_s,

@@ -52,6 +52,7 @@ class _GroupFacts:
     """Whether the nodes belong to participants, so that a partner may report a fact for them."""
 
     def reports(self, fact: str) -> bool:
+        """Return whether the fact is observed, built in, or derived from an observed fact."""
         return (
             fact in self.facts
             or fact in BUILTIN_FACTS
@@ -109,6 +110,7 @@ def _mixed_facts(network: Network) -> Iterator[str]:
 
 
 def _group_facts(network: Network) -> list[_GroupFacts]:
+    """Return the facts that each group's queries collect."""
     by_group = [(group, queries_of(network, group)) for group in network.groups]
     return [
         _GroupFacts(group.name, facts_of(queries), points_in(queries), group.helper, any(group.participants))
@@ -117,6 +119,7 @@ def _group_facts(network: Network) -> list[_GroupFacts]:
 
 
 def _leaves(expression: That) -> Iterator[Is | Named]:
+    """Yield the comparisons and predicates in a condition, including negated ones."""
     if isinstance(expression, All):
         for part in expression.parts:
             yield from _leaves(part)
@@ -202,6 +205,7 @@ def _window_s(expectation: Expectation, plan: Plan) -> float:
 
 
 def _narrows(targets: Any) -> bool:
+    """Return whether a condition selects particular nodes instead of all."""
     return isinstance(targets, Targets) and has_selector(targets)
 
 
