@@ -57,7 +57,7 @@ def explore(
     *,
     budget: int | str = 40,
     faults: File | None = None,
-    steps: int = 3,
+    steps: int = 4,
     per_network: int | None = None,
     keep_going: bool = False,
     reset: str = "",
@@ -79,7 +79,7 @@ def explore(
     (max_trials, within_s), is_shared = parse_budget(str(budget)), shared_network(loaded.network)
     with loading.campaign_errors():
         faults_file = arguments.path(faults) if faults else None
-        max_steps = arguments.integer("steps", steps, 8) or 3
+        max_steps = arguments.integer("steps", steps, 8) or 4
         space = load_space(faults_file, max_steps, loaded, allow_exec=session.allow_exec)
         reset_command = parse_reset(reset) if is_shared else None
     if reset and not is_shared:

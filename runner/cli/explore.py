@@ -60,7 +60,7 @@ def explore(
     ] = None,
     steps: Annotated[
         int, typer.Option("--steps", metavar="N", min=1, max=8, help="Maximum number of steps per schedule.")
-    ] = 3,
+    ] = 4,
     jobs: Annotated[
         int,
         typer.Option("--jobs", metavar="N", min=1, max=MAX_JOBS, help="Number of trials to run in parallel."),

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 
 from runner.campaigns.explore.documents import plan_timeline
 from runner.campaigns.explore.hazards import cuts_power, hazardous_defaults, hazards, power_loss_defaults
+from runner.campaigns.explore.masking import masked_step
 from runner.campaigns.explore.operations import membership_changes
 from runner.campaigns.explore.pace import Pace
 from runner.campaigns.explore.search_space import Schedule, SearchSpace, in_rounds, kind_of
@@ -162,11 +163,20 @@ class ScheduleQueue:
         power_losses = power_loss_defaults(self._space) if spent < POWER_LOSS_FROM else set()
         return hazardous_defaults(self._space, labels) | power_losses
 
+    def _masked_default(self, schedule: Schedule, plan: Plan) -> str:
+        """Return a step of a default schedule that would stay unverified and make its trial inconclusive."""
+        if not self._space.defaults:
+            return ""
+        steps = {self._space.name(step): step for step in schedule}
+        return masked_step(plan, lambda name, other: steps[name].may_share_target(steps[other]))
+
     def _admit(self, schedule: Schedule) -> str:
         """Register a new schedule, or return why it cannot be used."""
         plan, why = self._plan(schedule)
         if plan is None:
             return why
+        if masked := self._masked_default(schedule, plan):
+            return f"the other steps would hide the effect of '{masked}'"
         changes = membership_changes(plan.scenario)
         if len(changes) > 1 and self._space.defaults:
             return "it changes the membership twice"  # which may remove a node that is no longer a member

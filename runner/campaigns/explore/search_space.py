@@ -54,6 +54,13 @@ class GeneratedStep:
     """Whether the step's round waits until the network has run for ``AGE_S``."""
     scale: int = 1
     """Multiplies the step's start time and durations, for a slow network."""
+    spares: int = 0
+    """The tag of a long outage in progress, whose targets this step does not hit."""
+
+    def may_share_target(self, other: GeneratedStep) -> bool:
+        """Return whether only the run decides if both steps hit one node, because one is aimed at a role."""
+        is_settled = other.tag in (self.tag, self.same_as, self.spares) or self.tag == other.same_as
+        return bool(self.role or other.role) and not is_settled
 
 
 Schedule = tuple[GeneratedStep, ...]
@@ -146,17 +153,21 @@ class SearchSpace:
         same: bool,
     ) -> GeneratedStep:
         """Direct a step with one arbitrary target at a previous victim (always if ``same``), or at a role."""
-        overlaps = any(self.kind(s) == self.kind(step) and self._end_s(s) >= step.at_s for s in earlier)
-        if overlaps or not self._picks_any_node(step):
+        if not self._picks_any_node(step):
             return step
-        is_away = any(s.template in self.outages and self._end_s(s) > step.at_s for s in earlier[-1:])
-        victim = self._victim_of(earlier[-1]) if earlier and not is_away else {}
+        active = [other for other in earlier if self._end_s(other) >= step.at_s]
+        outage = next((other for other in active if other.template in self.outages), None)
+        step = replace(step, spares=outage.tag if outage else 0)
+        if any(self.kind(other) == self.kind(step) for other in active):
+            return step
+        victim = self._victim_of(earlier[-1]) if earlier and earlier[-1] is not outage else {}
         if victim and (same or rng.random() < SAME_VICTIM_PROBABILITY):
-            return replace(step, same_as=earlier[-1].tag, role=earlier[-1].role)
+            return replace(step, same_as=earlier[-1].tag, role=earlier[-1].role, spares=earlier[-1].spares)
         # Waiting for an election takes an unknown time, which would reorder a step in the middle.
         if self.election_s is None or (earlier and not is_last):
             return step
-        return replace(step, role=rng.choice(_LAST_ROLES if earlier else _FIRST_ROLES))
+        role = rng.choice(_LAST_ROLES if earlier else _FIRST_ROLES)
+        return replace(step, role=role, spares=0) if role else step
 
     def aimed_at_leader(self, schedule: Schedule) -> Schedule:
         """Replace the first step's only victim by the leader, which it may have been when it failed."""
@@ -269,6 +280,8 @@ class SearchSpace:
         if step.victims and "repeat" not in written:
             victims = step.victims[:1] if fault["pick"] == 1 else step.victims
             return {**written, kind: {**settings, "of": list(victims)}}
+        if outage := next((other for other in steps if step.spares and other.tag == step.spares), None):
+            return {**written, kind: {**fault, "but": self.name(outage)}}
         return written
 
 

@@ -294,7 +294,7 @@ def test_warm_trials_aim_at_leaders_and_postpone_wipes(monkeypatch, unsupported)
     assert not hazards(timelines[0] + timelines[1])
     assert "power_loss" not in str(timelines[:2])
     assert ("power_loss" in str(timelines[2:])) == (not unsupported)
-    assert "'for': '10s', 'isolate': {'pick': 1, 'where': 'leader'}" in str(timelines[:2])
+    assert "'for': '10s', 'isolate': {'pick': 1, 'where': 'leader'}" in str(timelines)
     assert any(map(hazards, timelines[2:]))
     assert not any(hazards(space.timeline(steps)) for trial in trials for steps in rounds_of(trial)[:-1])
 

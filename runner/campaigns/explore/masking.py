@@ -1,0 +1,80 @@
+"""Predicts that one fault of a schedule will hide the effect of another, and leave it unverified. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from math import inf
+
+from faults.conditions.syscalls import SyscallRules
+from faults.model import LinkCondition, Status
+from runner.judge.claims.measurement import BEFORE_END_S, SETTLE_S
+from runner.plan.changes import phases
+from runner.plan.model import Plan, PlannedOccurrence, PlannedPhase
+
+LINK_PROBES_S = 1.0
+"""The time to send enough probe packets to verify a link's delay or loss."""
+SYSCALL_S = 2.0
+"""The time in which a node that has a quorum is expected to sync a few writes."""
+SAMPLE_S = 1.0
+"""The time to measure the clock or the resource limits of a running node."""
+
+MayShareTarget = Callable[[str, str], bool]
+"""Says whether two steps may hit the same node at run time, although they do not in the plan."""
+
+
+def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
+    """Return the name of a step that the other steps leave no time to verify, or "" if there is none."""
+    if len(plan.occurrences) < 2:
+        return ""
+    predicted = phases(plan)
+    for occurrence in plan.occurrences:
+        claims = occurrence.fault.claims()
+        if "shaped" in claims and not _can_measure_links(plan, occurrence, predicted):
+            return occurrence.step
+        needs_writes = bool(claims & {"fsync", "crash_point"})
+        if needs_writes or claims & {"clock", "starved"}:
+            observable_s = sum(
+                _length_s(phase)
+                for phase in predicted
+                if occurrence.name in phase.active
+                and not any(may_share_target(occurrence.name, other) for other in phase.active)
+                and all(_is_observable(node, phase, needs_writes) for node in occurrence.chosen.targets)
+            )
+            if observable_s < (SYSCALL_S if needs_writes else SAMPLE_S):
+                return occurrence.step
+    return ""
+
+
+def _is_observable(node: str, phase: PlannedPhase, needs_writes: bool) -> bool:
+    """Check that a node has a process and, if it must write, a quorum and no second system call rule."""
+    if not needs_writes:
+        return phase.model.status_of(node).status is not Status.DOWN
+    rules = phase.model.on_nodes(SyscallRules).get(node, SyscallRules()).rules
+    return len(rules) < 2 and any(node in component for component in phase.quorate)
+
+
+def _can_measure_links(plan: Plan, occurrence: PlannedOccurrence, predicted: Sequence[PlannedPhase]) -> bool:
+    """Check that links can be measured in one phase of a link fault, and in the first phase after it.
+
+    A measurement must fit between two changes of any fault, and needs links that no other fault affects.
+    """
+    others = {other.name for other in plan.occurrences if "shaped" in other.fault.claims()} - {
+        occurrence.name
+    }
+
+    def is_usable(phase: PlannedPhase) -> bool:
+        _, cuts = phase.model.cut_blocks()
+        _, conditions = phase.model.on_links(LinkCondition)
+        delay_s = max((link.delay_s + link.jitter_s for link in conditions.values()), default=0.0)
+        needed_s = SETTLE_S + LINK_PROBES_S + delay_s + BEFORE_END_S
+        return not cuts and others.isdisjoint(phase.active) and _length_s(phase) >= needed_s
+
+    during = [phase for phase in predicted if occurrence.name in phase.active]
+    after = [phase for phase in predicted if phase.start_s >= occurrence.last_s]
+    # The heal is measured once, in the first phase that is not too short for any measurement.
+    heal = [phase for phase in after if _length_s(phase) > SETTLE_S + BEFORE_END_S][:1]
+    return any(map(is_usable, during)) and all(map(is_usable, heal))
+
+
+def _length_s(phase: PlannedPhase) -> float:
+    return inf if phase.end_s is None else phase.end_s - phase.start_s

@@ -1,0 +1,71 @@
+"""A default search avoids schedules in which one fault hides the effect of another."""
+
+import random
+from dataclasses import replace
+
+import pytest
+import yaml
+
+from runner.campaigns.explore.documents import plan_timeline
+from runner.campaigns.explore.masking import masked_step
+from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
+from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
+from tests.runner.campaigns.test_explore_strategy import space, store  # noqa: F401 - a fixture
+
+SLOW_LINKS = "{at: 0s, for: 4s, link: {of: nodes, delay: 1s}, name: hidden}"
+CRASH_POINT = "{at: 0s, for: 3s, crash_point: n1, name: hidden}"
+SKEW = "{at: 1s, for: 2s, clock: {of: n1, offset: +2s}, name: hidden}"
+
+
+def masked(*steps, may_share_target=lambda name, other: False):
+    plan, why = plan_timeline(store(), [yaml.safe_load(step) for step in steps], 1)
+    assert plan is not None, why
+    return masked_step(plan, may_share_target)
+
+
+@pytest.mark.parametrize(
+    ("step", "hiding", "harmless"),
+    [
+        (SLOW_LINKS, "{at: 1s, for: 9s, isolate: n1}", "{at: 7s, for: 9s, isolate: n1}"),
+        (SLOW_LINKS, "{at: 2s, restart: n1}", "{at: 3s, restart: n1}"),
+        (SLOW_LINKS, "{at: 3s, for: 9s, partition: thirds}", "{at: 3s, for: 9s, pause: n1}"),
+        (SLOW_LINKS, "{at: 0s, for: 9s, link: {of: nodes, loss: 20%}}", "{at: 0s, for: 9s, kill: n1}"),
+        (CRASH_POINT, "{at: 1s, for: 9s, isolate: n1}", "{at: 1s, for: 9s, isolate: n2}"),
+        (CRASH_POINT, "{at: 0s, for: 9s, kill: [n2, n3, n4]}", "{at: 0s, for: 9s, kill: [n2, n3]}"),
+        (SKEW, "{at: 0s, for: 9s, kill: n1}", "{at: 0s, for: 9s, pause: n1}"),
+    ],
+    ids=["cut links", "short phases", "cut heal", "second link fault", "no peers", "no quorum", "no process"],
+)
+def test_a_fault_needs_time_in_which_its_effect_can_be_observed(step, hiding, harmless):
+    assert masked(step, hiding) == "hidden"
+    assert masked(step, harmless) == ""
+
+
+def test_a_step_that_is_aimed_at_run_time_may_hide_a_fault_on_any_node():
+    steps = (CRASH_POINT, "{at: 0s, for: 9s, kill: n2}")
+    assert masked(*steps, may_share_target=lambda name, other: name != other) == "hidden"
+    leader = GeneratedStep(0, (), 0, tag=1, role="leader")
+    assert GeneratedStep(0, (), 1, tag=2).may_share_target(leader)
+    assert not GeneratedStep(0, (), 1, tag=2, spares=1).may_share_target(leader)
+
+
+@pytest.mark.parametrize(("defaults", "longest"), [({0}, 1), (set(), 2)], ids=["default", "requested"])
+def test_only_default_schedules_are_rejected_for_a_hidden_fault(defaults, longest):
+    too_short = {"for": "2s", "link": {"of": "nodes", "delay": "1s"}}
+    links = SearchSpace([too_short], 2, defaults=frozenset(defaults))
+    queue = ScheduleQueue(store(), links, 1, Budget(1, None, lambda: 0.0))
+    assert [len(trial) for trial in queue.trials(1, 1)] == [longest]
+
+
+def test_single_faults_during_a_long_outage_hit_other_nodes(space):  # noqa: F811
+    checked = 0
+    for seed in range(200):
+        steps = tuple(replace(step, role="") for step in space.generate(random.Random(seed)))
+        if not any(step.spares for step in steps):
+            continue
+        plan, _ = plan_timeline(store(), space.timeline(steps), seed)
+        targets = {one.step: set(one.chosen.targets) for one in plan.occurrences} if plan else {}
+        for name in (space.name(step) for step in steps if step.spares):
+            checked += name in targets
+            assert not targets.get(name, set()) & targets.get(space.name(steps[0]), set())
+    assert checked > 10
