@@ -57,4 +57,4 @@ class Incident:
 
 def covered(caught: Iterable[CaughtDefect]) -> tuple[str, ...]:
     """Return the defects that would have been caught in every period."""
-    return tuple(one.defect for one in caught if one.period == ALWAYS)
+    return tuple(caught_defect.defect for caught_defect in caught if caught_defect.period == ALWAYS)

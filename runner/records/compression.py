@@ -70,8 +70,8 @@ def compress(file: Path) -> None:
     temporary = file.with_name(f".{compressed_path(file).name}")
     try:
         with file.open("rb") as plain, temporary.open("wb") as stream:
-            with lzma.open(stream, "wb", preset=PRESET) as to:
-                shutil.copyfileobj(plain, to, CHUNK)
+            with lzma.open(stream, "wb", preset=PRESET) as compressed:
+                shutil.copyfileobj(plain, compressed, CHUNK)
             stream.flush()
             os.fsync(stream.fileno())
         temporary.replace(compressed_path(file))

@@ -28,5 +28,5 @@ def worst(codes: Iterable[int]) -> int:
     codes = list(codes)
     if codes and all(code == BAD_INPUT for code in codes):
         return BAD_INPUT
-    known = {code if code in PRECEDENCE else ABORTED for code in codes}
-    return next((code for code in PRECEDENCE if code in known), HELD)
+    normalized = {code if code in PRECEDENCE else ABORTED for code in codes}
+    return next((code for code in PRECEDENCE if code in normalized), HELD)

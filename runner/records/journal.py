@@ -43,6 +43,7 @@ def encode(event: Event) -> str:
 
 
 def _plain(value: Any) -> Any:
+    """Convert a value recursively to types that JSON can encode."""
     if value is None or isinstance(value, _SCALARS):
         return value
     if isinstance(value, float):
@@ -83,6 +84,7 @@ class Writer:
             self._append(line)
 
     def _append(self, line: bytes) -> None:
+        """Write all bytes of a line, continuing after a partial write."""
         try:
             while line:
                 line = line[os.write(self._fd, line) :]
@@ -143,38 +145,42 @@ class Reader:
             raise JournalError(f"{self.path}: the journal cannot be read: {e.strerror}") from None
 
     def _lines(self, file: Any, brief: Callable[[], bool] | None) -> Iterator[dict[str, Any]]:
-        number = 0
-        pending: JournalError | None = None
+        """Yield the event of each line, and set ``torn`` if only the last line is invalid."""
+        line_number = 0
+        deferred_error: JournalError | None = None
         for line in file:
-            if pending:
-                raise pending
+            if deferred_error:
+                raise deferred_error
             if not line.strip():
                 continue
-            number += 1
+            line_number += 1
             try:
-                event = self._event(line, number, brief)
+                event = self._event(line, line_number, brief)
             except JournalError as e:
-                if number == 1 and not self._looks_torn(line):
+                if line_number == 1 and not self._looks_torn(line):
                     raise
                 # The last line may be truncated, so this is corruption only if more lines follow.
-                pending = e
+                deferred_error = e
                 continue
-            if number == 1:
+            if line_number == 1:
                 self._check_first(event)
             yield event
-        self.torn = pending is not None
-        if number == 0 or (number == 1 and pending):
+        self.torn = deferred_error is not None
+        if line_number == 0 or (line_number == 1 and deferred_error):
             raise JournalError(f"{self.path}: the journal is empty")
 
     @staticmethod
     def _looks_torn(line: bytes) -> bool:
-        begin = b'{"t":'
-        return not line.endswith(b"\n") and line[: len(begin)] == begin[: len(line)]
+        """Return whether a line is the beginning of an event whose writing was cut off."""
+        prefix = b'{"t":'
+        return not line.endswith(b"\n") and line[: len(prefix)] == prefix[: len(line)]
 
-    def _event(self, line: bytes, number: int, brief: Callable[[], bool] | None) -> dict[str, Any]:
-        def invalid(why: str) -> JournalError:
-            problem = "not a journal" if number == 1 else "the journal is damaged here"
-            return JournalError(f"{self.path}:{number}: {problem}: {why}")
+    def _event(self, line: bytes, line_number: int, brief: Callable[[], bool] | None) -> dict[str, Any]:
+        """Decode one line. Raises JournalError unless it is an event with a name and a time."""
+
+        def invalid(reason: str) -> JournalError:
+            problem = "not a journal" if line_number == 1 else "the journal is damaged here"
+            return JournalError(f"{self.path}:{line_number}: {problem}: {reason}")
 
         try:
             event = sample(line, brief=bool(brief and brief())) or from_json(line)
@@ -188,6 +194,7 @@ class Reader:
         return event
 
     def _check_first(self, event: Event) -> None:
+        """Raise JournalError unless the first event is a ``run`` header of a supported schema."""
         if event["event"] != "run":
             raise JournalError(
                 f"{self.path}:1: not a run journal: it begins with '{event['event']}' instead of 'run'"

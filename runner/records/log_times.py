@@ -26,7 +26,8 @@ class Growth(NamedTuple):
 def write_log_times(logs: Path, times: Mapping[str, Sequence[Growth]]) -> None:
     """Write the growth of each node's log into a run's ``logs`` folder. Raises OSError."""
     rounded = {
-        node: [(size, round(a, 3), round(b, 3)) for size, a, b in marks] for node, marks in times.items()
+        node: [(size, round(start, 3), round(end, 3)) for size, start, end in growths]
+        for node, growths in times.items()
     }
     (logs / FILE).write_text(json.dumps(rounded, separators=(",", ":")), encoding="utf-8")
 
@@ -36,7 +37,8 @@ def read_log_times(logs: Path) -> dict[str, list[Growth]]:
     try:
         stored = json.loads((logs / FILE).read_bytes(), parse_constant=int)  # int() rejects NaN
         return {
-            n: [Growth(int(size), float(a), float(b)) for size, a, b in marks] for n, marks in stored.items()
+            node: [Growth(int(size), float(start), float(end)) for size, start, end in growths]
+            for node, growths in stored.items()
         }
     except (OSError, ValueError, TypeError, AttributeError):
         return {}

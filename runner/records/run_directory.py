@@ -155,6 +155,7 @@ def runs_in(folder: Path) -> list[Path]:
 
 
 def _plain(value: Any) -> Any:
+    """Convert nested mappings and sequences to the dicts and lists that YAML can dump."""
     if isinstance(value, Mapping):
         return {str(k): _plain(v) for k, v in value.items()}
     if isinstance(value, list | tuple):

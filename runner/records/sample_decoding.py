@@ -21,21 +21,21 @@ def sample(line: bytes, *, brief: bool) -> dict[str, Any] | None:
     """
     if b'"event":"sample"' not in line[:HEAD]:
         return None
-    parts_of, value_of = _decoders()
+    decode_shallow, decode = _decoders()
     try:
-        parts = parts_of(line)
-        nodes = parts.pop("nodes")
-        event = {name: value_of(part) for name, part in parts.items()}
+        raw_fields = decode_shallow(line)
+        nodes = raw_fields.pop("nodes")
+        event = {name: decode(raw_value) for name, raw_value in raw_fields.items()}
         # For an absent substring, rfind is about ten times faster than a forward search.
         if brief and b"\\" not in line and line.rfind(b'"version"') < 0:
             return {**event, "nodes": {}}
         cache: dict[bytes, Any] = {}
         entries = event["nodes"] = {}
-        for name, part in parts_of(nodes).items():
-            text = bytes(part)
+        for name, raw_value in decode_shallow(nodes).items():
+            text = bytes(raw_value)
             entry = cache.get(text)
             if entry is None:
-                entry = cache[text] = value_of(text)
+                entry = cache[text] = decode(text)
             entries[name] = entry
     except (KeyError, ValueError, RecursionError):
         return None
@@ -43,7 +43,10 @@ def sample(line: bytes, *, brief: bool) -> dict[str, Any] | None:
 
 
 def facts_after(before: Mapping[str, Any], entry: Mapping[str, Any], *, key: bool) -> dict[str, Any]:
-    """Return a node's facts after its entry in a sample. A keyframe repeats all that are still reported."""
+    """Apply a node's entry in a sample to its previous facts, and return the result.
+
+    An entry normally has only the changed facts. In a keyframe (``key``), it replaces all previous facts.
+    """
     return {**({} if key and "facts" in entry else before), **(entry.get("facts") or {})}
 
 

@@ -19,7 +19,7 @@ def unfinished_runs(folder: Path) -> list[Path]:
 def _ended(journal: Path) -> bool:
     """Return whether a journal has an ``end`` event; False if it is unreadable."""
     try:
-        return any(e["event"] == "end" for e in Reader(journal).events())
+        return any(event["event"] == "end" for event in Reader(journal).events())
     except JournalError:
         return False
 

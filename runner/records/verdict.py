@@ -276,12 +276,12 @@ class Verdict:
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
         plain = _rounded(asdict(self))
-        for load in plain["workload"].values():
-            load.update({key: load[older] for key, older in WORKLOAD_KEYS.items()})
+        for workload in plain["workload"].values():
+            workload.update({key: workload[old_key] for key, old_key in WORKLOAD_KEYS.items()})
             for part, key in (
-                (load, "unserved"),
-                (load["outage"], "ongoing"),
-                (load["node_outage"], "ongoing"),
+                (workload, "unserved"),
+                (workload["outage"], "ongoing"),
+                (workload["node_outage"], "ongoing"),
             ):
                 if part and not part[key]:
                     del part[key]
@@ -311,65 +311,83 @@ class Verdict:
     def from_json(cls, data: Any) -> Verdict:
         """Build a verdict from plain data, ignoring unknown keys. Raises VerdictError."""
         if not isinstance(data, Mapping) or data.get("schema") != SCHEMA:
-            found = data.get("schema") if isinstance(data, Mapping) else None
-            raise VerdictError(f"not a verdict of schema {SCHEMA} (schema: {found})")
+            schema = data.get("schema") if isinstance(data, Mapping) else None
+            raise VerdictError(f"not a verdict of schema {SCHEMA} (schema: {schema})")
         try:
-            known = _known(cls, data)
-            known["reasons"] = tuple(known.get("reasons", ()))
-            known["gaps"] = tuple(known.get("gaps", ()))
-            known["remedies"] = tuple(known.get("remedies", ()))
-            known["plugins"] = tuple(known.get("plugins", ()))
-            known["expectations"] = tuple(map(_expectation, known.get("expectations", ())))
-            known["faults"] = tuple(map(_fault, known.get("faults", ())))
-            known["workload"] = {name: _load(v) for name, v in known.get("workload", {}).items()}
-            for key, kind in _RECORDS.items():
-                known[key] = tuple(_record(kind, one) for one in known.get(key, ()))
-            return cls(**known)
+            fields = _known_fields(cls, data)
+            fields["reasons"] = tuple(fields.get("reasons", ()))
+            fields["gaps"] = tuple(fields.get("gaps", ()))
+            fields["remedies"] = tuple(fields.get("remedies", ()))
+            fields["plugins"] = tuple(fields.get("plugins", ()))
+            fields["expectations"] = tuple(map(_expectation, fields.get("expectations", ())))
+            fields["faults"] = tuple(map(_fault, fields.get("faults", ())))
+            fields["workload"] = {name: _workload(v) for name, v in fields.get("workload", {}).items()}
+            for key, record_class in _RECORDS.items():
+                fields[key] = tuple(_record(record_class, item) for item in fields.get(key, ()))
+            return cls(**fields)
         except (TypeError, AttributeError, KeyError) as e:
             raise VerdictError(f"the verdict is damaged: {e}") from None
 
 
-def _known(cls: type, data: Mapping[str, Any]) -> dict[str, Any]:
+def _known_fields(cls: type, data: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the items of ``data`` that are fields of the dataclass."""
     return {k: v for k, v in data.items() if k in cls.__dataclass_fields__}  # type: ignore[attr-defined]
 
 
-def _record(kind: type, data: Mapping[str, Any]) -> Any:
-    return kind(**{k: tuple(v) if isinstance(v, list) else v for k, v in _known(kind, data).items()})
+def _record(record_class: type, data: Mapping[str, Any]) -> Any:
+    """Build a flat dataclass from plain data, converting lists to tuples."""
+    return record_class(
+        **{k: tuple(v) if isinstance(v, list) else v for k, v in _known_fields(record_class, data).items()}
+    )
 
 
 def _expectation(data: Mapping[str, Any]) -> ExpectationVerdict:
-    known = _known(ExpectationVerdict, data)
-    known["nodes"] = {n: NodeVerdict(**_known(NodeVerdict, v)) for n, v in known.get("nodes", {}).items()}
-    known["coverage"] = tuple(
-        CoverageCount(**_known(CoverageCount, item)) for item in known.get("coverage", ())
+    """Build an expectation's verdict from plain data."""
+    fields = _known_fields(ExpectationVerdict, data)
+    fields["nodes"] = {
+        node: NodeVerdict(**_known_fields(NodeVerdict, node_data))
+        for node, node_data in fields.get("nodes", {}).items()
+    }
+    fields["coverage"] = tuple(
+        CoverageCount(**_known_fields(CoverageCount, item)) for item in fields.get("coverage", ())
     )
-    known["caveats"] = tuple(known.get("caveats", ()))
-    known["progress_limits"] = tuple(_record(ProgressLimit, one) for one in known.get("progress_limits", ()))
-    known["causes"] = tuple(map(Cause.from_json, known.get("causes", ())))
-    if known.get("bound_distance"):
-        known["bound_distance"] = BoundDistance(**_known(BoundDistance, known["bound_distance"]))
-    return ExpectationVerdict(**known)
+    fields["caveats"] = tuple(fields.get("caveats", ()))
+    fields["progress_limits"] = tuple(
+        _record(ProgressLimit, limit) for limit in fields.get("progress_limits", ())
+    )
+    fields["causes"] = tuple(map(Cause.from_json, fields.get("causes", ())))
+    if fields.get("bound_distance"):
+        fields["bound_distance"] = BoundDistance(**_known_fields(BoundDistance, fields["bound_distance"]))
+    return ExpectationVerdict(**fields)
 
 
 def _fault(data: Mapping[str, Any]) -> FaultVerdict:
-    known = _known(FaultVerdict, data)
-    known["targets"] = tuple(known.get("targets", ()))
-    known["intervals"] = tuple(Interval(**_known(Interval, i)) for i in known.get("intervals", ()))
-    known["evidence"] = tuple(Evidence(**_known(Evidence, e)) for e in known.get("evidence", ()))
-    return FaultVerdict(**known)
+    """Build a fault's verdict from plain data."""
+    fields = _known_fields(FaultVerdict, data)
+    fields["targets"] = tuple(fields.get("targets", ()))
+    fields["intervals"] = tuple(
+        Interval(**_known_fields(Interval, interval)) for interval in fields.get("intervals", ())
+    )
+    fields["evidence"] = tuple(
+        Evidence(**_known_fields(Evidence, evidence)) for evidence in fields.get("evidence", ())
+    )
+    return FaultVerdict(**fields)
 
 
-def _load(data: Mapping[str, Any]) -> WorkloadVerdict:
-    fields = _known(WorkloadVerdict, data)
+def _workload(data: Mapping[str, Any]) -> WorkloadVerdict:
+    """Build a workload's verdict from plain data, accepting both names of each renamed key."""
+    fields = _known_fields(WorkloadVerdict, data)
     fields |= {
         old_key: data[key] for key, old_key in WORKLOAD_KEYS.items() if key in data and old_key not in data
     }
     for key in ("outage", "node_outage"):
         if fields.get(key):
-            fields[key] = ClientOutage(**_known(ClientOutage, fields[key]))
-    fields["latency"] = {k: Latency(**_known(Latency, v)) for k, v in fields.get("latency", {}).items()}
+            fields[key] = ClientOutage(**_known_fields(ClientOutage, fields[key]))
+    fields["latency"] = {
+        k: Latency(**_known_fields(Latency, v)) for k, v in fields.get("latency", {}).items()
+    }
     fields["unserved"] = tuple(fields.get("unserved", ()))
-    anomalies = [_known(Anomaly, a) for a in fields.get("astray", ())]
+    anomalies = [_known_fields(Anomaly, a) for a in fields.get("astray", ())]
     fields["astray"] = tuple(Anomaly(**{**a, "at": tuple(a["at"])}) for a in anomalies)
     return WorkloadVerdict(**fields)
 

@@ -8,8 +8,11 @@ from runner.records.events import evidence, nodes, observations, run, workloads
 
 def kinds(*declarations: Any) -> tuple[str, ...]:
     """Return the ``event`` values of event classes, or of unions of them. Other types have none."""
-    classes = (one for declared in declarations for one in get_args(declared) or [declared])
-    fields = (getattr(one, "__annotations__", {}).get("event") for one in classes)
+    classes = (
+        event_class for declaration in declarations for event_class in get_args(declaration) or [declaration]
+    )
+    fields = (getattr(event_class, "__annotations__", {}).get("event") for event_class in classes)
+    # The field is ``NotRequired[Literal["kind"]]``, so it is unwrapped twice.
     return tuple(get_args(get_args(field)[0])[0] for field in fields if field)
 
 

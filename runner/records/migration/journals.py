@@ -45,52 +45,60 @@ def upgrade(events: Iterable[_Record]) -> Iterator[Any]:
 
 
 def _changes(event: _Record, scans: ScanTimes) -> _Record:
-    """Return the fields of an event that are missing, or that meant something else."""
+    """Return the fields to add or overwrite to bring an earlier version's event to the current format."""
     kind = event["event"]
     if kind == "sweep":
         return {"at": scans.record(event)}
     if kind == "sample":
-        at, nodes = scans.record(event), event.get("nodes") or {}
-        failing = {node: _entry(entry) for node, entry in nodes.items() if "why" in entry}
-        dated = {} if at == event.get("swept", event["t"]) else {"swept": at}
-        return {**dated, "nodes": {**nodes, **failing}} if failing else dated
+        scan_time, nodes = scans.record(event), event.get("nodes") or {}
+        failed_entries = {node: _entry(entry) for node, entry in nodes.items() if "why" in entry}
+        scan_field = {} if scan_time == event.get("swept", event["t"]) else {"swept": scan_time}
+        return {**scan_field, "nodes": {**nodes, **failed_entries}} if failed_entries else scan_field
     if kind == "load":
         return {"nodes": {node: _outcomes(outcomes) for node, outcomes in event["nodes"].items()}}
     if kind == "problem" and "node" in event and "command" not in event:
-        return {"command": command} if (command := _first(_COMMANDS, event["text"])) else {}
+        return {"command": command} if (command := _first_matching_key(_COMMANDS, event["text"])) else {}
     return {"cause": end_cause(event)} if kind == "end" and event["why"] == "error" else {}
 
 
 def end_cause(end: _Record) -> str:
-    """Return the ``cause`` of an ``end`` event."""
-    return str(end.get("cause", _first(_END_CAUSES, str(end.get("detail"))) if end["why"] == "error" else ""))
+    """Return the ``cause`` of an ``end`` event. For an earlier version, infer it from the error message."""
+    return str(
+        end.get(
+            "cause", _first_matching_key(_END_CAUSES, str(end.get("detail"))) if end["why"] == "error" else ""
+        )
+    )
 
 
 def _entry(entry: _Record) -> _Record:
     """Upgrade a sample's entry for a node that gave no usable response."""
     if entry["why"] in OWN_LIMITS:
         return {**entry, "answers": None}
-    response = _first(_RESPONSES, str(entry["why"]))
+    response = _first_matching_key(_RESPONSES, str(entry["why"]))
     return {"response": response, **entry} if response else entry
 
 
 def _outcomes(outcomes: _Record) -> _Record:
     """Add the ``causes`` of the failed requests to one node."""
-    by_outcome: dict[str, list[str]] = {}
+    ranges_by_cause: dict[str, list[str]] = {}
     for outcome in () if "causes" in outcomes else ("refused", "unknown"):
-        for why, ranges in (outcomes.get(outcome) or {}).items():
-            cause = _first(_REQUEST_CAUSES, why)
+        for reason, ranges in (outcomes.get(outcome) or {}).items():
+            cause = _first_matching_key(_REQUEST_CAUSES, reason)
             if cause == "client_failed" or (cause and outcome == "unknown"):
-                by_outcome.setdefault(cause, []).append(ranges)
+                ranges_by_cause.setdefault(cause, []).append(ranges)
     return (
-        {**outcomes, "causes": {cause: ",".join(of) for cause, of in by_outcome.items()}}
-        if by_outcome
+        {
+            **outcomes,
+            "causes": {cause: ",".join(cause_ranges) for cause, cause_ranges in ranges_by_cause.items()},
+        }
+        if ranges_by_cause
         else outcomes
     )
 
 
-def _first(patterns: Mapping[str, str], text: str) -> str:
-    return next((value for value, pattern in patterns.items() if re.search(pattern, text)), "")
+def _first_matching_key(patterns: Mapping[str, str], text: str) -> str:
+    """Return the first key whose regular expression occurs in the text, or an empty string."""
+    return next((key for key, pattern in patterns.items() if re.search(pattern, text)), "")
 
 
 class ScanTimes:
@@ -105,9 +113,13 @@ class ScanTimes:
     def record(self, event: _Record) -> float:
         """Return the scan time of a ``sweep`` or ``sample`` event, in run-clock seconds."""
         t = float(event["t"])
-        at = float(event["at"] if event["event"] == "sweep" else event.get("swept", t))
+        scan_time = float(event["at"] if event["event"] == "sweep" else event.get("swept", t))
         if reach := event.get("reach"):
-            if any(abs(at - other) < SAME_S and reach != seen for other, seen in self._known):
-                at = t - BEATS_S
-            self._known = [*self._known[-7:], (at, reach)]
-        return at
+            # A different result with the time of a known scan came from heartbeats, so it is newer.
+            if any(
+                abs(scan_time - known_time) < SAME_S and reach != known_reach
+                for known_time, known_reach in self._known
+            ):
+                scan_time = t - BEATS_S
+            self._known = [*self._known[-7:], (scan_time, reach)]
+        return scan_time

@@ -41,34 +41,43 @@ def upgrade(
 
 
 def _causes(reason: str, conditions: Sequence[Cause], prefixes: Mapping[str, str]) -> list[Cause]:
+    """Infer the typed causes of a violation from the text of its reason, in order of mention."""
     causes = []
-    keys = {name: re.search(rf"{re.escape(prefix)}\w*", reason) for name, prefix in prefixes.items()}
+    key_matches = {name: re.search(rf"{re.escape(prefix)}\w*", reason) for name, prefix in prefixes.items()}
     for cause in sorted(conditions, key=lambda condition: _position(condition, reason)):
         if cause.fact and (fork := re.search(_FORK.format(fact=re.escape(cause.fact)), reason)):
             causes.append(replace(cause, kind="fork", height=int(fork[1])))
         elif re.search(_UNRESPONSIVE, reason):
             causes.append(replace(cause, kind="unresponsive"))
         else:
-            causes += [replace(cause, workload=name, key=key[0]) for name, key in keys.items() if key] or [
-                cause
-            ]
+            causes += [
+                replace(cause, workload=name, key=key[0]) for name, key in key_matches.items() if key
+            ] or [cause]
     return causes
 
 
 def has_only_fault_gaps(gaps: Sequence[str], reasons: Sequence[str], unverified: int) -> bool:
-    """Return whether a verdict's ``gaps`` are only unverified faults, each of which had one reason."""
+    """Return whether unverified faults are the only gaps of a verdict.
+
+    An earlier verdict has no ``gaps``. It qualifies if it has one reason for each of its ``unverified``
+    faults.
+    """
     return list(gaps) == ["fault"] if gaps else len(reasons) == unverified
 
 
 def symptom(reason: str, nodes: Collection[str]) -> str:
     """Reduce the reason of a violation without ``causes`` to words that identify it in any trial."""
     words = re.findall(r"[\w-]+", reason.partition("; ")[0])
-    kept = (w for w in words if w not in nodes and w not in _PLURALS and not re.search(r"\d", w))
-    return " ".join(dict.fromkeys(word.removesuffix("s") for word in kept))
+    significant = (
+        word for word in words if word not in nodes and word not in _PLURALS and not re.search(r"\d", word)
+    )
+    return " ".join(dict.fromkeys(word.removesuffix("s") for word in significant))
 
 
 def _position(condition: Cause, reason: str) -> int:
     """Return where a reason first mentions a condition."""
-    words = "|".join(filter(None, (re.escape(condition.fact), _CONDITION_WORDS.get(condition.condition))))
-    match = re.search(rf"\b(?:{words})\b", reason) if words else None
+    alternatives = "|".join(
+        filter(None, (re.escape(condition.fact), _CONDITION_WORDS.get(condition.condition)))
+    )
+    match = re.search(rf"\b(?:{alternatives})\b", reason) if alternatives else None
     return match.start() if match else len(reason)
