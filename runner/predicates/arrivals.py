@@ -57,10 +57,13 @@ class Message:
 
     def set_sighting(self, node: str, sighting: Sighting) -> None:
         """Add or replace a node's first sighting."""
-        is_new = node not in self.sightings and bool(self.sightings)
+        is_additional = node not in self.sightings and bool(self.sightings)
         self.sightings[node], self.arrivals[node] = sighting, sighting.bounds
-        known = [(self.earliest, self.latest), sighting.bounds] if is_new else self.arrivals.values()
-        self.earliest, self.latest = min(a for a, _ in known), min(b for _, b in known)
+        # A replaced sighting may have been the earliest, so the bounds are then recomputed from all nodes.
+        intervals = (
+            [(self.earliest, self.latest), sighting.bounds] if is_additional else self.arrivals.values()
+        )
+        self.earliest, self.latest = min(start for start, _ in intervals), min(end for _, end in intervals)
 
 
 class Arrivals:
@@ -81,17 +84,20 @@ class Arrivals:
         stamps: Mapping[str, LineTime | None] | None = None,
     ) -> None:
         """Record the IDs that a node logged in an interval, and the times in their lines by ID."""
-        for name in ids:
-            if name not in self._by_id:
-                self._by_id[name] = Message(name, start, end)
-                self._ordered.append(self._by_id[name])
-            message = self._by_id[name]
+        for message_id in ids:
+            if message_id not in self._by_id:
+                self._by_id[message_id] = Message(message_id, start, end)
+                self._ordered.append(self._by_id[message_id])
+            message = self._by_id[message_id]
             if node not in message.sightings or (start, end) < message.sightings[node][:2]:
-                message.set_sighting(node, Sighting(start, end, (stamps or {}).get(name)))
+                message.set_sighting(node, Sighting(start, end, (stamps or {}).get(message_id)))
         self._is_sorted, self._widest_s = False, max(self._widest_s, end - start)
 
     def discard_stamps(self, nodes: Collection[str], since: float) -> None:
-        """Date the lines that some nodes logged from a time on by their appearance alone."""
+        """Ignore the timestamps in the lines that ``nodes`` logged from ``since`` on.
+
+        These lines are then dated only by when they appeared in the log.
+        """
         for message in self._ordered:
             for node in nodes:
                 if (sighting := message.sightings.get(node)) and sighting.stamp and sighting.end >= since:

@@ -69,17 +69,21 @@ class Available(Predicate, name="available", short="within"):
         period = view.memory.quorum_at(view.now.t)
         if not period.healthy:
             return Evidence(nodes={})
+        # Count the period only from the start of the window or of its fault, whichever is earlier.
         period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
         results = [self._served(load, period, view) for load in view.memory.loads.values()]
         results += [self._rose(self.fact, period, view)] if self.fact else []
         if not period.is_certain:
             results = [
-                _gap(f"{e.counterexample}; {_UNCONFIRMED}", _CONFIRM) if e.counterexample else e
-                for e in results
+                _gap(f"{result.counterexample}; {_UNCONFIRMED}", _CONFIRM)
+                if result.counterexample
+                else result
+                for result in results
             ]
         return results or _gap("there is no workload and no 'fact'", "add a workload, or set 'fact'")
 
     def _served(self, load: WorkloadHistory, period: QuorumPeriod, view: View) -> Evidence:
+        """Check that the workload had an acknowledgement in the last ``within`` of the quorum period."""
         streams = [load.streams[node] for node in period.connected if node in load.streams]
         if not load.streams.keys() & {*period.healthy}:
             text = f"{load.name}: no requests are sent to the quorum {names(period.healthy)}"
@@ -92,19 +96,20 @@ class Available(Predicate, name="available", short="within"):
         within_s, start = self.within.seconds(view.units), max(period.start, load.at)
 
         def last_served(after: float) -> float | None:
+            """Return the end of the last time slot since ``after`` with an acknowledgement, if any."""
             first, last = (max(0, ceil((t - load.at) / SLOT_S)) for t in (after, now))
             slot = max(stream.served.rfind(1, first, last) for stream in streams)
             return None if slot < 0 else load.at + (slot + 1) * SLOT_S
 
-        served = last_served(start + IN_FLIGHT_S)
-        if now - (served or start) > within_s:
-            return self._outage(load, period, (served or start, now), view)
-        if served is None:
-            long_ago = now - CHAINED * within_s
-            is_long = long_ago > load.at and last_served(long_ago) is None
+        served_at = last_served(start + IN_FLIGHT_S)
+        if now - (served_at or start) > within_s:
+            return self._outage(load, period, (served_at or start, now), view)
+        if served_at is None:
+            long_outage_start = now - CHAINED * within_s
+            is_long = long_outage_start > load.at and last_served(long_outage_start) is None
             return self._waiting(f"{load.name}: nothing was acknowledged", start, view, is_long=is_long)
-        if self._ends_undecided(period, now - served - load.every, view):
-            return self._waiting(f"{load.name}: nothing was acknowledged", served, view)
+        if self._ends_undecided(period, now - served_at - load.every, view):
+            return self._waiting(f"{load.name}: nothing was acknowledged", served_at, view)
         caveats = (f"{load.name}: a read counts as service",) if load.register else ()
         return self._met(f"{load.name} was served", caveats, view)
 
@@ -112,70 +117,97 @@ class Available(Predicate, name="available", short="within"):
         self, load: WorkloadHistory, period: QuorumPeriod, span: tuple[float, float], view: View
     ) -> Evidence:
         """Blame an outage on the network, unless the load generator or its host can explain it."""
-        seen = tally((load.streams[node], *span) for node in period.healthy if node in load.streams)
+        requests = tally((load.streams[node], *span) for node in period.healthy if node in load.streams)
         text = f"{_describe(period, view)}, but {load.name} had no acknowledgement from {view.at(span[0])} on"
         if not load.acknowledged:
             return _gap(f"{load.name}: nothing was ever acknowledged", CHECK_SEND)
-        if seen.due - seen.missed < max(MIN_FAILURES, seen.missed):
-            return _gap(f"{text}; only {seen.due - seen.missed} were sent and recorded", sending_remedy(load))
-        if (busy := load.busy_share(*span)) > BUSY and 2 * seen.rejected < seen.due:
+        if requests.due - requests.missed < max(MIN_FAILURES, requests.missed):
+            return _gap(
+                f"{text}; only {requests.due - requests.missed} were sent and recorded", sending_remedy(load)
+            )
+        if (busy := load.busy_share(*span)) > BUSY and 2 * requests.rejected < requests.due:
             text += f"; but the load generator's host was short of CPU (CPU pressure {in_percent(busy)})"
             return _gap(text, MORE_CPU)
         late_s = span[1] - span[0] - self.within.seconds(view.units)
         return Evidence(counterexample=text, distance=late_s, unit="s", causes=(Cause(workload=load.name),))
 
     def _rose(self, fact: str, period: QuorumPeriod, view: View) -> Evidence:
+        """Check that the fact rose, beyond the quorum's earlier values, in the last ``within``."""
         now, within_s = view.now.t, self.within.seconds(view.units)
         lag_s = max(view.sample_s, view.memory.visibility.poll_interval_s(fact))
-        base = max(period.start + lag_s, now - within_s - lag_s)
+        baseline_time = max(period.start + lag_s, now - within_s - lag_s)
         series = view.memory.series(fact)
-        rises = {node: rise(series.get(node), now, base) for node in period.connected}
-        rising = {node: one for node, one in rises.items() if one and one.by > 0}
-        if leading := _beyond_quorum(series, rising, period, (base, now)):
-            pace, last = view.memory.interval(fact), max(one.last for one in leading)
-            usual_s = lag_s + INTERVALS * (pace.rise_s if pace else 0.0)
-            if self._ends_undecided(period, now - last - usual_s, view):
-                return self._waiting(f"{fact} has not risen", last, view)
+        rises = {node: rise(series.get(node), now, baseline_time) for node in period.connected}
+        rising = {node: node_rise for node, node_rise in rises.items() if node_rise and node_rise.by > 0}
+        if leading := _beyond_quorum(series, rising, period, (baseline_time, now)):
+            interval, last_rise = view.memory.interval(fact), max(node_rise.last for node_rise in leading)
+            usual_s = lag_s + INTERVALS * (interval.rise_s if interval else 0.0)
+            if self._ends_undecided(period, now - last_rise - usual_s, view):
+                return self._waiting(f"{fact} has not risen", last_rise, view)
             return self._met(f"{fact} rose", (), view)
-        if now - base < within_s:
-            long_ago = now - CHAINED * within_s
-            earlier = (rise(series.get(node), now, long_ago) for node in period.connected)
-            is_long = not any(one and one.by > 0 for one in earlier)
+        if now - baseline_time < within_s:
+            long_outage_start = now - CHAINED * within_s
+            earlier_rises = (rise(series.get(node), now, long_outage_start) for node in period.connected)
+            is_long = not any(node_rise and node_rise.by > 0 for node_rise in earlier_rises)
             return self._waiting(f"{fact} has not risen", period.start, view, is_long=is_long)
         if rising:
             text = f"{fact} rose only at {names(list(rising))}, to values that the quorum had reached before"
             return _gap(text, "check 'progress' at the nodes of the quorum")
-        watched = [node for node in period.healthy if (one := rises[node]) and one.seen_s >= within_s]
-        if not watched or any(rises[node] is None for node in period.healthy if node in series):
-            unseen = [node for node in period.healthy if node not in watched]
-            return _gap(f"{fact} was not observed at {names(unseen)}", "check that 'observe' gets the fact")
-        text = f"{_describe(period, view)}, but {fact} did not rise from {view.at(base)} on"
-        return Evidence(counterexample=text, distance=now - base - within_s, unit="s")
+        observed_nodes = [
+            node for node in period.healthy if (node_rise := rises[node]) and node_rise.seen_s >= within_s
+        ]
+        if not observed_nodes or any(rises[node] is None for node in period.healthy if node in series):
+            unobserved_nodes = [node for node in period.healthy if node not in observed_nodes]
+            return _gap(
+                f"{fact} was not observed at {names(unobserved_nodes)}", "check that 'observe' gets the fact"
+            )
+        text = f"{_describe(period, view)}, but {fact} did not rise from {view.at(baseline_time)} on"
+        return Evidence(counterexample=text, distance=now - baseline_time - within_s, unit="s")
 
     def _ends_undecided(self, period: QuorumPeriod, overdue_s: float, view: View) -> bool:
         """Return whether a window closes during an outage, and was too short for any violation."""
         is_short = view.now.t - period.start <= self.within.seconds(view.units)
         return view.last and view.phase == "during" and is_short and overdue_s > RESOLUTION_S
 
-    def _waiting(self, what: str, since: float, view: View, *, is_long: bool = False) -> Evidence:
-        """Wait for the limit. ``is_long`` means that the outage began ``CHAINED`` limits ago or earlier."""
+    def _waiting(self, symptom: str, since: float, view: View, *, is_long: bool = False) -> Evidence:
+        """Return pending evidence for an outage that has not lasted ``within`` yet.
+
+        ``is_long`` means that it began ``CHAINED`` times ``within`` ago or earlier, and only changes of the
+        faults restarted the timer. That is a gap if a quorum was healthy throughout.
+        """
         span_s = CHAINED * self.within.seconds(view.units)
         if is_long and _was_healthy(view, view.now.t - span_s):
-            text = f"{what} for {span_s:g} s with a healthy quorum, but the faults changed too often to judge"
+            text = (
+                f"{symptom} for {span_s:g} s with a healthy quorum, but the faults changed too often to judge"
+            )
             return _gap(text, _TOO_SHORT)
-        return Evidence(pending=Gap(f"{what} since {view.at(since)}", _TOO_SHORT))
+        return Evidence(pending=Gap(f"{symptom} since {view.at(since)}", _TOO_SHORT))
 
     def _met(self, summary: str, caveats: tuple[str, ...], view: View) -> Evidence:
-        longest = view.memory.quorum_by_fault(view.since, view.now.t) if view.phase == "always" else {}
-        short = [name for name, seconds in longest.items() if seconds <= self.within.seconds(view.units)]
-        faults = Coverage("faults long enough to show an outage", len(longest) - len(short), len(longest), 0)
-        if short:
+        """Return passing evidence. In ``always``, name the faults that were too short to show an outage."""
+        quorum_s_by_fault = (
+            view.memory.quorum_by_fault(view.since, view.now.t) if view.phase == "always" else {}
+        )
+        too_short = [
+            name for name, seconds in quorum_s_by_fault.items() if seconds <= self.within.seconds(view.units)
+        ]
+        fault_coverage = Coverage(
+            "faults long enough to show an outage",
+            len(quorum_s_by_fault) - len(too_short),
+            len(quorum_s_by_fault),
+            0,
+        )
+        if too_short:
             caveats += (
-                f"not examined during {names(short)}: no healthy quorum lasted for more than {self.within}",
+                f"not examined during {names(too_short)}: "
+                f"no healthy quorum lasted for more than {self.within}",
             )
         return Evidence(
             summary=f"{summary} at least every {self.within} while a quorum was healthy",
-            coverage=(Coverage("healthy quorum per sample", 1), *([faults] if longest else [])),
+            coverage=(
+                Coverage("healthy quorum per sample", 1),
+                *([fault_coverage] if quorum_s_by_fault else []),
+            ),
             caveats=(
                 *caveats,
                 f"an outage can be missed if a fault changes or the run ends within {self.within}",
@@ -197,9 +229,11 @@ def _beyond_quorum(
     series: Mapping[str, Series[float]], rising: Mapping[str, Rise], period: QuorumPeriod, span: Span
 ) -> list[Rise]:
     """Return the rises that pass the quorum's earlier values. A node that only catches up is no progress."""
-    before = (series[node].at(span[0]) for node in period.healthy if node in series)
-    top = max((value for value in before if value is not None), default=-inf)
-    return [one for node, one in rising.items() if (series[node].at(span[1]) or 0) > top]
+    earlier_values = (series[node].at(span[0]) for node in period.healthy if node in series)
+    earlier_maximum = max((value for value in earlier_values if value is not None), default=-inf)
+    return [
+        node_rise for node, node_rise in rising.items() if (series[node].at(span[1]) or 0) > earlier_maximum
+    ]
 
 
 def _describe(period: QuorumPeriod, view: View) -> str:

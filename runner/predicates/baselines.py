@@ -11,12 +11,16 @@ def graph_baseline(view: Instant) -> GraphBaseline | None:
 
     A fault that outlasts the opening of the window is part of the baseline.
     """
-    at = view.begun
+    baseline_time = view.begun
+    # Step back to the start of each earlier fault that overlaps this one or ended shortly before it.
     for start, end in reversed(view.memory.faults) if view.phase in ("during", "after") else ():
-        if start < at and at - view.lately_s < end <= view.since:
-            at = start
+        if start < baseline_time and baseline_time - view.lately_s < end <= view.since:
+            baseline_time = start
     baselines = view.memory.graph_baselines
-    return next((one for one in reversed(baselines) if one.t <= at), baselines[0] if baselines else None)
+    return next(
+        (baseline for baseline in reversed(baselines) if baseline.t <= baseline_time),
+        baselines[0] if baselines else None,
+    )
 
 
 def fault_starts(view: Instant, until: float) -> list[float]:

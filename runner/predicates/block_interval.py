@@ -60,6 +60,7 @@ class IntervalEstimator:
         elif value > self.top:
             gain, self.top = value - self.top, value
             if self.rises and self.rises[-1][0] == t:
+                # Several rises in one sample count as one.
                 gain += self.rises.pop()[1]
                 self._run.pop()
             self.rises.append((t, gain))
@@ -98,8 +99,9 @@ class IntervalEstimator:
             return None
         # The first gap is often part of the start-up, and a rare jump of many heights is a catch-up.
         gaps = _gaps(self.rises)
-        single = [gap for gap in gaps if gap[1] <= 1]
-        gaps = single if 2 * len(single) > len(gaps) else gaps
+        # A gap is (seconds since the previous rise, heights gained).
+        single_block_gaps = [gap for gap in gaps if gap[1] <= 1]
+        gaps = single_block_gaps if 2 * len(single_block_gaps) > len(gaps) else gaps
         lengths = sorted(length for length, _ in gaps)
         if not self.disturbed and len(lengths) > 1 and lengths[-1] > OUTLIER * lengths[-2]:
             lengths.pop()
@@ -112,14 +114,16 @@ class IntervalEstimator:
 
 
 def _gaps(rises: Iterable[tuple[float, float]]) -> list[Gap]:
-    return [(b - a, gain) for (a, _), (b, gain) in pairwise(rises)][1:]
+    """Return the time since the previous rise and the gain of each rise, leaving out the first gap."""
+    return [(t - previous_t, gain) for (previous_t, _), (t, gain) in pairwise(rises)][1:]
 
 
 def _mean_s(gaps: Sequence[Gap]) -> float:
     """Return the mean time per usual rise. Long gaps are capped, so that halts hardly lengthen it."""
     cap_s = INTERVALS * median_high(length for length, _ in gaps)
-    step = median_low(gain for _, gain in gaps)
-    return sum(min(length, cap_s) for length, _ in gaps) / sum(min(gain / step, 4) for _, gain in gaps)
+    usual_gain = median_low(gain for _, gain in gaps)
+    # A jump counts as at most four usual rises.
+    return sum(min(length, cap_s) for length, _ in gaps) / sum(min(gain / usual_gain, 4) for _, gain in gaps)
 
 
 def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, minimum: int) -> float:
@@ -130,15 +134,21 @@ def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, minimum: int) -> flo
     """
     if len(gaps) < MIN_GAPS_FOR_SPREAD:
         return 0.0
-    mean_s, step = _mean_s(gaps), median_low(gain for _, gain in gaps)
-    early, behind = 0, 0.0
+    mean_s, usual_gain = _mean_s(gaps), median_low(gain for _, gain in gaps)
+    early_count, backlog = 0, 0.0
     for length, gain in gaps:  # After a halt, blocks come early until the chain has caught up.
-        is_early = length + sample_s <= 0.7 * mean_s * min(gain / step, 4)
-        early += is_early and behind <= 0
-        missed = length / mean_s - gain / step
-        behind = missed if missed > INTERVALS else behind + missed if is_early and behind > 0 else 0.0
-    late = sum(length - sample_s >= 1.3 * mean_s * gain / step for length, gain in gaps)
-    if early < max(minimum, 0.03 * len(gaps)) or late < max(2, 0.03 * len(gaps)):
+        is_early = length + sample_s <= 0.7 * mean_s * min(gain / usual_gain, 4)
+        early_count += is_early and backlog <= 0
+        missed_rises = length / mean_s - gain / usual_gain
+        if missed_rises > INTERVALS:
+            backlog = missed_rises
+        elif is_early and backlog > 0:
+            backlog += missed_rises
+        else:
+            backlog = 0.0
+    # Early and late mean at least 30% off the mean. Each kind must make up 3% of the gaps.
+    late_count = sum(length - sample_s >= 1.3 * mean_s * gain / usual_gain for length, gain in gaps)
+    if early_count < max(minimum, 0.03 * len(gaps)) or late_count < max(2, 0.03 * len(gaps)):
         return 0.0
     return mean_s + SPREADS * pstdev(sorted(length for length, _ in gaps)[:-1])
 

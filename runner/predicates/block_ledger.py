@@ -85,20 +85,22 @@ class Ledger:
     def record(self, t: float, node: str, points: list[Point], tip: Point | None) -> Replaced | None:
         """Record a node's new blocks, including ``tip``. Return the blocks replaced, if any."""
         self.flush()
-        before = self.tip.get(node)
+        old_tip = self.tip.get(node)
         self._sides.pop(node, None)
         replaced = self._add(t, node, points)
         if tip:
             self.tip[node] = tip
-            if before and tip != before:
-                self.before[node] = t, before[0]
-        lowest = min(h for h, _, _ in replaced) if replaced else None
-        back = bool(before and tip and tip[0] < before[0])
-        self._follow(t, node, points, tip, before, reorganised=lowest is not None or back)
-        if tip and (lowest is not None or back):
-            self.rewrites.setdefault(node, []).append((tip[0] + 1 if lowest is None else lowest, tip[0]))
+            if old_tip and tip != old_tip:
+                self.before[node] = t, old_tip[0]
+        lowest_replaced = min(block_height for block_height, _, _ in replaced) if replaced else None
+        tip_fell = bool(old_tip and tip and tip[0] < old_tip[0])
+        self._follow(t, node, points, tip, old_tip, reorganised=lowest_replaced is not None or tip_fell)
+        if tip and (lowest_replaced is not None or tip_fell):
+            self.rewrites.setdefault(node, []).append(
+                (tip[0] + 1 if lowest_replaced is None else lowest_replaced, tip[0])
+            )
             latest = self.latest[node]
-            for height in [h for h in latest if h > tip[0]]:
+            for height in [block_height for block_height in latest if block_height > tip[0]]:
                 del latest[height]
         return replaced or None
 
@@ -106,17 +108,18 @@ class Ledger:
         self, t: float, nodes: Sequence[str], points: list[Point], tip: Point | None
     ) -> Iterator[tuple[str, Replaced]]:
         """Record the same report for several nodes, in order. Yield (node, replaced blocks)."""
-        rest = nodes
+        remaining = nodes
+        # Fast path: update all nodes whose chains merely grow in one batch.
         if tip and self._is_new(nodes, points, tip):
-            onwards = self._extending_nodes(nodes, min(points)[0], tip)
-            if onwards:
-                self._extend(t, onwards, points, tip)
-                done = set(onwards)
-                rest = [n for n in nodes if n not in done]
-        for node in rest:
-            conflicts = self.record(t, node, points, tip)
-            if conflicts is not None:
-                yield node, conflicts
+            extending = self._extending_nodes(nodes, min(points)[0], tip)
+            if extending:
+                self._extend(t, extending, points, tip)
+                extended = set(extending)
+                remaining = [node for node in nodes if node not in extended]
+        for node in remaining:
+            replaced = self.record(t, node, points, tip)
+            if replaced is not None:
+                yield node, replaced
 
     def _is_new(self, nodes: Sequence[str], points: list[Point], tip: Point) -> bool:
         """Check that these heights are new to all the nodes and add no fork below the tip."""
@@ -127,26 +130,32 @@ class Ledger:
                 or not all(reporters.keys().isdisjoint(nodes) for reporters in by_hash.values())
             ):
                 return False
+        # No height may be listed twice.
         return len(points) == 1 or len(dict(points)) == len(points)
 
     def _extending_nodes(self, nodes: Sequence[str], lowest: int, tip: Point) -> Sequence[str]:
         """Return the nodes whose chains the blocks from height ``lowest`` certainly extend."""
-        tips = set(map(self.tip.get, nodes))
-        all_extend = all(old_tip is not None and old_tip[0] < lowest for old_tip in tips)
+        old_tips = set(map(self.tip.get, nodes))
+        all_extend = all(old_tip is not None and old_tip[0] < lowest for old_tip in old_tips)
         by_hash = self.reports.get(tip[0])
         is_fork = bool(by_hash) and tip[1] not in (by_hash or ())
         if not self.forked and not is_fork:
             if all_extend and self._parted.isdisjoint(nodes):
                 return nodes
-            return [n for n in nodes if n in self.tip and n not in self._parted and self.tip[n][0] < lowest]
+            return [
+                node
+                for node in nodes
+                if node in self.tip and node not in self._parted and self.tip[node][0] < lowest
+            ]
         # Invalidation depends on node order, so batch either all nodes or none.
         if not all_extend or self._is_disputed(nodes, tip):
             return ()
-        if all(old_tip is not None and old_tip[0] + 1 == lowest for old_tip in tips):
+        if all(old_tip is not None and old_tip[0] + 1 == lowest for old_tip in old_tips):
             return nodes
         self.flush()
         for node in nodes:
             chain, old_tip = self.chain[node], self.tip[node]
+            # The node skipped heights, so it may have switched sides at a fork within its known chain.
             if old_tip[0] + 1 < lowest and chain and (is_fork or self.forked[-1] >= next(iter(chain))):
                 return ()
         return nodes
@@ -155,15 +164,20 @@ class Ledger:
         """Check whether the reporters of this tip may have reported different ancestors."""
         if tip in self.disputed:
             return True
-        others = self.reports.get(tip[0], {}).get(tip[1], ())
-        sides = {*map(self._sides.get, nodes), *map(self._sides.get, others)}
+        earlier_reporters = self.reports.get(tip[0], {}).get(tip[1], ())
+        sides = {*map(self._sides.get, nodes), *map(self._sides.get, earlier_reporters)}
         if len(sides) == 1 and None not in sides:
             return False
         self.flush()
-        some = {self._side(node): node for node in (*others, *nodes) if node in self.chain}.values()
-        return len(some) > FEW_SIDES or any(self._differ(a, b, tip[0]) for a, b in combinations(some, 2))
+        one_node_per_side = {
+            self._side(node): node for node in (*earlier_reporters, *nodes) if node in self.chain
+        }.values()
+        return len(one_node_per_side) > FEW_SIDES or any(
+            self._differ(a, b, tip[0]) for a, b in combinations(one_node_per_side, 2)
+        )
 
     def _side(self, node: str) -> int:
+        """Return an ID that nodes share if they have the same hashes at the most recently forked heights."""
         side = self._sides.get(node)
         if side is None:
             side, chain = 0, self.chain[node]
@@ -174,6 +188,7 @@ class Ledger:
         return side
 
     def _next_side(self, side: int, height: int, digest: str) -> int:
+        """Return the ID for the fork history ``side`` extended by one block, allocating it if it is new."""
         return self._known_sides.setdefault((side, height, digest), len(self._known_sides) + 1)
 
     def _take_side(self, nodes: Iterable[str], height: int, digest: str) -> None:
@@ -193,11 +208,11 @@ class Ledger:
             for node in self._reported_after_wipe.keys() & report_times.keys():
                 self._reported_after_wipe[node].add(height)
         self._fresh.append((nodes, dict(points)))
-        previous = {height: (t, height) for height, _ in {self.tip[n] for n in nodes}}
-        if len(previous) == 1:
-            self.before.update(dict.fromkeys(nodes, *previous.values()))
+        entry_by_old_height = {height: (t, height) for height, _ in {self.tip[node] for node in nodes}}
+        if len(entry_by_old_height) == 1:
+            self.before.update(dict.fromkeys(nodes, *entry_by_old_height.values()))
         else:
-            self.before.update({n: previous[self.tip[n][0]] for n in nodes})
+            self.before.update({node: entry_by_old_height[self.tip[node][0]] for node in nodes})
         self.tip.update(dict.fromkeys(nodes, tip))
         self.top = max(self.top, max(points)[0])
 
@@ -243,9 +258,9 @@ class Ledger:
         for height in sorted(self.reports, reverse=True):
             reporters = among & set().union(*self.reports[height].values())
             eligible = {
-                n
-                for n in reporters & remaining
-                if n not in self._reported_after_wipe or height in self._reported_after_wipe[n]
+                node
+                for node in reporters & remaining
+                if node not in self._reported_after_wipe or height in self._reported_after_wipe[node]
             }
             if len(reporters) > 1:
                 shared.update(dict.fromkeys(eligible, height))
@@ -263,15 +278,17 @@ class Ledger:
         node: str,
         points: list[Point],
         tip: Point | None,
-        before: Point | None,
+        old_tip: Point | None,
         *,
         reorganised: bool,
     ) -> None:
         """Update the node's current chain, discarding hashes that may no longer be part of it."""
         chain = self.chain[node]
         lowest, highest = min(points)[0], max(points)[0]
-        jumped = before is not None and tip is not None and before[0] + 1 < lowest
-        if chain and (reorganised or (before and jumped and self._may_have_moved(chain, before[0], lowest))):
+        skipped_heights = old_tip is not None and tip is not None and old_tip[0] + 1 < lowest
+        if chain and (
+            reorganised or (old_tip and skipped_heights and self._may_have_moved(chain, old_tip[0], lowest))
+        ):
             # The depth of the reorg is unknown.
             chain = self.chain[node] = {}
             self._parted.add(node)
@@ -281,15 +298,17 @@ class Ledger:
         if tip and self.forked:
             self._invalidate_ancestors(node, tip)
 
-    def _may_have_moved(self, chain: dict[int, str], tip: int, height: int) -> bool:
-        """Check whether a node that jumped from ``tip`` to ``height`` may have switched forks.
+    def _may_have_moved(self, chain: dict[int, str], old_height: int, new_height: int) -> bool:
+        """Check whether a node that skipped from ``old_height`` to ``new_height`` may have switched forks.
 
-        It may if other nodes had already reached that height, or if the fork was a single block, which is
-        common.
+        That needs a fork within its known chain. It may then have switched if some node had already reached
+        the new height, or if its chain has neither of the last two forked heights below the old one.
         """
         if not self.forked or self.forked[-1] < next(iter(chain)):
             return False
-        return height <= self.top or not any(h in chain and h < tip for h in self.forked[-2:])
+        return new_height <= self.top or not any(
+            fork_height in chain and fork_height < old_height for fork_height in self.forked[-2:]
+        )
 
     def _invalidate_ancestors(self, node: str, tip: Point) -> None:
         """Invalidate the ancestors of a tip if its reporters disagree on them.
@@ -298,19 +317,26 @@ class Ledger:
         ones.
         """
         height, digest = tip
-        same = self.reports[height][digest]
-        witnesses = (n for n in same if n != node and self.chain.get(n, {}).get(height) == digest)
+        reporters = self.reports[height][digest]
+        witnesses = (
+            other for other in reporters if other != node and self.chain.get(other, {}).get(height) == digest
+        )
         if tip in self.disputed:
-            same = {node: 0.0}
+            # The earlier reporters were invalidated when the tip became disputed.
+            reporters = {node: 0.0}
         elif not any(self._differ(node, other, height) for other in islice(witnesses, WITNESSES)):
             return
         self.disputed.add(tip)
-        for one in same:
-            chain = self.chain.get(one, {})
+        for reporter in reporters:
+            chain = self.chain.get(reporter, {})
             if chain.get(height) == digest:
-                self.chain[one] = {h: x for h, x in chain.items() if h >= height}
-                self._parted.add(one)
-                self._sides.pop(one, None)
+                self.chain[reporter] = {
+                    block_height: block_hash
+                    for block_height, block_hash in chain.items()
+                    if block_height >= height
+                }
+                self._parted.add(reporter)
+                self._sides.pop(reporter, None)
 
     def _differ(self, a: str, b: str, below: int) -> bool:
         """Check whether two nodes differ at the latest fork under ``below`` that both reported."""
@@ -324,31 +350,56 @@ class Ledger:
         """Return the bounds on the length of the shorter branch, if the node is on a fork with others."""
         self.flush()
         chain = self.chain.get(node, {}) if node in self.tip else {}
-        for height in sorted(h for h in self.forked if h in chain):
+        for height in sorted(fork_height for fork_height in self.forked if fork_height in chain):
             for digest in sorted(self.reports[height].keys() - {chain[height]}):
-                by = (n for n in self.reports[height][digest] if n in among and n in self.tip)
-                if rivals := [n for n in by if self.chain[n].get(height) == digest]:
-                    top = min(self.tip[node][0], max(self.tip[n][0] for n in rivals))
+                reporters = (
+                    other for other in self.reports[height][digest] if other in among and other in self.tip
+                )
+                if rivals := [other for other in reporters if self.chain[other].get(height) == digest]:
+                    shorter_tip = min(self.tip[node][0], max(self.tip[other][0] for other in rivals))
                     ancestor = self._common_height(node, rivals[:WITNESSES], height)
+                    # Heights are slots here, and the empty ones do not count towards the depth.
                     if EMPTY in chain.values():
                         rival = max(rivals, key=self.tip.__getitem__)
-                        sides = [self._blocks_above(n, ancestor, height) for n in (node, rival)]
-                        return Depth(min(side.least for side in sides), min(side.most for side in sides))
-                    return Depth(max(0, top - height + 1), max(0, top - ancestor))
+                        branch_lengths = [
+                            self._blocks_above(other, ancestor, height) for other in (node, rival)
+                        ]
+                        return Depth(
+                            min(length.least for length in branch_lengths),
+                            min(length.most for length in branch_lengths),
+                        )
+                    return Depth(max(0, shorter_tip - height + 1), max(0, shorter_tip - ancestor))
         return Depth()
 
-    def _blocks_above(self, node: str, ancestor: int, fork: int) -> Depth:
-        """Return the bounds on the length of a branch with empty slots, which differs from ``fork`` on."""
+    def _blocks_above(self, node: str, ancestor: int, fork_height: int) -> Depth:
+        """Return bounds on the number of blocks in a node's branch, on a chain with empty slots.
+
+        Blocks reported from ``fork_height`` on certainly belong to the branch. Any height above ``ancestor``
+        may, unless it is known to be empty.
+        """
         tip = self.tip[node][0]
-        known = {h: digest == EMPTY for h, digest in self.chain[node].items() if ancestor < h <= tip}
-        min_depth = sum(h >= fork and not is_empty for h, is_empty in known.items())
-        return Depth(min_depth, max(min_depth, tip - ancestor - sum(known.values())))
+        is_empty_by_height = {
+            height: digest == EMPTY for height, digest in self.chain[node].items() if ancestor < height <= tip
+        }
+        min_depth = sum(
+            height >= fork_height and not is_empty for height, is_empty in is_empty_by_height.items()
+        )
+        return Depth(min_depth, max(min_depth, tip - ancestor - sum(is_empty_by_height.values())))
 
     def _common_height(self, node: str, others: Sequence[str], below: int) -> int:
         """Return the greatest height under ``below`` at which the node and another had the same block."""
         latest = self.latest[node]
-        lower = sorted((h for h in latest if h < below and latest[h] != EMPTY), reverse=True)
-        return next((h for h in lower if any(self.latest[n].get(h) == latest[h] for n in others)), -1)
+        lower_heights = sorted(
+            (height for height in latest if height < below and latest[height] != EMPTY), reverse=True
+        )
+        return next(
+            (
+                height
+                for height in lower_heights
+                if any(self.latest[other].get(height) == latest[height] for other in others)
+            ),
+            -1,
+        )
 
     def last_common_height(self, a: str, b: str) -> int | None:
         """Return the greatest height with a hash on both nodes' current chains, unless empty on both."""
@@ -363,43 +414,58 @@ class Ledger:
         It does if the conflict is new, and the node with the older hash has moved to a higher tip since.
         """
         reports = self._conflict(a, b, height)
-        if not reports or not reports[0][0] <= since < reports[1][0]:
+        if not reports:
             return False
-        older = reports[0][1]
-        if self.before.get(older, (since, 0))[0] <= since or self.tip[older][0] <= height:
+        (first_time, first_reporter), (second_time, _) = reports
+        if not first_time <= since < second_time:
             return False
-        others = (self._conflict(a, b, h) for h in self.forked[-FORKS:])
-        return not any(other and other[1][0] <= since for other in others)
+        tip_changed_at = self.before.get(first_reporter, (since, 0))[0]
+        if tip_changed_at <= since or self.tip[first_reporter][0] <= height:
+            return False
+        # A conflict that both nodes had reported by ``since`` shows that the fork is not new.
+        recent_conflicts = (self._conflict(a, b, fork_height) for fork_height in self.forked[-FORKS:])
+        return not any(conflict and conflict[1][0] <= since for conflict in recent_conflicts)
 
     def _conflict(self, a: str, b: str, height: int) -> list[tuple[float, str]]:
-        """Return when each of two nodes reported its block, in order, if their blocks at a height differ."""
-        blocks = {self.latest.get(node, {}).get(height, EMPTY): node for node in (a, b)}
-        if len(blocks) < 2 or EMPTY in blocks:
+        """Return (report time, node) for two nodes with different blocks at a height, earliest first.
+
+        Return an empty list if the blocks are equal, or if either node has none.
+        """
+        node_by_hash = {self.latest.get(node, {}).get(height, EMPTY): node for node in (a, b)}
+        if len(node_by_hash) < 2 or EMPTY in node_by_hash:
             return []
-        return sorted((self.reports[height][digest][node], node) for digest, node in blocks.items())
+        return sorted((self.reports[height][digest][node], node) for digest, node in node_by_hash.items())
 
     def slot_conflict(self, a: str, b: str, since: float) -> int | None:
-        """Return the last height that two nodes reported, if only one has a block there as of ``since``."""
+        """Return the height at which one of two nodes has a block and the other an empty slot, or None.
+
+        Only the greatest height that both reported is examined. The empty slot must have been reported at
+        ``since`` or later, because an older report may be outdated.
+        """
         if not self.forked:
             return None
         blocks_a, blocks_b = self.latest.get(a, {}), self.latest.get(b, {})
         height = max(blocks_a.keys() & blocks_b.keys(), default=None)
         if height is None or (blocks_a[height] == EMPTY) == (blocks_b[height] == EMPTY):
             return None
-        return height if self.reports[height][EMPTY][a if blocks_a[height] == EMPTY else b] >= since else None
+        node_without_block = a if blocks_a[height] == EMPTY else b
+        reported_empty_at = self.reports[height][EMPTY][node_without_block]
+        return height if reported_empty_at >= since else None
 
     def reported_chain(self, node: str, tip: Point, lag: int, since: float) -> ReportedChain:
         """Return a node's chain at ``tip`` for comparison. ``since`` is the previous sample time."""
         self.flush()
-        advanced_at, height = self.before.get(node, (since, 0))
-        skipped = advanced_at > since and tip[0] - MAX_SKIPPED <= height <= tip[0]
-        return ReportedChain(tip, self.chain.get(node, {}), lag, height if skipped else None)
+        advanced_at, previous_height = self.before.get(node, (since, 0))
+        advanced_recently = advanced_at > since and tip[0] - MAX_SKIPPED <= previous_height <= tip[0]
+        return ReportedChain(
+            tip, self.chain.get(node, {}), lag, previous_height if advanced_recently else None
+        )
 
     def forget(self, node: str) -> None:
         """Discard a wiped node's chain, so that new reports do not count as replacing blocks."""
         self.flush()
-        for known in (self.latest, self.chain, self.tip, self.before, self._sides, self.rewrites):
-            known.pop(node, None)
+        for by_node in (self.latest, self.chain, self.tip, self.before, self._sides, self.rewrites):
+            by_node.pop(node, None)
         self._parted.discard(node)
         self._reported_after_wipe[node] = set()
 

@@ -42,31 +42,35 @@ def examine_bound(
     graph = graph or _default_graph(view, bound.fact)
     if bound.fact not in (*GRAPH_FACTS, "degree"):
         return _examine_each_node(view, bound, view.judged(targets), share, graph)
-    return at_both_ends(view, graph, lambda one: _on_graph(one, bound, targets, share, graph))
+    return at_both_ends(view, graph, lambda graph_view: _on_graph(graph_view, bound, targets, share, graph))
 
 
 def _on_graph(view: View, bound: Bound, targets: Targets, share: str, graph: str) -> Evidence:
-    chosen, local = vertices(view, targets), bound.fact == "degree"
-    results = (
-        _examine_each_node(view, bound, chosen, share, graph)
-        if local
-        else _examine_whole_graph(view, bound, chosen, graph)
+    """Compare a bound on a graph: ``degree`` at each target, and any other fact for the whole subgraph."""
+    target_nodes, is_per_node = vertices(view, targets), bound.fact == "degree"
+    evidence = (
+        _examine_each_node(view, bound, target_nodes, share, graph)
+        if is_per_node
+        else _examine_whole_graph(view, bound, target_nodes, graph)
     )
-    return within_coverage(view, graph, chosen, with_udp_notes(view, graph, results), local=local)
+    return within_coverage(
+        view, graph, target_nodes, with_udp_notes(view, graph, evidence), local=is_per_node
+    )
 
 
-def _examine_each_node(view: View, bound: Bound, chosen: tuple[str, ...], share: str, graph: str) -> Evidence:
+def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: str, graph: str) -> Evidence:
+    """Compare a fact, or the degree in the graph, with the bound at each of the nodes."""
     if bound.fact != "degree":
-        results = {node: examine_fact(view, node, bound) for node in chosen}
+        results = {node: examine_fact(view, node, bound) for node in nodes}
         if view.memory.logged and not parse_share(share).is_capped:
-            results |= _between_samples(view, bound, chosen)
-    elif (near := adjacency(view, graph)) is not None:
-        results = {node: examine_value(view, bound, len(near[node])) for node in chosen}
+            results |= _between_samples(view, bound, nodes)
+    elif (neighbors := adjacency(view, graph)) is not None:
+        results = {node: examine_value(view, bound, len(neighbors[node])) for node in nodes}
     else:
         return GRAPH_UNOBSERVED
     return Evidence(
         summary=str(bound),
-        nodes={node: seen for node, (seen, _) in results.items()},
+        nodes={node: outcome for node, (outcome, _) in results.items()},
         share=share,
         remedy=DEPTH_REMEDY if bound.fact in DEPTHS else "",
         caveats=(OLD_DEPTH,) if bound.fact in DEPTHS and not view.memory.audits else (),
@@ -76,18 +80,19 @@ def _examine_each_node(view: View, bound: Bound, chosen: tuple[str, ...], share:
 
 
 def _between_samples(
-    view: View, bound: Bound, chosen: tuple[str, ...]
+    view: View, bound: Bound, nodes: tuple[str, ...]
 ) -> dict[str, tuple[NodeEvidence, float]]:
     """Return the nodes that broke an invariant in a log line since the previous sample."""
     if view.phase not in ("during", "always") or view.memory.looked[0] < view.span_start:
         return {}
     failure, results = Observed.MATCH if view.negated else Observed.MISMATCH, {}
-    for node in (node for node in chosen if node in view.memory.logged):
+    for node in (node for node in nodes if node in view.memory.logged):
         values = (line[bound.fact] for line in view.memory.logged[node] if bound.fact in line)
         comparable = (value for value in values if bound.op is not None or isinstance(value, bool))
-        outcomes = (examine_value(view, bound, value) for value in comparable)
-        if first := next((one for one in outcomes if one[0][0] is failure), None):
-            results[node] = first
+        line_results = (examine_value(view, bound, value) for value in comparable)
+        # A result is ((outcome, description), distance).
+        if first_failure := next((result for result in line_results if result[0][0] is failure), None):
+            results[node] = first_failure
     return results
 
 
@@ -96,6 +101,7 @@ def _default_graph(view: View, fact: str) -> str:
 
 
 def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], graph: str) -> Evidence:
+    """Compare the component count, diameter or edge connectivity of the targets' subgraph with the bound."""
     if not targets:
         return Evidence(nodes={})
     edges, parts = (
@@ -104,7 +110,7 @@ def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], gra
     if parts is None or (bound.fact != "components" and edges is None):
         return GRAPH_UNOBSERVED
     target_set = set(targets)
-    groups = sorted((p & target_set for p in parts if p & target_set), key=len, reverse=True)
+    groups = sorted((part & target_set for part in parts if part & target_set), key=len, reverse=True)
     value: int | None = len(groups)
     detail = sizes(groups) if groups else ""
     if bound.fact == "diameter":

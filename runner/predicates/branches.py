@@ -39,54 +39,68 @@ class Branch(NamedTuple):
 def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branch]:
     """Return the branch of each node that has one, in a single pass down from the highest tip."""
     tips = {node: ledger.tip[node] for node in among if node in ledger.tip}
-    top = max(tips.values(), default=None)
-    linked = {node for node, tip in tips.items() if tip == top}
-    waiting = sorted(tips.keys() - linked, key=tips.__getitem__)
+    highest_tip = max(tips.values(), default=None)
+    linked = {node for node, tip in tips.items() if tip == highest_tip}
+    below_height = sorted(tips.keys() - linked, key=tips.__getitem__)
     ledger.flush()
     branches: dict[str, Branch] = {}
-    active: set[str] = set()
-    for height in sorted(ledger.reports, reverse=True) if waiting else ():
-        while waiting and tips[waiting[-1]][0] >= height:
-            active.add(waiting[-1])
-            branches[waiting.pop()] = Branch()
-        if active:
-            _visit(ledger, height, linked, active, branches)
-        elif not waiting:
+    unlinked: set[str] = set()
+    for height in sorted(ledger.reports, reverse=True) if below_height else ():
+        # A node joins the search when the scan has come down to its tip.
+        while below_height and tips[below_height[-1]][0] >= height:
+            unlinked.add(below_height[-1])
+            branches[below_height.pop()] = Branch()
+        if unlinked:
+            _visit(ledger, height, linked, unlinked, branches)
+        elif not below_height:
             break
     return {node: branch for node, branch in branches.items() if branch.blocks}
 
 
 def _visit(
-    ledger: Ledger, height: int, linked: set[str], active: set[str], branches: dict[str, Branch]
+    ledger: Ledger, height: int, linked: set[str], unlinked: set[str], branches: dict[str, Branch]
 ) -> None:
-    """Link the active nodes that share a block with a linked node here, and extend the others' branches."""
-    rival = False
+    """Process one height of the downward scan, updating ``linked``, ``unlinked`` and ``branches``.
+
+    An unlinked node that shares a block with a linked node becomes linked, and this height is the base of its
+    branch. Any other block that it has here lengthens its branch.
+    """
+    has_linked_block = False
     for digest, reporters in ledger.reports[height].items():
         if digest == EMPTY:
             continue
         holders = {node for node in reporters if ledger.latest.get(node, {}).get(height) == digest}
         is_linked = not linked.isdisjoint(holders)
-        for node in holders & active:
-            base, blocks, since, rivals = branches[node]
+        for node in holders & unlinked:
+            base, blocks, since, rival_blocks = branches[node]
             if is_linked:
-                branches[node] = Branch(height, blocks, since, rivals)
+                branches[node] = Branch(height, blocks, since, rival_blocks)
             elif height in ledger.chain[node]:
-                branches[node] = Branch(base, blocks + 1, min(since, reporters[node]), rivals)
+                branches[node] = Branch(base, blocks + 1, min(since, reporters[node]), rival_blocks)
         if is_linked:
-            rival = True
-            linked |= holders & active
-            active -= holders
-    for node in active if rival else ():
+            has_linked_block = True
+            linked |= holders & unlinked
+            unlinked -= holders
+    for node in unlinked if has_linked_block else ():
         branches[node] = branches[node]._replace(rival_blocks=branches[node].rival_blocks + 1)
 
 
 def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: float) -> dict[str, Depth]:
     """Return bounds on each node's fork depth, from the chain branches reported up to a given time."""
-    bases = {n: b.base for n, b in unlinked_branches(ledger, among).items() if b.since <= reported_by}
+    bases = {
+        node: branch.base
+        for node, branch in unlinked_branches(ledger, among).items()
+        if branch.since <= reported_by
+    }
     if not bases:
         return {}
-    lowest, longest = min(bases.values()), max(ledger.tip[node][0] - base for node, base in bases.items())
-    return {node: Depth(0, max(0, min(longest, tip[0] - lowest))) for node, tip in ledger.tip.items()}
+    lowest_base, longest_branch = (
+        min(bases.values()),
+        max(ledger.tip[node][0] - base for node, base in bases.items()),
+    )
+    return {
+        node: Depth(0, max(0, min(longest_branch, tip[0] - lowest_base))) for node, tip in ledger.tip.items()
+    }
 
 
 class _Run(NamedTuple):
@@ -104,44 +118,70 @@ def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[
     Return the first such range of heights by node. A later common block does not close the gap, because one
     side may have abandoned its blocks in between.
     """
+    # Sets of nodes are bit masks, for speed.
     bits = {node: 1 << i for i, node in enumerate(sorted(ledger.latest.keys() & among))}
     all_bits, heights = (1 << len(bits)) - 1, []
     for height in sorted(ledger.reports):
-        reporters = next((by for digest, by in ledger.reports[height].items() if digest != EMPTY), {})
+        reporters = next(
+            (
+                block_reporters
+                for digest, block_reporters in ledger.reports[height].items()
+                if digest != EMPTY
+            ),
+            {},
+        )
         if reporters.keys() >= bits.keys():
             heights.append((height, all_bits))
-        elif nodes := sum(bits.get(node, 0) for node in reporters):
-            heights.append((height, nodes))
+        elif reporter_bits := sum(bits.get(node, 0) for node in reporters):
+            heights.append((height, reporter_bits))
     runs_by_node: dict[str, tuple[int, int]] = {}
-    known = 0
-    for start, (_, nodes) in enumerate(heights):
-        for run in () if nodes == all_bits else _parallel(heights[start : start + MAX_RUN], longest):
-            if new := run.nodes & ~known:
-                runs_by_node |= {node: (run.first, run.last) for node, bit in bits.items() if bit & new}
-                known |= new
+    recorded_bits = 0
+    for start, (_, reporter_bits) in enumerate(heights):
+        for run in () if reporter_bits == all_bits else _parallel(heights[start : start + MAX_RUN], longest):
+            if new_bits := run.nodes & ~recorded_bits:
+                runs_by_node |= {node: (run.first, run.last) for node, bit in bits.items() if bit & new_bits}
+                recorded_bits |= new_bits
     return runs_by_node
 
 
 def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, ...]:
-    """Return two long runs that overlap, if the heights begin with such."""
+    """Return two interleaved runs of blocks without a common reporter, or an empty tuple.
+
+    ``heights`` has (height, bit set of its reporters). One run must have more than ``longest`` blocks, and
+    the other at least ``RIVAL_BLOCKS``. The search ends early once a single long run remains.
+    """
     runs: list[_Run] = []
-    for height, nodes in heights:
-        linked, runs = [r for r in runs if r.nodes & nodes], [r for r in runs if not r.nodes & nodes]
-        run = _Run(nodes, 1, height, height)
-        for one in linked:
-            run = _Run(run.nodes | one.nodes, run.blocks + one.blocks, min(run.first, one.first), height)
+    for height, reporter_bits in heights:
+        # Merge this block with all runs that share a reporter with it.
+        linked, runs = (
+            [earlier for earlier in runs if earlier.nodes & reporter_bits],
+            [earlier for earlier in runs if not earlier.nodes & reporter_bits],
+        )
+        run = _Run(reporter_bits, 1, height, height)
+        for linked_run in linked:
+            run = _Run(
+                run.nodes | linked_run.nodes,
+                run.blocks + linked_run.blocks,
+                min(run.first, linked_run.first),
+                height,
+            )
         if not runs and run.blocks > longest:
             break
         for other in runs:
-            few, many = sorted((run.blocks, other.blocks))
-            if many > longest and few >= RIVAL_BLOCKS and run.first < other.last and run.blocks == few:
+            shorter, longer = sorted((run.blocks, other.blocks))
+            if (
+                longer > longest
+                and shorter >= RIVAL_BLOCKS
+                and run.first < other.last
+                and run.blocks == shorter
+            ):
                 return run, other
         runs.append(run)
     return ()
 
 
 def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Iterator[tuple[str, int]]:
-    """Yield the nodes that last reported different blocks at a height, and share a later block.
+    """Yield (node, height) for nodes that reported different blocks at a height, but share a later block.
 
     Equal hashes imply equal ancestors, so some of them replaced that block, although none was read again.
     Conflicts that were known before ``since`` are ignored. The nodes in ``fallen`` are known to have replaced
@@ -152,13 +192,17 @@ def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Ite
     ledger.flush()
     for height in ledger.forked[-FORKS:]:
         by_hash = ledger.reports[height]
-        reports = Counter(node for reporters in by_hash.values() for node in reporters)
-        latest = {n: ledger.latest.get(n, {}).get(height, EMPTY) for n in reports}
-        blocks = {n: d for n, d in latest.items() if d != EMPTY and (n not in fallen or reports[n] > 1)}
-        if all(by_hash[digest][node] < since for node, digest in blocks.items()):
+        report_counts = Counter(node for reporters in by_hash.values() for node in reporters)
+        latest = {node: ledger.latest.get(node, {}).get(height, EMPTY) for node in report_counts}
+        hash_by_node = {
+            node: digest
+            for node, digest in latest.items()
+            if digest != EMPTY and (node not in fallen or report_counts[node] > 1)
+        }
+        if all(by_hash[digest][node] < since for node, digest in hash_by_node.items()):
             continue
-        for later in range(max(height, ledger.top - FORKS) + 1, ledger.top + 1):
-            for digest, reporters in ledger.reports.get(later, {}).items():
-                joined = [node for node in reporters if node in blocks]
-                if digest != EMPTY and len({blocks[node] for node in joined}) > 1:
-                    yield from ((node, height) for node in joined)
+        for later_height in range(max(height, ledger.top - FORKS) + 1, ledger.top + 1):
+            for digest, reporters in ledger.reports.get(later_height, {}).items():
+                sharing_nodes = [node for node in reporters if node in hash_by_node]
+                if digest != EMPTY and len({hash_by_node[node] for node in sharing_nodes}) > 1:
+                    yield from ((node, height) for node in sharing_nodes)

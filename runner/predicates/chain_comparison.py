@@ -51,12 +51,13 @@ class ChainComparison:
     def of(self, tips: Mapping[str, Point], *, needs_all: bool) -> Disagreement:
         """Compare nodes with the highest tip of the chain on which most of them agree."""
         best = disagreement = self._with_highest(tips, needs_all=needs_all)
+        # While the rivals outnumber the best agreeing group, look for a larger group among them.
         while len(disagreement.rivals) > len(tips) - len(best.nodes):
-            rest = {node: tips[node] for node in disagreement.rivals}
-            disagreement = self._with_highest(rest, needs_all=needs_all)
-            if len(rest) - len(disagreement.nodes) > len(tips) - len(best.nodes):
-                why = Observed.MISMATCH, f"is on another chain than the others at height {best.fork}"
-                outliers = {node: why for node in tips if node not in rest}
+            rival_tips = {node: tips[node] for node in disagreement.rivals}
+            disagreement = self._with_highest(rival_tips, needs_all=needs_all)
+            if len(rival_tips) - len(disagreement.nodes) > len(tips) - len(best.nodes):
+                outlier = Observed.MISMATCH, f"is on another chain than the others at height {best.fork}"
+                outliers = {node: outlier for node in tips if node not in rival_tips}
                 nodes, rivals = outliers | disagreement.nodes, outliers | disagreement.rivals
                 best = replace(disagreement, nodes=nodes, rivals=rivals, reason=best.reason, fork=best.fork)
                 best.distance, best.unit = float(len(nodes)), "nodes"
@@ -66,18 +67,25 @@ class ChainComparison:
         return best
 
     def _with_highest(self, tips: Mapping[str, Point], *, needs_all: bool) -> Disagreement:
+        """Compare the nodes with the highest of these tips, marking those that lag or have forked."""
         disagreement = Disagreement()
         if len(set(tips.values())) == 1:
             return disagreement
-        top = max(height for height, _ in tips.values())
-        tops = time_alignment.earlier_tops(self.view, self.counter, tips)
-        lags = {node: int(min(top, tops.get(node, top))) - height for node, (height, _) in tips.items()}
-        late = {node: tips[node] for node, by in lags.items() if by > self.lag}
-        main = self._compare_branches({n: tip for n, tip in tips.items() if n not in late}, disagreement)
+        highest = max(height for height, _ in tips.values())
+        highest_when_polled = time_alignment.earlier_tops(self.view, self.counter, tips)
+        lags = {
+            node: int(min(highest, highest_when_polled.get(node, highest))) - height
+            for node, (height, _) in tips.items()
+        }
+        lagging = {node: tips[node] for node, lag in lags.items() if lag > self.lag}
+        main = self._compare_branches(
+            {node: tip for node, tip in tips.items() if node not in lagging}, disagreement
+        )
         disagreement.distance = float(len(disagreement.rivals))
-        if late:
+        if lagging:
             disagreement.behind = {
-                n: f"is at height {tip[0]}, {lags[n]} behind the highest" for n, tip in late.items()
+                node: f"is at height {tip[0]}, {lags[node]} behind the highest"
+                for node, tip in lagging.items()
             }
             disagreement.nodes |= {
                 node: (Observed.MISMATCH, text) for node, text in disagreement.behind.items()
@@ -85,7 +93,7 @@ class ChainComparison:
             disagreement.distance, disagreement.unit = float(max(lags.values()) - self.lag), "heights"
             if self.ledger.forked or not needs_all:
                 self._compare_late_nodes(
-                    late, sorted(main.nodes, key=tips.__getitem__), disagreement, needs_all
+                    lagging, sorted(main.nodes, key=tips.__getitem__), disagreement, needs_all
                 )
         return disagreement
 
@@ -93,20 +101,25 @@ class ChainComparison:
         """Mark forked and incomparable nodes among those near the highest tip. Return the largest branch."""
         ledger, since = self.ledger, self.view.memory.looked[0]
         main, *others = branches(
-            {n: ledger.reported_chain(n, tip, self.lag, since) for n, tip in tips.items()}
+            {node: ledger.reported_chain(node, tip, self.lag, since) for node, tip in tips.items()}
         )
-        lowest = min(height for height, _ in tips.values()) - self.lag
+        lowest_comparable = min(height for height, _ in tips.values()) - self.lag
         for branch in others:
             height = main.fork(branch)
-            if height is None or height < lowest:
+            if height is None or height < lowest_comparable:
                 height = self._slot_conflict(main, branch)
             if height is None:
                 disagreement.nodes |= dict.fromkeys(branch.nodes, self._incomparable())
             elif ledger.may_be_reorg(main.nodes[0], branch.nodes[0], height, since):
-                why = f"cannot be compared yet: a reorg may have replaced the block at height {height}"
-                disagreement.nodes |= dict.fromkeys(branch.nodes, (Observed.GAP, why))
+                reason = f"cannot be compared yet: a reorg may have replaced the block at height {height}"
+                disagreement.nodes |= dict.fromkeys(branch.nodes, (Observed.GAP, reason))
             else:
-                hashes = {n: b.chain[height] for b in (main, *others) if height in b.chain for n in b.nodes}
+                hashes = {
+                    node: any_branch.chain[height]
+                    for any_branch in (main, *others)
+                    if height in any_branch.chain
+                    for node in any_branch.nodes
+                }
                 self._add_fork(disagreement, height, branch.nodes, hashes, main.chain.get(height))
         return main
 
@@ -120,16 +133,16 @@ class ChainComparison:
         ledger, leader, unlinked = self.ledger, main[-1], []
         for tip, nodes in sorted(by_tip.items(), key=lambda group: -len(group[1])):
             height = ledger.last_common_height(leader, nodes[0])
-            own_block, other = (
-                ledger.chain[n][height] if height is not None else None for n in (nodes[0], leader)
+            own_block, leader_block = (
+                ledger.chain[node][height] if height is not None else None for node in (nodes[0], leader)
             )
-            if height is not None and own_block and other and own_block != other:
+            if height is not None and own_block and leader_block and own_block != leader_block:
                 self._add_fork(
                     disagreement,
                     height,
                     nodes,
-                    dict.fromkeys(main, other) | dict.fromkeys(nodes, own_block),
-                    other,
+                    dict.fromkeys(main, leader_block) | dict.fromkeys(nodes, own_block),
+                    leader_block,
                 )
             elif height is None or height < tip[0] - self.lag:
                 unlinked += nodes
@@ -137,44 +150,49 @@ class ChainComparison:
             disagreement.nodes |= dict.fromkeys(unlinked, self._incomparable())
 
     def _compare_older_blocks(self, tips: Mapping[str, Point], disagreement: Disagreement) -> None:
-        """Mark nodes that differ below a common tip, which hashes that omit their ancestors allow."""
+        """Mark nodes that have the same tip but different older blocks.
+
+        This can only happen on a chain whose hashes do not commit to their ancestors.
+        """
         if self.ledger.unchained:
             self.ledger.flush()
-        unsure: dict[str, NodeEvidence] = {}
+        uncertain: dict[str, NodeEvidence] = {}
         for height in sorted(self.ledger.unchained, reverse=True):
-            known = (
-                (n, self.ledger.latest.get(n, {}).get(height)) for n in tips if n not in disagreement.nodes
+            reported = (
+                (node, self.ledger.latest.get(node, {}).get(height))
+                for node in tips
+                if node not in disagreement.nodes
             )
-            hashes = {node: digest for node, digest in known if digest}
+            hashes = {node: digest for node, digest in reported if digest}
             if len(set(hashes.values())) < 2:
                 continue
-            states = {node: self._retention(node, height) for node in hashes}
-            kept = {node: digest for node, digest in hashes.items() if states[node] == "kept"}
-            if len(counts := Counter(kept.values())) > 1:
-                common = counts.most_common(1)[0][0]
-                differing = [node for node, digest in kept.items() if digest != common]
-                self._add_fork(disagreement, height, differing, kept, common)
+            retention = {node: self._retention(node, height) for node in hashes}
+            retained = {node: digest for node, digest in hashes.items() if retention[node] == "kept"}
+            if len(counts := Counter(retained.values())) > 1:
+                majority_hash = counts.most_common(1)[0][0]
+                differing = [node for node, digest in retained.items() if digest != majority_hash]
+                self._add_fork(disagreement, height, differing, retained, majority_hash)
                 disagreement.distance += len(differing) * (disagreement.unit == "nodes")
-            elif len({digest for node, digest in hashes.items() if states[node] != "replaced"}) > 1:
-                why = f"differed in {self.fact} at height {height}, which it no longer listed at a reorg"
-                unsure |= {node: (Observed.GAP, why) for node in hashes if states[node] == "unknown"}
-        disagreement.nodes = unsure | disagreement.nodes
+            elif len({digest for node, digest in hashes.items() if retention[node] != "replaced"}) > 1:
+                reason = f"differed in {self.fact} at height {height}, which it no longer listed at a reorg"
+                uncertain |= {node: (Observed.GAP, reason) for node in hashes if retention[node] == "unknown"}
+        disagreement.nodes = uncertain | disagreement.nodes
 
     def _retention(self, node: str, height: int) -> Literal["kept", "replaced", "unknown"]:
         """Determine whether a node still has the hash that it last listed for a height.
 
         A reorg after the height left the list replaced it only if the reorg reached the end of the list.
         """
-        ledger, listed = self.ledger, self.ledger.unchained[height]
+        ledger, list_length = self.ledger, self.ledger.unchained[height]
         if height > ledger.tip.get(node, (-1, ""))[0]:
             return "replaced"
-        depths: list[int] = []
-        for lowest, tip in ledger.rewrites.get(node, ()):
-            if tip - height < listed:  # the height was read after this reorg
-                depths.clear()
+        reorg_depths: list[int] = []
+        for lowest_replaced, tip in ledger.rewrites.get(node, ()):
+            if tip - height < list_length:  # the height was read after this reorg
+                reorg_depths.clear()
             else:
-                depths.append(tip - lowest + 1)
-        return "kept" if not depths else "replaced" if max(depths) >= listed else "unknown"
+                reorg_depths.append(tip - lowest_replaced + 1)
+        return "kept" if not reorg_depths else "replaced" if max(reorg_depths) >= list_length else "unknown"
 
     def _add_fork(
         self,
@@ -182,9 +200,13 @@ class ChainComparison:
         height: int,
         nodes: Sequence[str],
         hashes: Mapping[str, str],
-        main: str | None,
+        main_hash: str | None,
     ) -> None:
-        texts = {d: f"has {short(d, [main])} at height {height}" for d in {hashes[node] for node in nodes}}
+        """Mark ``nodes`` as being on another chain at a height. The first such fork becomes the reason."""
+        texts = {
+            digest: f"has {short(digest, [main_hash])} at height {height}"
+            for digest in {hashes[node] for node in nodes}
+        }
         for node in nodes:
             disagreement.nodes[node] = disagreement.rivals[node] = Observed.MISMATCH, texts[hashes[node]]
         if disagreement.fork is None:
@@ -199,11 +221,11 @@ class ChainComparison:
             f"cannot be compared: it reported no {self.fact} at a height that the others reported",
         )
 
-    def _slot_conflict(self, one: Branch, other: Branch) -> int | None:
+    def _slot_conflict(self, branch: Branch, other_branch: Branch) -> int | None:
         """Find a recent height at which only one of two branches has a block, and add it to both."""
         since = self.view.now.t - SLOT_SAMPLES * self.view.sample_s
-        height = self.ledger.slot_conflict(one.nodes[0], other.nodes[0], since)
+        height = self.ledger.slot_conflict(branch.nodes[0], other_branch.nodes[0], since)
         if height is not None:
-            for branch in (one, other):
-                branch.chain[height] = self.ledger.latest[branch.nodes[0]][height]
+            for side in (branch, other_branch):
+                side.chain[height] = self.ledger.latest[side.nodes[0]][height]
         return height

@@ -56,8 +56,8 @@ def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
     """Return the caveat for a claim about the whole run whose hashes were not read again at the end."""
     if view.phase != "always" or fact in view.memory.audited or fact not in view.memory.ledgers:
         return ()
-    why = "it has no query by $height" if view.memory.audits else "the journal is from an earlier version"
-    return (f"no final audit of {fact}: {why}",)
+    reason = "it has no query by $height" if view.memory.audits else "the journal is from an earlier version"
+    return (f"no final audit of {fact}: {reason}",)
 
 
 class Agree(NodePredicate, name="agree", short="fact"):
@@ -87,91 +87,117 @@ class Agree(NodePredicate, name="agree", short="fact"):
         """Compare the targets' current values. Points are compared by height."""
         nodes: dict[str, NodeEvidence] = {}
         values: dict[str, Any] = {}
-        lacking, judged = observations.unobserved(view, self.needs().facts), self.judged(view)
+        unobserved, judged = observations.unobserved(view, self.needs().facts), self.judged(view)
         for node in relations.compared(view, self, judged):
-            value, why = (None, lacking[node]) if node in lacking else self._value(view, node)
-            if why is None:
+            value, gap = (
+                (None, unobserved[node]) if node in unobserved else self._comparable_value(view, node)
+            )
+            if gap is None:
                 values[node] = value
-            nodes[node] = why or (Observed.MATCH, "agrees")
-        if values and all(is_point(v) for v in values.values()):
-            found = self._points(view, {n: (int(v[0]), canonical(str(v[1]))) for n, v in values.items()})
+            nodes[node] = gap or (Observed.MATCH, "agrees")
+        if values and all(is_point(value) for value in values.values()):
+            disagreement = self._compare_points(
+                view, {node: (int(point[0]), canonical(str(point[1]))) for node, point in values.items()}
+            )
         else:
-            found = self._plain(view, values, len(nodes))
-        nodes |= found.nodes
+            disagreement = self._compare_values(view, values, len(nodes))
+        nodes |= disagreement.nodes
         if self.share == "all":
             text = f"is on one side of a split in {self.fact} without a majority"
-            nodes |= relations.without_majority(nodes, found.rivals, text)
+            nodes |= relations.without_majority(nodes, disagreement.rivals, text)
         evidence = Evidence(
             summary="all agree",
-            mismatch=found.reason,
+            mismatch=disagreement.reason,
             nodes=nodes,
             share=self.share,
             remedy=BY_HEIGHT if len(values) == len(nodes) else "",
-            distance=found.distance,
-            unit=found.unit,
-            causes=() if found.fork is None else (Cause(kind="fork", height=found.fork),),
+            distance=disagreement.distance,
+            unit=disagreement.unit,
+            causes=() if disagreement.fork is None else (Cause(kind="fork", height=disagreement.fork),),
         )
         return relations.about_targets(evidence, judged)
 
-    def _value(self, view: View, node: str) -> tuple[Any, NodeEvidence | None]:
+    def _comparable_value(self, view: View, node: str) -> tuple[Any, NodeEvidence | None]:
+        """Return (value, None), or (None, gap) if the node lacks it. ``per`` makes the value a point."""
         value = view.fact(node, self.fact)
         if value is None:
             return None, view.lacks(node, self.fact)
         if self.per is None or is_point(value):
             return value, None
-        count = view.fact(node, self.per)
-        if isinstance(count, bool) or not isinstance(count, int | float):
+        height = view.fact(node, self.per)
+        if isinstance(height, bool) or not isinstance(height, int | float):
             return None, view.lacks(node, self.per)
-        return (int(count), str(value)), None
+        return (int(height), str(value)), None
 
-    def _points(self, view: View, tips: dict[str, Point]) -> Disagreement:
+    def _compare_points(self, view: View, tips: dict[str, Point]) -> Disagreement:
+        """Compare the nodes' chain tips, allowing them to be ``lag`` heights apart."""
         memory = view.memory
-        is_own = self.per is None or self.fact in memory.ledgers  # a point has its own height
+        has_own_height = self.per is None or self.fact in memory.ledgers  # a point has its own height
         ledger = (
-            memory.ledgers.get(self.fact, Ledger()) if is_own else memory.paired(self.fact, str(self.per))
+            memory.ledgers.get(self.fact, Ledger())
+            if has_own_height
+            else memory.paired(self.fact, str(self.per))
         )
         lag = 1 if self.lag is None else self.lag
         comparison = ChainComparison(view, self.fact, self.per or self.fact, ledger, lag)
         return comparison.of(tips, needs_all=self.share == "all")
 
-    def _plain(self, view: View, values: Mapping[str, Any], total: int) -> Disagreement:
+    def _compare_values(self, view: View, values: Mapping[str, Any], total: int) -> Disagreement:
+        """Compare plain values: numbers within ``lag``, and others with the most common value."""
         if not values:
             return Disagreement()
-        numbers = [v for v in values.values() if isinstance(v, int | float) and not isinstance(v, bool)]
+        numbers = [
+            value
+            for value in values.values()
+            if isinstance(value, int | float) and not isinstance(value, bool)
+        ]
         if self.lag and len(numbers) == len(values):
-            return self._numbers(view, values, self.lag, total)
-        found = Disagreement()
-        shown = {n: canonical(v) if isinstance(v, str) else str(v) for n, v in values.items()}
-        if len(set(shown.values())) > 1:
-            found.nodes = time_alignment.superseded(view, self.fact, values)
-            shown = {n: text for n, text in shown.items() if n not in found.nodes}
-        common = Counter(shown.values()).most_common(1)[0][0]
-        found.rivals = {
-            n: (Observed.MISMATCH, f"has {contrast(v, common)}") for n, v in shown.items() if v != common
+            return self._compare_numbers(view, values, self.lag, total)
+        disagreement = Disagreement()
+        texts = {
+            node: canonical(value) if isinstance(value, str) else str(value) for node, value in values.items()
         }
-        found.nodes |= found.rivals
-        found.reason = f"{self.fact} differs: {describe_values(shown)}" if found.rivals else ""
-        found.distance = float(len(found.rivals))
-        return found
+        if len(set(texts.values())) > 1:
+            disagreement.nodes = time_alignment.superseded(view, self.fact, values)
+            texts = {node: text for node, text in texts.items() if node not in disagreement.nodes}
+        most_common = Counter(texts.values()).most_common(1)[0][0]
+        disagreement.rivals = {
+            node: (Observed.MISMATCH, f"has {contrast(value, most_common)}")
+            for node, value in texts.items()
+            if value != most_common
+        }
+        disagreement.nodes |= disagreement.rivals
+        disagreement.reason = f"{self.fact} differs: {describe_values(texts)}" if disagreement.rivals else ""
+        disagreement.distance = float(len(disagreement.rivals))
+        return disagreement
 
-    def _numbers(self, view: View, values: Mapping[str, float], lag: int, total: int) -> Disagreement:
+    def _compare_numbers(self, view: View, values: Mapping[str, float], lag: int, total: int) -> Disagreement:
         """Compare numbers with the highest, or with the highest of a group that meets ``share`` by itself."""
         share, ranked = parse_share(self.share), sorted(values.values())
-        groups = (
-            v
-            for v in reversed(ranked)
-            if bisect_right(ranked, v) - bisect_left(ranked, v - lag) >= share.least(total)
+        group_maxima = (
+            value
+            for value in reversed(ranked)
+            if bisect_right(ranked, value) - bisect_left(ranked, value - lag) >= share.least(total)
         )
-        top = ranked[-1] if share.is_capped else next(groups, ranked[-1])
-        tops = time_alignment.earlier_tops(view, self.fact, values)
-        behind = {node: min(top, tops.get(node, top)) - value for node, value in values.items()}
-        found = Disagreement(distance=max(0.0, max(behind.values()) - lag), unit="heights")
+        reference = ranked[-1] if share.is_capped else next(group_maxima, ranked[-1])
+        highest_when_polled = time_alignment.earlier_tops(view, self.fact, values)
+        behind = {
+            node: min(reference, highest_when_polled.get(node, reference)) - value
+            for node, value in values.items()
+        }
+        disagreement = Disagreement(distance=max(0.0, max(behind.values()) - lag), unit="heights")
         for node, value in values.items():
             if behind[node] > lag:
-                found.nodes[node] = Observed.MISMATCH, f"has {value:g}, {behind[node]:g} behind the highest"
-            elif value > top:
-                found.nodes[node] = Observed.MISMATCH, f"has {value:g}, {value - top:g} ahead of the others"
-        return found
+                disagreement.nodes[node] = (
+                    Observed.MISMATCH,
+                    f"has {value:g}, {behind[node]:g} behind the highest",
+                )
+            elif value > reference:
+                disagreement.nodes[node] = (
+                    Observed.MISMATCH,
+                    f"has {value:g}, {value - reference:g} ahead of the others",
+                )
+        return disagreement
 
 
 class NoConflict(NodePredicate, name="no_conflict", short="fact"):
@@ -203,26 +229,33 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         conflicts, among = {}, targets.union(relations.counterparts(view, self))
         for height in ledger.forked:
             by_hash = {
-                d: [n for n in reporters if n in among] for d, reporters in ledger.reports[height].items()
+                digest: [node for node in reporters if node in among]
+                for digest, reporters in ledger.reports[height].items()
             }
-            by_hash = {d: nodes for d, nodes in by_hash.items() if nodes}
+            by_hash = {digest: nodes for digest, nodes in by_hash.items() if nodes}
             if len(by_hash) > 1 and not all(map(targets.isdisjoint, by_hash.values())):
                 conflicts[height] = by_hash
         if not conflicts:
-            return self._compared(view, ledger, among)
+            return self._coverage_evidence(view, ledger, among)
         height = min(conflicts)
-        ranked = sorted(conflicts[height].items(), key=lambda g: -len(g[1]))
-        parts = _sides(ranked, ledger.reports[height])
-        more = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
-        first = min(conflicts, key=lambda h: (_observed_at(conflicts[h], ledger.reports[h]), h))
-        if first != height:  # the violation is dated by this one
-            more += f", first seen at height {first}"
+        ranked = sorted(conflicts[height].items(), key=lambda side: -len(side[1]))
+        side_texts = _describe_sides(ranked, ledger.reports[height])
+        suffix = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
+        first_seen_height = min(
+            conflicts,
+            key=lambda conflict_height: (
+                _observed_at(conflicts[conflict_height], ledger.reports[conflict_height]),
+                conflict_height,
+            ),
+        )
+        if first_seen_height != height:  # the violation is dated by this one
+            suffix += f", first seen at height {first_seen_height}"
         nodes: dict[str, NodeEvidence] = {
-            n: (Observed.MISMATCH, f"has {short(d, [ranked[0][0]])} at height {height}")
-            for d, members in ranked[1:]
-            for n in members
+            node: (Observed.MISMATCH, f"has {short(digest, [ranked[0][0]])} at height {height}")
+            for digest, members in ranked[1:]
+            for node in members
         }
-        reason = f"conflict in {self.fact} at height {height}: {'; '.join(parts)}{more}"
+        reason = f"conflict in {self.fact} at height {height}: {'; '.join(side_texts)}{suffix}"
         return Evidence(
             counterexample=reason,
             nodes=nodes,
@@ -231,27 +264,34 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             causes=(Cause(kind="fork", height=height),),
         )
 
-    def _compared(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
+    def _coverage_evidence(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
         """Collect the coverage: the targets whose hashes were compared with those of another target."""
-        shared, apart = ledger.shared_heights(targets)
+        shared, unshared = ledger.shared_heights(targets)
         branches = unlinked_branches(ledger, targets)
         parallel = parallel_runs(ledger, targets, MAX_UNSHARED_HEIGHTS)
-        tops = sorted(max(shared.get(n, 0), *apart.get(n, ()), 0) for n in targets & ledger.latest.keys())
-        alone = f"cannot be compared: it reported no {self.fact} at a height that the others reported"
+        top_heights = sorted(
+            max(shared.get(target, 0), *unshared.get(target, ()), 0)
+            for target in targets & ledger.latest.keys()
+        )
+        incomparable_text = (
+            f"cannot be compared: it reported no {self.fact} at a height that the others reported"
+        )
         nodes: dict[str, NodeEvidence] = {}
         remedy = ""
         for node in view.ran(self):
             if node not in ledger.latest:
-                numeric = node in view.memory.series(self.fact)
+                is_number = node in view.memory.series(self.fact)
                 nodes[node] = (
-                    (Observed.GAP, NO_HASH.format(self.fact)) if numeric else view.lacks(node, self.fact)
+                    (Observed.GAP, NO_HASH.format(self.fact)) if is_number else view.lacks(node, self.fact)
                 )
-            elif len(tops) > 1 and (
-                node not in shared or sum(h <= tops[-2] for h in apart.get(node, ())) > MAX_UNSHARED_HEIGHTS
+            elif len(top_heights) > 1 and (
+                # Only heights up to the second highest top can have been reported by another node.
+                node not in shared
+                or sum(height <= top_heights[-2] for height in unshared.get(node, ())) > MAX_UNSHARED_HEIGHTS
             ):
                 nodes[node] = (
                     Observed.GAP,
-                    alone + (f" since height {shared[node]}" if node in shared else ""),
+                    incomparable_text + (f" since height {shared[node]}" if node in shared else ""),
                 )
                 remedy = BY_HEIGHT
             elif (branch := branches.get(node)) and min(
@@ -265,11 +305,13 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             else:
                 nodes[node] = Observed.MATCH, "has no conflicting hash"
         standstill = no_growth(self.fact, ledger)
-        heights = sum(any(len(by) > 1 for by in hashes.values()) for hashes in ledger.reports.values())
+        compared_heights = sum(
+            any(len(reporters) > 1 for reporters in hashes.values()) for hashes in ledger.reports.values()
+        )
         return Evidence(
             summary=f"one hash at each of {len(ledger.reports)} heights",
             nodes=nodes,
-            coverage=(Coverage(f"{self.fact} heights compared between nodes", heights, minimum=0),),
+            coverage=(Coverage(f"{self.fact} heights compared between nodes", compared_heights, minimum=0),),
             gaps=() if ledger.top > 0 else (standstill,),
             caveats=audit_caveats(view, self.fact) + (() if ledger.has_grown else (standstill.text,)),
             remedy=remedy,
@@ -283,31 +325,33 @@ def _observed_at(sides: Mapping[str, list[str]], times: Mapping[str, Mapping[str
     return sorted(min(times[digest][node] for node in nodes) for digest, nodes in sides.items())[1]
 
 
-def _sides(ranked: list[tuple[str, list[str]]], times: Mapping[str, Mapping[str, float]]) -> list[str]:
+def _describe_sides(
+    ranked: list[tuple[str, list[str]]], times: Mapping[str, Mapping[str, float]]
+) -> list[str]:
     """Describe who reported which hash at a height. A node that replaced its block is named only once."""
-    hashes: dict[str, list[str]] = {}
+    digests_by_node: dict[str, list[str]] = {}
     for digest, members in ranked:
         for node in members:
-            hashes.setdefault(node, []).append(digest)
+            digests_by_node.setdefault(node, []).append(digest)
     sides: dict[tuple[str, ...], list[str]] = {}
-    for node, own in hashes.items():
-        in_order = sorted((times[digest][node], digest) for digest in own)
+    for node, node_digests in digests_by_node.items():
+        in_order = sorted((times[digest][node], digest) for digest in node_digests)
         sides.setdefault(tuple(digest for _, digest in in_order), []).append(node)
     parts = []
     for digests, members in sorted(sides.items(), key=lambda side: len(side[0]) > 1):
         verb = "had" if len(digests) > 1 else "has" if len(members) == 1 else "have"
-        shown = ", then ".join(short(digest, dict(ranked[:3])) for digest in digests)
-        parts.append(f"{names(members, 5)} {verb} {shown}")
+        hash_texts = ", then ".join(short(digest, dict(ranked[:3])) for digest in digests)
+        parts.append(f"{names(members, 5)} {verb} {hash_texts}")
     return parts
 
 
-def _counts(view: View, fall: Decrease) -> bool:
+def _is_in_window(view: View, decrease: Decrease) -> bool:
     """Return whether a decrease belongs to the window.
 
     An ``after`` window opens when all targets of the fault are back, which is after their first responses.
     """
-    restarts = view.memory.restarts.get(fall.node, ()) if view.phase == "after" else ()
-    return fall.t >= view.since or any(view.begun <= at <= fall.t for at in restarts)
+    restarts = view.memory.restarts.get(decrease.node, ()) if view.phase == "after" else ()
+    return decrease.t >= view.since or any(view.begun <= restart <= decrease.t for restart in restarts)
 
 
 class NeverBack(NodePredicate, name="never_back", short="fact"):
@@ -334,34 +378,46 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
             node: (Observed.MATCH, "never went back") if node in reporting else view.lacks(node, self.fact)
             for node in view.ran(self)
         }
-        falls = [f for f in view.memory.falls.get(self.fact, ()) if f.node in nodes and _counts(view, f)]
-        falls = [fall for fall in falls if not self._is_resumption(view, fall)]
-        fallen = {fall.node for fall in view.memory.falls.get(self.fact, ())}
-        for node, height in rejoined_forks(ledger, view.begun, fallen) if ledger else ():
+        decreases = [
+            decrease
+            for decrease in view.memory.falls.get(self.fact, ())
+            if decrease.node in nodes and _is_in_window(view, decrease)
+        ]
+        decreases = [decrease for decrease in decreases if not self._is_resumption(view, decrease)]
+        decreased_nodes = {decrease.node for decrease in view.memory.falls.get(self.fact, ())}
+        for node, height in rejoined_forks(ledger, view.begun, decreased_nodes) if ledger else ():
             if node in nodes:
                 text = f"may have replaced its block at height {height}, where nodes on its chain had another"
                 nodes[node] = (Observed.GAP, text)
-        for fall in reversed(falls):
-            nodes[fall.node] = (Observed.MISMATCH, f"{self.fact} {fall.text} at {view.at(fall.t)}")
+        # In reverse, so that a node's earliest decrease is the one that remains.
+        for decrease in reversed(decreases):
+            nodes[decrease.node] = (
+                Observed.MISMATCH,
+                f"{self.fact} {decrease.text} at {view.at(decrease.t)}",
+            )
         return Evidence(
             summary=f"{self.fact} never went back",
             nodes=nodes,
             share=self.share,
             gaps=(no_growth(self.fact, ledger),) if ledger and ledger.top == 0 else (),
             caveats=audit_caveats(view, self.fact),
-            distance=float(len(falls)),
+            distance=float(len(decreases)),
             unit="times",
         )
 
-    def _is_resumption(self, view: View, fall: Decrease) -> bool:
+    def _is_resumption(self, view: View, decrease: Decrease) -> bool:
         """Return whether a restarted node only resumed from the last finalized block that it had stored."""
-        series = view.memory.series(self.fact).get(fall.node)
-        if fall.is_replacement or series is None:
+        series = view.memory.series(self.fact).get(decrease.node)
+        if decrease.is_replacement or series is None:
             return False
-        earlier = (
-            t for t, v in zip(series.times, series.values, strict=True) if t < fall.t and v is not None
+        earlier_times = (
+            t
+            for t, value in zip(series.times, series.values, strict=True)
+            if t < decrease.t and value is not None
         )
-        return lost_only_unstored(view, self.fact, fall.node, max(earlier, default=fall.t), fall.t)
+        return lost_only_unstored(
+            view, self.fact, decrease.node, max(earlier_times, default=decrease.t), decrease.t
+        )
 
 
 class FreshFinal(NodePredicate, name="fresh_final"):
@@ -377,40 +433,52 @@ class FreshFinal(NodePredicate, name="fresh_final"):
     def examine(self, view: View) -> Evidence:
         """Compare each target's finalized height with the greatest height at the window's start."""
         units = {view.memory.layers.unit(fact, view.roster.names) for fact in ("height", "head", self.fact)}
-        is_comparable = len(units - {""}) < 2
-        base = view.memory.highest(("height", "head", *([self.fact] if is_comparable else ())), view.since)
-        if base is None:
+        has_same_unit = len(units - {""}) < 2
+        start_height = view.memory.highest(
+            ("height", "head", *([self.fact] if has_same_unit else ())), view.since
+        )
+        if start_height is None:
             return Evidence(
                 gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
             )
-        behind, linked = 0.0, self._in_head_units(view, base if is_comparable else inf)
-
-        def one(node: str) -> NodeEvidence:
-            nonlocal behind
-            own = view.memory.number(self.fact, node, view.now.t)
-            if own is None:
-                return view.lacks(node, self.fact)
-            if linked.get(node, base) > base:
-                own = max(linked[node], own) if is_comparable else linked[node]
-            elif not is_comparable:
-                return self._not_fresh(view, node, own)
-            behind = max(behind, base + 1 - own)
-            text = f"{self.fact} is at {own:g}, newer than {base:g} wanted"
-            return (Observed.MATCH if own > base else Observed.MISMATCH), text
-
-        nodes = {n: one(n) for n in self.judged(view)}
-        summary = f"{self.fact} is newer than height {base:g}"
-        return Evidence(summary=summary, nodes=nodes, share=self.share, distance=behind, unit="heights")
-
-    def _not_fresh(self, view: View, node: str, own: float) -> NodeEvidence:
-        """Examine a node whose ``fact`` has its own unit, and names no head from inside the window."""
-        heads, final = (view.memory.ledgers.get(fact, Ledger()) for fact in ("head", self.fact))
-        is_known = node in final.tip and any(
-            final.tip[node][1] in hashes for hashes in heads.reports.values()
+        shortfall, finalized_head_heights = (
+            0.0,
+            self._in_head_units(view, start_height if has_same_unit else inf),
         )
-        before = view.memory.highest((self.fact,), view.since)
-        if is_known or (before is not None and own <= before):
-            return Observed.MISMATCH, f"{self.fact} is at {own:g}, a block from before the window"
+
+        def examine_node(node: str) -> NodeEvidence:
+            nonlocal shortfall
+            finalized = view.memory.number(self.fact, node, view.now.t)
+            if finalized is None:
+                return view.lacks(node, self.fact)
+            if finalized_head_heights.get(node, start_height) > start_height:
+                finalized = (
+                    max(finalized_head_heights[node], finalized)
+                    if has_same_unit
+                    else finalized_head_heights[node]
+                )
+            elif not has_same_unit:
+                return self._not_fresh(view, node, finalized)
+            shortfall = max(shortfall, start_height + 1 - finalized)
+            text = f"{self.fact} is at {finalized:g}, newer than {start_height:g} wanted"
+            return (Observed.MATCH if finalized > start_height else Observed.MISMATCH), text
+
+        nodes = {node: examine_node(node) for node in self.judged(view)}
+        summary = f"{self.fact} is newer than height {start_height:g}"
+        return Evidence(summary=summary, nodes=nodes, share=self.share, distance=shortfall, unit="heights")
+
+    def _not_fresh(self, view: View, node: str, finalized: float) -> NodeEvidence:
+        """Examine a node whose ``fact`` has another unit than ``head``, and was not matched to a newer head.
+
+        It fails if its finalized block is certainly old. Otherwise the result is a gap.
+        """
+        heads, finalized_ledger = (view.memory.ledgers.get(fact, Ledger()) for fact in ("head", self.fact))
+        was_reported_as_head = node in finalized_ledger.tip and any(
+            finalized_ledger.tip[node][1] in hashes for hashes in heads.reports.values()
+        )
+        finalized_before = view.memory.highest((self.fact,), view.since)
+        if was_reported_as_head or (finalized_before is not None and finalized <= finalized_before):
+            return Observed.MISMATCH, f"{self.fact} is at {finalized:g}, a block from before the window"
         return Observed.GAP, f"has a {self.fact} block that no node reported as its head"
 
     def _in_head_units(self, view: View, highest: float) -> dict[str, int]:
@@ -418,10 +486,12 @@ class FreshFinal(NodePredicate, name="fresh_final"):
 
         A beacon chain numbers its checkpoints by epoch and its blocks by slot, so only the hash links them.
         """
-        heads, final = (view.memory.ledgers.get(fact, Ledger()).reports for fact in ("head", self.fact))
-        heights = {digest: h for h, hashes in heads.items() for digest in hashes if digest != EMPTY}
-        found: dict[str, int] = {}
-        for number in sorted(number for number in final if number <= highest):
-            for digest in final[number].keys() & heights.keys():
-                found |= dict.fromkeys(final[number][digest], heights[digest])
-        return found
+        heads, finalized = (view.memory.ledgers.get(fact, Ledger()).reports for fact in ("head", self.fact))
+        head_heights = {
+            digest: height for height, hashes in heads.items() for digest in hashes if digest != EMPTY
+        }
+        height_by_node: dict[str, int] = {}
+        for number in sorted(number for number in finalized if number <= highest):
+            for digest in finalized[number].keys() & head_heights.keys():
+                height_by_node |= dict.fromkeys(finalized[number][digest], head_heights[digest])
+        return height_by_node

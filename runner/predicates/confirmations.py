@@ -28,11 +28,13 @@ class Confirmations:
 
         A later block stands in for the anchor if the node reported it while the anchor was still confirmed.
         """
-        examined, until = self._proofs.get(begun, (begun, -inf))
-        new = list(takewhile(lambda item: item[1] > examined, reversed(self._times.items())))
-        for (height, digest), t in sorted(new):
-            reported = ledger.reports.get(height, {}).get(digest, {}).get(node, inf)
-            if height >= anchor and reported <= max(begun, until):
-                until = max(until, t)
-        self._proofs[begun] = new[0][1] if new else examined, until
-        return until
+        last_examined, confirmed_until = self._proofs.get(begun, (begun, -inf))
+        new_confirmations = list(
+            takewhile(lambda item: item[1] > last_examined, reversed(self._times.items()))
+        )
+        for (height, digest), t in sorted(new_confirmations):
+            reported_at = ledger.reports.get(height, {}).get(digest, {}).get(node, inf)
+            if height >= anchor and reported_at <= max(begun, confirmed_until):
+                confirmed_until = max(confirmed_until, t)
+        self._proofs[begun] = new_confirmations[0][1] if new_confirmations else last_examined, confirmed_until
+        return confirmed_until

@@ -37,14 +37,17 @@ class NoCrash(NodePredicate, name="no_crash"):
         index, targets = view.memory.processes, view.targets(self)
         nodes: dict[str, NodeEvidence] = dict.fromkeys(targets, (Observed.MATCH, "did not crash"))
         gaps = {node: gap for node in targets if (gap := _gap(view, node))}
-        for suspect in (one for one in index.suspects if one.node not in index.ambiguous):
+        for suspect in (suspect for suspect in index.suspects if suspect.node not in index.ambiguous):
             if view.since <= suspect.t <= view.until and suspect.node in nodes:
                 gaps[suspect.node] = Gap(
                     f"may have crashed at {view.at(suspect.t)} ({suspect.how})",
                     _UNDER_WRAPPER if suspect.program else "check the node's log for a failed start",
                 )
         nodes |= {node: (Observed.GAP, gap.text) for node, gap in gaps.items()}
-        crashes = [c for c in index.crashes if view.since <= c.t <= view.until and c.node in nodes]
+        crashes = [
+            crash for crash in index.crashes if view.since <= crash.t <= view.until and crash.node in nodes
+        ]
+        # In reverse, so that a node's earliest crash is the one that remains.
         for crash in reversed(crashes):
             nodes[crash.node] = (
                 Observed.MISMATCH,

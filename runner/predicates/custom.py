@@ -167,17 +167,17 @@ class NetworkCheck(CustomPredicate):
     def examine(self, view: View) -> Evidence:
         """Call ``check`` if the facts of every target are current: any target could change the result."""
         current, gaps = self._observe(view)
-        values = {node: f"has {facts}" for node, facts in current.items()}
+        descriptions = {node: f"has {facts}" for node, facts in current.items()}
         if gaps or not current:
-            return Evidence(nodes={n: observed(True, text) for n, text in values.items()} | gaps)
+            return Evidence(nodes={node: observed(True, text) for node, text in descriptions.items()} | gaps)
         try:
             met, text = _call(self.check, current)
         except PluginError as error:
             return Evidence(error=f"'{self.name}' {error}")
         return Evidence(
             summary=text or self.name,
-            nodes={node: observed(met, value) for node, value in values.items()},
-            mismatch=text or f"{self.name} fails: {grouped(values)}",
+            nodes={node: observed(met, description) for node, description in descriptions.items()},
+            mismatch=text or f"{self.name} fails: {grouped(descriptions)}",
         )
 
 

@@ -47,35 +47,38 @@ def uses_judge(cls: type[Predicate]) -> bool:
 
 def decide(predicate: Predicate, view: View) -> Finding:
     """Call a predicate's ``judge``, and derive the result from what it could have observed."""
-    reads: dict[str, set[str]] = {}
+    facts_read: dict[str, set[str]] = {}
     nodes = {
-        name: seen._replace(facts=_RecordedFacts(seen.facts, reads.setdefault(name, set())))
-        for name, seen in view.now.nodes.items()
+        name: node_view._replace(facts=_RecordedFacts(node_view.facts, facts_read.setdefault(name, set())))
+        for name, node_view in view.now.nodes.items()
     }
-    recorded = replace(view, now=replace(view.now, nodes=nodes))
-    earlier = _EarlierView(recorded, _RecordedSnapshot(recorded.now, []))
+    recording_view = replace(view, now=replace(view.now, nodes=nodes))
+    legacy_view = _EarlierView(recording_view, _RecordedSnapshot(recording_view.now, []))
     try:
-        finding = predicate.judge(cast(View, earlier))
+        finding = predicate.judge(cast(View, legacy_view))
         if not isinstance(finding.answer, Answer):
             raise TypeError(f"{finding.answer!r} is not an Answer")
-        if graphs := earlier.now.missing_graphs:
+        if graphs := legacy_view.now.missing_graphs:
             finding = Finding(Answer.UNKNOWN, f"the graph '{graphs[0]}' was not observed")
-        evidence = _evidence(predicate, finding, view, _gaps(predicate, view, reads), reads)
+        evidence = _evidence(predicate, finding, view, _gaps(predicate, view, facts_read), facts_read)
     except (Exception, SystemExit) as error:
         evidence = Evidence(error=f"'{predicate.name}' raised {type(error).__name__}: {error}")
     return soundness.decide(evidence, view, predicate.needs())
 
 
-def _gaps(predicate: Predicate, view: View, reads: Mapping[str, set[str]]) -> dict[str, NodeEvidence]:
+def _gaps(predicate: Predicate, view: View, facts_read: Mapping[str, set[str]]) -> dict[str, NodeEvidence]:
     """Return the nodes for which the facts that ``judge`` read are missing, stale or incomplete."""
-    facts = sorted(set(predicate.needs().facts).union(*reads.values()))
+    facts = sorted(set(predicate.needs().facts).union(*facts_read.values()))
     gaps = dict(observations.unobserved(view, facts))
-    for node in reads.keys() - gaps.keys():
-        absent = sorted(fact for fact in reads[node] if view.fact(node, fact) is None)
+    for node in facts_read.keys() - gaps.keys():
+        absent = sorted(fact for fact in facts_read[node] if view.fact(node, fact) is None)
         # A fact that no node has is an alternative, if the predicate found another one.
-        if lost := [f for f in absent if f in view.memory.known or len(absent) == len(reads[node])]:
-            gaps[node] = view.lacks(node, lost[0])
-    for node, fact in product(reads, ("", *facts)) if predicate.is_cumulative() else ():
+        if missing := [
+            fact for fact in absent if fact in view.memory.known or len(absent) == len(facts_read[node])
+        ]:
+            gaps[node] = view.lacks(node, missing[0])
+    # A cumulative predicate needs an unbroken history of each fact, and of the node itself (fact "").
+    for node, fact in product(facts_read, ("", *facts)) if predicate.is_cumulative() else ():
         if not fact or fact in view.memory.known:
             gaps |= {node: gap} if (gap := observations.incomplete_history(view, node, fact)) else {}
     return gaps
@@ -86,14 +89,15 @@ def _evidence(
     finding: Finding,
     view: View,
     gaps: Mapping[str, NodeEvidence],
-    reads: Mapping[str, set[str]],
+    facts_read: Mapping[str, set[str]],
 ) -> Evidence:
+    """Convert the result of a legacy ``judge`` to evidence, by the rules in the module's docstring."""
     evidence = Evidence(
         summary=finding.reason, distance=finding.distance, unit=finding.unit, overall=finding.overall
     )
     targets = view.judged(predicate) if isinstance(predicate, Targets) else view.running()
     unobserved = {node: gaps[node] for node in targets if node in gaps}
-    stands = predicate.is_cumulative()  # an event in the history needs no current observation
+    is_cumulative = predicate.is_cumulative()  # an event in the history needs no current observation
     if finding.answer is not Answer.VIOLATED and (finding.early or finding.neutral):
         if finding.early and view.now.t - view.span_start <= EARLY_HOLDS * view.lately_s:
             return replace(evidence, pending=Gap(finding.reason, "lengthen the window"))
@@ -101,21 +105,27 @@ def _evidence(
             return replace(evidence, nodes={})
         finding = finding._replace(answer=Answer.UNKNOWN, nodes={})
     share = vars(predicate).get("share", "all")
+    # Keep the per-node results if they reproduce the overall result, and overlay the gaps on them.
     if finding.nodes and isinstance(share, str) and _result(finding.nodes, share) is finding.answer:
         nodes = _outcomes(finding.nodes)
         for node in (nodes.keys() & gaps.keys()) | unobserved.keys():
-            if not (stands and node in nodes and nodes[node][0] is Observed.MISMATCH):
+            if not (is_cumulative and node in nodes and nodes[node][0] is Observed.MISMATCH):
                 nodes[node] = gaps[node]
         return replace(evidence, nodes=nodes, share=share)
     if finding.answer is Answer.UNKNOWN:
         return replace(evidence, gaps=(Gap(finding.reason, REMEDY),))
     if finding.answer is Answer.HELD:
         return replace(
-            evidence, nodes={n: unobserved.get(n) or (Observed.MATCH, finding.reason) for n in targets}
+            evidence,
+            nodes={node: unobserved.get(node) or (Observed.MATCH, finding.reason) for node in targets},
         )
-    caveats = {n: gap for n, gap in unobserved.items() if view.negated or (reads.get(n) and not stands)}
-    if caveats:
-        return replace(evidence, nodes=caveats)
+    blocking_gaps = {
+        node: gap
+        for node, gap in unobserved.items()
+        if view.negated or (facts_read.get(node) and not is_cumulative)
+    }
+    if blocking_gaps:
+        return replace(evidence, nodes=blocking_gaps)
     return replace(evidence, counterexample=finding.reason or f"'{predicate.name}' is violated")
 
 
@@ -133,6 +143,7 @@ def _outcomes(nodes: Mapping[str, Judged]) -> dict[str, NodeEvidence]:
 
 
 def _result(nodes: Mapping[str, Judged], share: str) -> Answer:
+    """Combine the nodes' results under a ``share``; unknown if the unknown nodes could decide it."""
     answers = [answer for answer, _ in nodes.values()]
     held, unknown = answers.count(Answer.HELD), answers.count(Answer.UNKNOWN)
     possible = soundness.possible_results(parse_share(share), held, unknown, len(answers))
@@ -189,25 +200,31 @@ class _EarlierView:
         return self._view.top_height[0]
 
     def every_s(self, fact: str) -> float | None:
+        """Return the usual time between two rises of a fact, or None if it is unknown."""
         interval = self._view.memory.interval(fact)
         return interval.rise_s if interval else None
 
     def lately(self, fact: str) -> float | None:
+        """Return how far back a rise of the fact counts as recent, or None if its interval is unknown."""
         every_s = self.every_s(fact)
         return None if every_s is None else max(self._view.lately_s, INTERVALS * every_s)
 
     def silence(self, name: str) -> str:
+        """Describe why a node gave no response."""
         return observations.no_response(self._view.node(name))[1]
 
     def silent(self, name: str) -> Judged | None:
+        """Return an unknown result for a node that does not respond, and None for one that does."""
         return None if self._view.node(name).answers else (Answer.UNKNOWN, self.silence(name))
 
     def lacks(self, name: str, fact: str) -> Judged:
         return Answer.UNKNOWN, self._view.lacks(name, fact)[1]
 
     def untold(self, fact: str, name: str) -> Judged | None:
+        """Return an unknown result if a node's history of the fact has a gap in the window, else None."""
         gap = observations.incomplete_history(self._view, name, fact)
         return (Answer.UNKNOWN, gap[1]) if gap else None
 
     def each(self, targets: Targets, share: str, judge: Callable[[str], Judged], **rest: Any) -> Finding:
+        """Judge each running target that responds, and combine the results under ``share``."""
         return over_nodes({n: self.silent(n) or judge(n) for n in self._view.judged(targets)}, share, **rest)

@@ -186,35 +186,41 @@ class FactHistory:
             layer.record(t, changes, sampled=sampled)
         for _, facts, _ in changes:
             if not self.known.issuperset(facts):
-                self.known.update(name for name, value in facts.items() if value is not None)
+                self.known.update(fact for fact, value in facts.items() if value is not None)
         grouped = SampleChanges(changes, self._about)
-        for name, node in grouped.gone:
-            self._record_absence(t, node, name)
-        for name, node, text in grouped.texts():
-            self.texts.setdefault(name, {}).setdefault(node, Series()).add(t, text)
+        for fact, node in grouped.gone:
+            self._record_absence(t, node, fact)
+        for fact, node, text in grouped.texts():
+            self.texts.setdefault(fact, {}).setdefault(node, Series()).add(t, text)
         numbers = grouped.numbers()
         for group in grouped.points():
-            self._points(t, group)
+            self._record_points(t, group)
             if group.tip:
                 key = group.name, group.tip[0]
                 numbers[key] = [*numbers[key], *group.nodes] if key in numbers else group.nodes
         decreases = [
-            (node, name, f"fell from {before:g} to {number:g}")
-            for (name, number), nodes in numbers.items()
-            for node, before in self._numbers(t, name, number, nodes, sampled)
+            (node, fact, f"fell from {previous:g} to {number:g}")
+            for (fact, number), nodes in numbers.items()
+            for node, previous in self._record_number(t, fact, number, nodes, sampled)
         ]
-        for node, name, text in sorted(decreases, key=lambda f: grouped.order[f[0]]) if decreases else ():
-            self._fell(t, node, name, text)
+        for node, fact, text in (
+            sorted(decreases, key=lambda decrease: grouped.order[decrease[0]]) if decreases else ()
+        ):
+            self._record_decrease(t, node, fact, text)
 
     def record_logged(self, t: float, lines: Mapping[str, Sequence[Mapping[str, Any]]]) -> None:
         """Record the facts of each node's log lines, in order and just before the sample at ``t``."""
         self.logged = lines
-        for back in range(max(map(len, lines.values()), default=0), 0, -1):
-            changes: list[Change] = [(node, of[-back], {}) for node, of in lines.items() if len(of) >= back]
-            self.record(t - back * LINE_STEP_S, changes, sampled=False)
+        for from_end in range(max(map(len, lines.values()), default=0), 0, -1):
+            changes: list[Change] = [
+                (node, node_lines[-from_end], {})
+                for node, node_lines in lines.items()
+                if len(node_lines) >= from_end
+            ]
+            self.record(t - from_end * LINE_STEP_S, changes, sampled=False)
 
     def confirm(self, t: float, node: str, confirmed: Mapping[str, Sequence[Sequence[Any]]]) -> None:
-        """Take the blocks, by fact, that were read again at a node and found unchanged."""
+        """Record the blocks, by fact, that were read again at a node and found unchanged."""
         for layer in self.by_layer.values():
             layer.confirm(t, node, confirmed)
         for fact, points in confirmed.items():
@@ -229,15 +235,15 @@ class FactHistory:
             layer.forget(node)
         for fact in (*self._columns, *self.texts):
             self._before_wipe[fact, node] = self.values(fact, node, -inf)
-        for ledger in (*self.ledgers.values(), *(p.ledger for p in self._pairs.values())):
+        for ledger in (*self.ledgers.values(), *(pairs.ledger for pairs in self._pairs.values())):
             ledger.forget(node)
         self.reorgs.forget(node)
         for pairs in self._pairs.values():
             pairs.until.pop(node, None)
         for column in self._columns.values():
             column.forget(node)
-        for of in self.texts.values():
-            of.pop(node, None)
+        for series_by_node in self.texts.values():
+            series_by_node.pop(node, None)
 
     def _record_absence(self, t: float, node: str, name: str) -> None:
         """Record that a node stopped reporting a fact."""
@@ -246,33 +252,38 @@ class FactHistory:
         if name in self.texts and node in self.texts[name]:
             self.texts[name][node].add(t, None)
 
-    def _numbers(
-        self, t: float, name: str, value: float, nodes: Sequence[str], sampled: bool
+    def _record_number(
+        self, t: float, fact: str, value: float, nodes: Sequence[str], sampled: bool
     ) -> list[tuple[str, float]]:
         """Record a number for several nodes. Return (node, previous value) for each decrease."""
-        if name not in self._columns:
-            self._columns[name], self.paces[name] = (
+        if fact not in self._columns:
+            self._columns[fact], self.paces[fact] = (
                 Column(),
                 IntervalEstimator(disturbed=t > self.first_fault),
             )
-        pace = self.paces[name]
-        if sampled and (pace.top is None or value > pace.top):
-            pace.record(t, value)
-        return self._columns[name].record(t, value, nodes)
+        estimator = self.paces[fact]
+        if sampled and (estimator.top is None or value > estimator.top):
+            estimator.record(t, value)
+        return self._columns[fact].record(t, value, nodes)
 
-    def _points(self, t: float, group: PointGroup) -> None:
-        name = group.name
-        if name not in self.ledgers:
-            self.ledgers[name] = Ledger()
+    def _record_points(self, t: float, group: PointGroup) -> None:
+        """Record the blocks that a group of nodes reported, and each replaced block as a decrease."""
+        fact = group.name
+        if fact not in self.ledgers:
+            self.ledgers[fact] = Ledger()
         points = group.points()
-        if name == "head":
+        if fact == "head":
             self.reorgs.record(t, group.nodes, points, group.tip)
-        for node, found in self.ledgers[name].record_all(t, group.nodes, points, group.tip):
-            for height, old, new in found:
-                self._fell(t, node, name, f"replaced {old[:8]} by {new[:8]} at height {height}", True)
+        for node, replaced in self.ledgers[fact].record_all(t, group.nodes, points, group.tip):
+            for height, old, new in replaced:
+                self._record_decrease(
+                    t, node, fact, f"replaced {old[:8]} by {new[:8]} at height {height}", True
+                )
 
-    def _fell(self, t: float, node: str, name: str, text: str, is_replacement: bool = False) -> None:
-        self.falls.setdefault(name, []).append(Decrease(t, node, text, is_replacement))
+    def _record_decrease(
+        self, t: float, node: str, fact: str, text: str, is_replacement: bool = False
+    ) -> None:
+        self.falls.setdefault(fact, []).append(Decrease(t, node, text, is_replacement))
 
     def series(self, fact: str) -> Mapping[str, Series[float]]:
         """Return each node's time series of a numeric fact, or of a point's height."""
@@ -281,10 +292,10 @@ class FactHistory:
 
     def values(self, fact: str, node: str, since: float) -> list[tuple[float, Any]]:
         """Return a node's last value up to ``since`` and all later ones, with their times, across wipes."""
-        every = set(self._before_wipe.get((fact, node), ()))
+        timed_values = set(self._before_wipe.get((fact, node), ()))
         for series in (self.series(fact).get(node), self.texts.get(fact, {}).get(node)):
-            every.update(zip(series.times, series.values, strict=True) if series else ())
-        pairs = sorted((pair for pair in every if pair[1] is not None), key=lambda pair: pair[0])
+            timed_values.update(zip(series.times, series.values, strict=True) if series else ())
+        pairs = sorted((pair for pair in timed_values if pair[1] is not None), key=lambda pair: pair[0])
         return pairs[max(0, bisect_right(pairs, since, key=lambda pair: pair[0]) - 1) :]
 
     def interval(self, fact: str) -> Interval | None:
@@ -302,9 +313,10 @@ class FactHistory:
         key = (tuple(facts), t)
         if key in self._highest:
             return self._highest[key]
-        all_series = (s for fact in key[0] for s in self.series(fact).values())
-        values = (v for s in all_series for v in s.values[: bisect_right(s.times, t)])
-        maximum = max((v for v in values if v is not None), default=None)
+        all_series = (series for fact in key[0] for series in self.series(fact).values())
+        values = (value for series in all_series for value in series.values[: bisect_right(series.times, t)])
+        maximum = max((value for value in values if value is not None), default=None)
+        # Only a result for the past is final, and can be cached.
         if t < self._until:
             self._highest[key] = maximum
         return maximum
@@ -331,17 +343,19 @@ class Pairs:
 
     def take(self, values: Mapping[str, Series[Any]], counts: Mapping[str, Series[float]]) -> None:
         """Add the reports since the previous call, in time order."""
-        fresh: list[tuple[float, str, Point]] = []
+        new_reports: list[tuple[float, str, Point]] = []
         for node, series in values.items():
-            count = counts.get(node)
-            if count is None:
+            counter = counts.get(node)
+            if counter is None:
                 continue
             until = self.until.get(node, float("-inf"))
-            times = {t for s in (series, count) for t in s.times[bisect_right(s.times, until) :]}
+            times = {
+                t for source in (series, counter) for t in source.times[bisect_right(source.times, until) :]
+            }
             for t in times:
-                height, value = count.at(t), series.at(t)
+                height, value = counter.at(t), series.at(t)
                 if height is not None and value is not None:
-                    fresh.append((t, node, (int(height), str(value))))
+                    new_reports.append((t, node, (int(height), str(value))))
             self.until[node] = max(times, default=until)
-        for t, node, point in sorted(fresh, key=lambda f: f[0]):
+        for t, node, point in sorted(new_reports, key=lambda report: report[0]):
             self.ledger.record(t, node, [point], point)

@@ -22,8 +22,11 @@ class Branch:
 
     def fork(self, other: Branch) -> int | None:
         """Return the greatest height at which the two branches differ, or None."""
-        few, many = sorted((self.chain, other.chain), key=len)
-        return max((h for h, digest in few.items() if many.get(h, digest) != digest), default=None)
+        shorter, longer = sorted((self.chain, other.chain), key=len)
+        return max(
+            (height for height, digest in shorter.items() if longer.get(height, digest) != digest),
+            default=None,
+        )
 
     def merge(self, other: Branch) -> None:
         """Merge another branch into this branch."""
@@ -53,8 +56,8 @@ class ReportedChain:
     @property
     def lowest(self) -> int:
         """The lowest height at which the chain can be compared."""
-        near = self.tip[0] - self.lag
-        return near if self.before is None else min(near, self.before)
+        within_lag = self.tip[0] - self.lag
+        return within_lag if self.before is None else min(within_lag, self.before)
 
 
 def branches(nodes: Mapping[str, ReportedChain]) -> list[Branch]:
@@ -67,7 +70,7 @@ def branches(nodes: Mapping[str, ReportedChain]) -> list[Branch]:
     for height in range(max(height for height, _ in by_tip), lowest - 1, -1):
         if len(result) == 1 or _settled(result):
             break
-        result = _at(height, result, nodes)
+        result = _merge_at_height(height, result, nodes)
     return sorted(result, key=lambda branch: -len(branch.nodes))
 
 
@@ -78,23 +81,25 @@ def _settled(branches: list[Branch]) -> bool:
     )
 
 
-def _at(height: int, branches: list[Branch], nodes: Mapping[str, ReportedChain]) -> list[Branch]:
+def _merge_at_height(height: int, branches: list[Branch], nodes: Mapping[str, ReportedChain]) -> list[Branch]:
     """Merge branches whose nodes reported the same hash at a height."""
     result: list[Branch] = []
     by_hash: dict[str, list[Branch]] = {}
     for branch in branches:
-        digest = next((d for n in branch.nodes if (d := nodes[n].at(height)) is not None), None)
+        digest = next(
+            (reported for node in branch.nodes if (reported := nodes[node].at(height)) is not None), None
+        )
         if digest is None:
             result.append(branch)
             continue
         branch.chain[height] = digest
-        same = by_hash.setdefault(digest, [])
-        for other in same:
+        same_hash = by_hash.setdefault(digest, [])
+        for other in same_hash:
             if digest != EMPTY and other.fork(branch) is None and _near(height, nodes, other, branch):
                 other.merge(branch)
                 break
         else:
-            same.append(branch)
+            same_hash.append(branch)
             result.append(branch)
     return result
 

@@ -33,7 +33,7 @@ NO_BASELINE = Gap(
 
 
 def with_udp_notes(view: View, graph: str, found: Evidence) -> Evidence:
-    """Add the resolution of UDP edges to the evidence, or the reason why they are unknown."""
+    """Return the evidence ``found`` with the caveats of UDP edges, or a gap if these edges are unknown."""
     udp = view.now.udp
     if udp is None or graph not in ("overlay", "sockets"):
         return found
@@ -61,7 +61,7 @@ def adjacency(view: View, graph: str) -> Mapping[str, frozenset[str]] | None:
     block, cut = graph_algorithms.block_of(view.now.reach), view.now.reach[1]
     return {
         a: frozenset(
-            b for b in running if a != b and not _cut(block, cut, a, b) and not _cut(block, cut, b, a)
+            b for b in running if a != b and not _is_cut(block, cut, a, b) and not _is_cut(block, cut, b, a)
         )
         for a in running
     }
@@ -72,12 +72,12 @@ def components(view: View, graph: str) -> graph_algorithms.Components | None:
     if graph == "reach":
         if view.now.reach is None:
             return None
-        return graph_algorithms.reach_components(view.now.reach, _settled(view, view.running()))
+        return graph_algorithms.reach_components(view.now.reach, _without_escaped(view, view.running()))
     edges = edges_of(view, graph)
     return None if edges is None else graph_algorithms.components(edges, view.running())
 
 
-def _settled(view: View, nodes: tuple[str, ...]) -> tuple[str, ...]:
+def _without_escaped(view: View, nodes: tuple[str, ...]) -> tuple[str, ...]:
     """Exclude the nodes that had escaped the faults during the reachability scan."""
     return tuple(n for n in nodes if n not in view.now.escaped) if view.now.escaped else nodes
 
@@ -88,22 +88,25 @@ def edges_of(view: View, graph: str) -> graph_algorithms.Edges | None:
     A reported graph has only its known edges, so results on it must pass through ``within_coverage``.
     """
     if graph == "reach":
-        near = adjacency(view, graph)
+        neighbors = adjacency(view, graph)
         return (
-            None if near is None else graph_algorithms.Edges((a, b) for a in near for b in near[a] if a < b)
+            None
+            if neighbors is None
+            else graph_algorithms.Edges((a, b) for a in neighbors for b in neighbors[a] if a < b)
         )
     if graph not in OBSERVED_GRAPHS:
         return current_graph(view, graph).edges
     return view.now.sockets if graph == "sockets" else view.now.overlay
 
 
-def _cut(block: Mapping[str, int], cut: frozenset[tuple[int, int]], a: str, b: str) -> bool:
+def _is_cut(block: Mapping[str, int], cut: frozenset[tuple[int, int]], a: str, b: str) -> bool:
+    """Return whether the link from ``a`` to ``b`` is cut. A node in no block counts as unreachable."""
     return a not in block or b not in block or (block[a], block[b]) in cut
 
 
 def sizes(parts: graph_algorithms.Components | list[frozenset[str]]) -> str:
     """Format component sizes, as in ``components of 7 and 2 nodes``."""
-    counts = [str(len(p)) for p in parts]
+    counts = [str(len(part)) for part in parts]
     text = counts[0] if len(counts) == 1 else f"{', '.join(counts[:-1])} and {counts[-1]}"
     if len(counts) > 8:
         text = f"{', '.join(counts[:6])} and {len(counts) - 6} smaller ones"
@@ -137,8 +140,9 @@ class GraphPredicate(NodePredicate):
         return at_both_ends(view, self.graph, self._within_coverage)
 
     def _within_coverage(self, view: View) -> Evidence:
-        found, targets = with_udp_notes(view, self.graph, self.examine_graph(view)), self.judged(view)
-        return within_coverage(view, self.graph, targets, found, local=self.local, stable=self.stable)
+        """Examine the graph, then allow for UDP edges and for missing peer lists."""
+        evidence, targets = with_udp_notes(view, self.graph, self.examine_graph(view)), self.judged(view)
+        return within_coverage(view, self.graph, targets, evidence, local=self.local, stable=self.stable)
 
     def needs(self) -> Needs:
         """Require current peer lists for a reported graph."""
@@ -161,34 +165,34 @@ class Connected(GraphPredicate, name="connected"):
     def examine_graph(self, view: View) -> Evidence:
         """Check which targets are in the component that contains the most targets."""
         judged, parts = self.judged(view), components(view, self.graph)
-        targets = relations.compared(view, self, judged)
+        compared_nodes = relations.compared(view, self, judged)
         if self.graph == "reach":
-            judged, targets = _settled(view, judged), _settled(view, targets)
+            judged, compared_nodes = _without_escaped(view, judged), _without_escaped(view, compared_nodes)
         if parts is None:
             return GRAPH_UNOBSERVED
         if not judged:
             return Evidence(nodes={})
-        order, target_set = view.roster.names, set(targets)
-        groups = sorted((p & target_set for p in parts if p & target_set), key=len, reverse=True)
-        main = groups[0]
-        outside = [n for n in order if n in target_set and n not in main]
+        node_order, target_set = view.roster.names, set(compared_nodes)
+        groups = sorted((part & target_set for part in parts if part & target_set), key=len, reverse=True)
+        largest = groups[0]
+        outside = [node for node in node_order if node in target_set and node not in largest]
         verb = "does" if len(outside) == 1 else "do"
         nodes: dict[str, NodeEvidence] = {
-            n: (Observed.MATCH, "connected")
-            if n in main
-            else (Observed.MISMATCH, f"has no connection to the other {len(main)}")
-            for n in targets
+            node: (Observed.MATCH, "connected")
+            if node in largest
+            else (Observed.MISMATCH, f"has no connection to the other {len(largest)}")
+            for node in compared_nodes
         }
         if self.share == "all":
-            nodes |= relations.without_majority(nodes, outside, f"is in a component of only {len(main)}")
+            nodes |= relations.without_majority(nodes, outside, f"is in a component of only {len(largest)}")
         evidence = Evidence(
             summary="connected" if outside else "all are connected",
-            mismatch=f"{names(outside)} {verb} not connect to the other {len(main)}: {sizes(groups)}"
+            mismatch=f"{names(outside)} {verb} not connect to the other {len(largest)}: {sizes(groups)}"
             if outside
             else "",
             nodes=nodes,
             share=self.share,
-            distance=float(max(0, parse_share(self.share).least(len(targets)) - len(main))),
+            distance=float(max(0, parse_share(self.share).least(len(compared_nodes)) - len(largest))),
             unit="nodes",
         )
         return relations.about_targets(evidence, judged)
@@ -203,20 +207,20 @@ class Isolated(GraphPredicate, name="isolated"):
 
     def examine_graph(self, view: View) -> Evidence:
         """Check that each target has no neighbor."""
-        near = adjacency(view, self.graph)
-        if near is None:
+        neighbors = adjacency(view, self.graph)
+        if neighbors is None:
             return GRAPH_UNOBSERVED
 
-        def one(node: str) -> NodeEvidence:
-            found = sorted(near[node])
-            if not found:
+        def examine_node(node: str) -> NodeEvidence:
+            peers = sorted(neighbors[node])
+            if not peers:
                 return Observed.MATCH, "has no connection"
-            return Observed.MISMATCH, f"is connected to {names(found)}"
+            return Observed.MISMATCH, f"is connected to {names(peers)}"
 
-        nodes = {n: one(n) for n in self.judged(view)}
-        most = float(max((len(near[n]) for n in nodes), default=0))
+        nodes = {node: examine_node(node) for node in self.judged(view)}
+        max_degree = float(max((len(neighbors[node]) for node in nodes), default=0))
         return Evidence(
-            nodes=nodes, share=self.share, summary="no connection", distance=most, unit="connections"
+            nodes=nodes, share=self.share, summary="no connection", distance=max_degree, unit="connections"
         )
 
 
@@ -239,16 +243,20 @@ class MatchesModel(GraphPredicate, name="matches_model"):
 
     def examine_graph(self, view: View) -> Evidence:
         """Check that each target's links match the model."""
-        targets = _settled(view, self.judged(view))
+        targets = _without_escaped(view, self.judged(view))
         model = graph_algorithms.as_reach(view.now.model.get("cuts"), view.roster.names)
-        pairs = _settled(view, relations.compared(view, self, targets))
-        wrong = self._by_reach(view, pairs, model) if self.graph == "reach" else self._by_edges(view, model)
-        if wrong is None:
+        compared_nodes = _without_escaped(view, relations.compared(view, self, targets))
+        mismatches = (
+            self._by_reach(view, compared_nodes, model)
+            if self.graph == "reach"
+            else self._by_edges(view, model)
+        )
+        if mismatches is None:
             return GRAPH_UNOBSERVED
         nodes: dict[str, NodeEvidence] = dict.fromkeys(
             targets, (Observed.MATCH, "connectivity matches the model")
         )
-        for node, text in wrong.items():
+        for node, text in mismatches.items():
             if node in nodes:
                 nodes[node] = (Observed.MISMATCH, text)
         return Evidence(nodes=nodes, share=self.share, summary="connectivity matches the model")
@@ -256,43 +264,47 @@ class MatchesModel(GraphPredicate, name="matches_model"):
     def _by_reach(
         self, view: View, targets: tuple[str, ...], model: graph_algorithms.Reach
     ) -> dict[str, str] | None:
+        """Describe each target whose observed reachability differs from the model; None if unobserved."""
         if view.now.reach is None:
             return None
         observed, modeled = graph_algorithms.block_of(view.now.reach), graph_algorithms.block_of(model)
         # Nodes in the same block of both the model and the observation are compared once.
         classes: dict[tuple[int, int], list[str]] = {}
-        for n in targets:
-            classes.setdefault((modeled.get(n, 0), observed.get(n, -1)), []).append(n)
+        for node in targets:
+            classes.setdefault((modeled.get(node, 0), observed.get(node, -1)), []).append(node)
         mismatches: dict[str, str] = {}
-        for (ma, oa), sources in classes.items():
-            for (mb, ob), sinks in classes.items():
+        for (source_modeled, source_observed), sources in classes.items():
+            for (sink_modeled, sink_observed), sinks in classes.items():
                 if sources is sinks and len(sources) == 1:
                     continue
-                expect_cut, is_cut = (ma, mb) in model[1], -1 in (oa, ob) or (oa, ob) in view.now.reach[1]
+                expect_cut = (source_modeled, sink_modeled) in model[1]
+                observed_blocks = source_observed, sink_observed
+                is_cut = -1 in observed_blocks or observed_blocks in view.now.reach[1]  # -1: in no block
                 if expect_cut != is_cut:
                     text = "reaches {} despite the partition" if expect_cut else "does not reach {}"
-                    for n in sources:
-                        others = [s for s in sinks if s != n]
-                        mismatches.setdefault(n, text.format(names(others, 3)))
+                    for node in sources:
+                        others = [sink for sink in sinks if sink != node]
+                        mismatches.setdefault(node, text.format(names(others, 3)))
         return mismatches
 
     def _by_edges(self, view: View, model: graph_algorithms.Reach) -> dict[str, str] | None:
+        """Describe each node that crosses a partition or is isolated on its side; None if unobserved."""
         edges, parts = edges_of(view, self.graph), components(view, self.graph)
         if edges is None or parts is None:
             return None
         running, block = set(view.running()), graph_algorithms.block_of(model)
-        wrong: dict[str, str] = {}
+        mismatches: dict[str, str] = {}
         for a, b in sorted(edges):
-            if {a, b} <= running and (_cut(block, model[1], a, b) or _cut(block, model[1], b, a)):
-                wrong.setdefault(a, f"is connected to {b} despite the partition")
-                wrong.setdefault(b, f"is connected to {a} despite the partition")
-        for part in graph_algorithms.reach_components(model, view.running()):
-            main = max((p & part for p in parts), key=len)
-            for node in part - main:
-                wrong.setdefault(
-                    node, f"has no connection to the other {len(main)} on its side of the partition"
+            if {a, b} <= running and (_is_cut(block, model[1], a, b) or _is_cut(block, model[1], b, a)):
+                mismatches.setdefault(a, f"is connected to {b} despite the partition")
+                mismatches.setdefault(b, f"is connected to {a} despite the partition")
+        for side in graph_algorithms.reach_components(model, view.running()):
+            largest = max((component & side for component in parts), key=len)
+            for node in side - largest:
+                mismatches.setdefault(
+                    node, f"has no connection to the other {len(largest)} on its side of the partition"
                 )
-        return wrong
+        return mismatches
 
 
 class DegreeRecovers(GraphPredicate, name="degree_recovers"):
@@ -310,32 +322,32 @@ class DegreeRecovers(GraphPredicate, name="degree_recovers"):
 
     def examine_graph(self, view: View) -> Evidence:
         """Compare each target's degree with its baseline."""
-        near, baseline = adjacency(view, self.graph), graph_baseline(view)
-        before = baseline.degrees.get(self.graph) if baseline else None
-        if near is None:
+        neighbors, baseline = adjacency(view, self.graph), graph_baseline(view)
+        degrees_before = baseline.degrees.get(self.graph) if baseline else None
+        if neighbors is None:
             return GRAPH_UNOBSERVED
-        if not before:
+        if not degrees_before:
             return Evidence(gaps=(NO_BASELINE,))
         nodes: dict[str, NodeEvidence] = {}
-        missing = 0.0
+        shortfall = 0.0
         for node in self.judged(view):
-            if node not in before:
+            if node not in degrees_before:
                 nodes[node] = (Observed.GAP, "had no known peer before the fault")
                 continue
-            wanted = max(1, math.ceil(self.to * before[node] - 1e-9))
-            degree = len(near[node])
-            missing = max(missing, wanted - degree)
-            if degree >= wanted:
-                nodes[node] = (Observed.MATCH, f"has {degree} connections, {before[node]:g} before")
+            required = max(1, math.ceil(self.to * degrees_before[node] - 1e-9))
+            degree = len(neighbors[node])
+            shortfall = max(shortfall, required - degree)
+            if degree >= required:
+                nodes[node] = (Observed.MATCH, f"has {degree} connections, {degrees_before[node]:g} before")
             else:
-                text = f"has {degree} connections, {before[node]:g} before ({wanted} wanted)"
+                text = f"has {degree} connections, {degrees_before[node]:g} before ({required} wanted)"
                 nodes[node] = (Observed.MISMATCH, text)
         return Evidence(
             nodes=nodes,
             share=self.share,
             summary="the peer counts have recovered",
             remedy="expect 'connected' in 'before: faults', or exclude nodes that join later with 'but'",
-            distance=missing,
+            distance=shortfall,
             unit="connections",
         )
 
@@ -348,18 +360,18 @@ class NoCutVertex(GraphPredicate, name="no_cut_vertex"):
         edges = edges_of(view, self.graph)
         if edges is None:
             return GRAPH_UNOBSERVED
-        found = graph_algorithms.cut_vertices(edges, view.running())
+        cut_vertices = graph_algorithms.cut_vertices(edges, view.running())
         nodes: dict[str, NodeEvidence] = {
-            n: (Observed.MISMATCH, "is a cut vertex: its loss would split the network")
-            if n in found
+            node: (Observed.MISMATCH, "is a cut vertex: its loss would split the network")
+            if node in cut_vertices
             else (Observed.MATCH, "is not a cut vertex")
-            for n in self.judged(view)
+            for node in self.judged(view)
         }
         return Evidence(
             nodes=nodes,
             share=self.share,
             summary="no cut vertex",
-            distance=float(len(found & set(nodes))),
+            distance=float(len(cut_vertices & set(nodes))),
             unit="nodes",
         )
 
@@ -380,19 +392,23 @@ class Eclipsed(GraphPredicate, name="eclipsed"):
 
     def examine_graph(self, view: View) -> Evidence:
         """Check the fraction of each target's connections that lead to ``peers``."""
-        near, peers = adjacency(view, self.graph), set(view.chosen(self.peers))
-        if near is None:
+        neighbors, peers = adjacency(view, self.graph), set(view.chosen(self.peers))
+        if neighbors is None:
             return GRAPH_UNOBSERVED
 
-        def one(node: str) -> NodeEvidence:
-            found = near[node]
-            inside = len(found & peers)
-            text = f"has {inside} of {len(found)} connections to the nodes in 'peers'"
-            if not found:
+        def examine_node(node: str) -> NodeEvidence:
+            node_neighbors = neighbors[node]
+            to_peers = len(node_neighbors & peers)
+            text = f"has {to_peers} of {len(node_neighbors)} connections to the nodes in 'peers'"
+            if not node_neighbors:
                 return Observed.MISMATCH, "has no connection at all"
-            enough = inside == len(found) if self.above is None else inside / len(found) > self.above
-            return (Observed.MATCH if enough else Observed.MISMATCH), text
+            is_eclipsed = (
+                to_peers == len(node_neighbors)
+                if self.above is None
+                else to_peers / len(node_neighbors) > self.above
+            )
+            return (Observed.MATCH if is_eclipsed else Observed.MISMATCH), text
 
-        nodes = {n: one(n) for n in self.judged(view)}
-        held = f"the connections of {names(list(nodes))} lead to {names(sorted(peers), 4)}"
-        return Evidence(nodes=nodes, share=self.share, summary=held)
+        nodes = {n: examine_node(n) for n in self.judged(view)}
+        summary = f"the connections of {names(list(nodes))} lead to {names(sorted(peers), 4)}"
+        return Evidence(nodes=nodes, share=self.share, summary=summary)

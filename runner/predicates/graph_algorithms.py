@@ -52,19 +52,19 @@ def components(edges: Edges, nodes: tuple[str, ...]) -> Components:
         return tuple(
             sorted((frozenset(map(nodes.__getitem__, part)) for part in parts), key=len, reverse=True)
         )
-    joined = neighbours(edges, nodes)
-    left = dict.fromkeys(nodes)
+    adjacent = neighbours(edges, nodes)
+    unvisited = dict.fromkeys(nodes)
     result = []
-    while left:
-        start = next(iter(left))
-        seen, queue = {start}, [start]
+    while unvisited:
+        start = next(iter(unvisited))
+        component, queue = {start}, [start]
         while queue:
-            fresh = joined[queue.pop()] - seen
-            seen |= fresh
-            queue.extend(fresh)
-        for node in seen:
-            del left[node]
-        result.append(frozenset(seen))
+            new_nodes = adjacent[queue.pop()] - component
+            component |= new_nodes
+            queue.extend(new_nodes)
+        for node in component:
+            del unvisited[node]
+        result.append(frozenset(component))
     return tuple(sorted(result, key=len, reverse=True))
 
 
@@ -108,14 +108,14 @@ def diameter(edges: Edges, nodes: tuple[str, ...]) -> int | None:
     """Return the diameter in hops, or None if the graph is disconnected or empty."""
     if len(components(edges, nodes)) != 1:
         return None
-    joined = neighbours(edges, nodes)
+    adjacent = neighbours(edges, nodes)
     longest = 0
     for start in nodes:
-        seen, ring, hops = frozenset((start,)), frozenset((start,)), -1
-        while ring:
+        visited, frontier, hops = frozenset((start,)), frozenset((start,)), -1
+        while frontier:
             hops += 1
-            ring = frozenset().union(*(joined[n] for n in ring)) - seen
-            seen |= ring
+            frontier = frozenset().union(*(adjacent[n] for n in frontier)) - visited
+            visited |= frontier
         longest = max(longest, hops)
     return longest
 

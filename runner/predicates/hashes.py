@@ -30,12 +30,14 @@ def short(value: Any, others: Iterable[Any] = ()) -> str:
     """Abbreviate a set to its size, and a hash to its start and the parts where ``others`` first differ."""
     if (items := fact_sets.members(value)) is not None:
         return f"a set of {len(items)}"
-    text, shown = str(value), set(range(SHOWN_CHARS))
+    text, shown_indexes = str(value), set(range(SHOWN_CHARS))
     for other in map(str, others):
         if other != text and other[:SHOWN_CHARS] == text[:SHOWN_CHARS]:
-            first = next(i for i, (a, b) in enumerate(zip_longest(text, other)) if a != b)
-            shown.update(range(first - SHOWN_CHARS // 2, first + SHOWN_CHARS // 2))
-    parts = groupby(range(len(text)), key=shown.__contains__)
+            first_difference = next(i for i, (a, b) in enumerate(zip_longest(text, other)) if a != b)
+            shown_indexes.update(
+                range(first_difference - SHOWN_CHARS // 2, first_difference + SHOWN_CHARS // 2)
+            )
+    parts = groupby(range(len(text)), key=shown_indexes.__contains__)
     return "".join("".join(text[i] for i in part) if is_shown else "…" for is_shown, part in parts)
 
 
@@ -50,10 +52,10 @@ def describe_values(values: Mapping[str, str]) -> str:
     groups: dict[str, list[str]] = {}
     for node, value in values.items():
         groups.setdefault(value, []).append(node)
-    ranked = sorted(groups.items(), key=lambda g: -len(g[1]))
+    ranked = sorted(groups.items(), key=lambda group: -len(group[1]))
     parts = [
-        f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {contrast(v, *dict(ranked[:3]))}"
-        for v, m in ranked[:3]
+        f"{names(nodes, 5)} {'has' if len(nodes) == 1 else 'have'} {contrast(value, *dict(ranked[:3]))}"
+        for value, nodes in ranked[:3]
     ]
     if len(ranked) > 3:
         parts.append(f"{len(ranked) - 3} more values")

@@ -61,12 +61,12 @@ class Instant:
 
     def is_running(self, node: str) -> bool:
         """Return whether a node should be running. The start-up grace applies only without a deadline."""
-        seen = self.now.nodes.get(node)
-        if seen is None:
+        node_view = self.now.nodes.get(node)
+        if node_view is None:
             return True
-        if seen.status == "starting":
+        if node_view.status == "starting":
             return self.has_deadline
-        return seen.status == "running"
+        return node_view.status == "running"
 
     def at(self, t: float) -> str:
         """Format a time on the timeline."""

@@ -35,6 +35,7 @@ class LayerHistory(FactHistory):
         return getattr(self._full_history, name)
 
     def _layer_facts(self, by_fact: Mapping[str, Value]) -> dict[str, Value]:
+        """Return the entries of this layer, without the layer's prefix in their keys."""
         return {key.removeprefix(self.prefix): v for key, v in by_fact.items() if key.startswith(self.prefix)}
 
     def record(self, t: float, changes: Sequence[Change], *, sampled: bool = True) -> None:
@@ -42,6 +43,6 @@ class LayerHistory(FactHistory):
         super().record(t, [change for change in changes if change[0] in self._nodes], sampled=sampled)
 
     def confirm(self, t: float, node: str, confirmed: Mapping[str, Sequence[Sequence[Any]]]) -> None:
-        """Take the blocks that were read again, if the node belongs to the layer."""
+        """Record the blocks that were read again, if the node belongs to the layer."""
         if node in self._nodes:
             super().confirm(t, node, confirmed)

@@ -31,7 +31,7 @@ class Part(NamedTuple):
 
 def worst(outcomes: Iterable[NodeEvidence]) -> NodeEvidence:
     """Return the outcome that is farthest from a match."""
-    return min(outcomes, key=lambda one: _WORST_FIRST.index(one[0]))
+    return min(outcomes, key=lambda outcome: _WORST_FIRST.index(outcome[0]))
 
 
 def exempt_nodes(view: View, needs: Needs) -> frozenset[str]:
@@ -45,26 +45,29 @@ def _subject(view: View, needs: Needs) -> str:
 
 
 def split(view: View, targets: Targets, needs: Needs, *, also_whole: bool = False) -> list[Part]:
-    """Return the parts of a check. ``also_whole``: a check on several layers also spans them."""
+    """Split a check into one part for each layer of its targets.
+
+    With ``also_whole``, a check on several layers gets a further part that spans all of them.
+    """
     layers = view.memory.layers
     if layers.is_plain:
         return [Part(view)]
     fact, exempt = _subject(view, needs), exempt_nodes(view, needs)
-    chosen = [node for node in view.targets(targets) if node not in exempt]
-    if not chosen:
+    target_nodes = [node for node in view.targets(targets) if node not in exempt]
+    if not target_nodes:
         return [Part(view)]
     is_layered = fact in layers.facts or not fact
-    targeted = {layers.of(node).layer for node in chosen}
-    names = [name for name in layers.members if name in targeted and is_layered]
-    rest = view.within("", without=exempt)
-    loose = () if fact else tuple(node for node in chosen if not layers.of(node).layer)
-    parts = [Part(view.within(name, without=exempt), name, but=loose) for name in names]
+    targeted_layers = {layers.of(node).layer for node in target_nodes}
+    layer_names = [name for name in layers.members if name in targeted_layers and is_layered]
+    all_layers = view.within("", without=exempt)
+    without_layer = () if fact else tuple(node for node in target_nodes if not layers.of(node).layer)
+    parts = [Part(view.within(name, without=exempt), name, but=without_layer) for name in layer_names]
     if not parts or (also_whole and len(parts) > 1):
-        parts.append(Part(rest))
-    elif loose:
-        parts.append(Part(rest, only=frozenset(loose)))
-    if alone := _named_alone(view, targets, exempt):
-        parts.append(Part(view, only=alone, lacks=fact))
+        parts.append(Part(all_layers))
+    elif without_layer:
+        parts.append(Part(all_layers, only=frozenset(without_layer)))
+    if unpartnered := _named_alone(view, targets, exempt):
+        parts.append(Part(view, only=unpartnered, lacks=fact))
     return parts
 
 
@@ -87,24 +90,30 @@ def examine(
     for part in parts:
         if part.lacks:
             unobserved = {
-                n: part.view.lacks(n, part.lacks) for n in sorted(part.only or ()) if part.view.is_running(n)
+                node: part.view.lacks(node, part.lacks)
+                for node in sorted(part.only or ())
+                if part.view.is_running(node)
             }
             results.append(("", Evidence(nodes=unobserved, share=vars(check)["share"]), results[0][2]))
             continue
         part_check = check.model_copy(update={"but": (*(check.but or ()), *part.but)}) if part.but else check
         evidence, needs = collect(part.view, part_check)
         if evidence.nodes is not None:
-            nodes = {n: seen for n, seen in evidence.nodes.items() if part.only is None or n in part.only}
+            nodes = {
+                node: outcome
+                for node, outcome in evidence.nodes.items()
+                if part.only is None or node in part.only
+            }
             mismatch = evidence.mismatch if len(nodes) == len(evidence.nodes) else ""
             evidence = replace(
                 evidence, nodes=soundness.admissible(nodes, part.view, needs), mismatch=mismatch
             )
         results.append((part.layer, evidence, needs))
-    common = tuple(
+    common_facts = tuple(
         fact for fact in results[0][2].facts if all(fact in needs.facts for _, _, needs in results)
     )
     merged = _merge([(layer, evidence) for layer, evidence, _ in results])
-    return merged, results[0][2]._replace(facts=common or _named_facts(check))
+    return merged, results[0][2]._replace(facts=common_facts or _named_facts(check))
 
 
 def _named_facts(check: Targets) -> tuple[str, ...]:
@@ -112,28 +121,29 @@ def _named_facts(check: Targets) -> tuple[str, ...]:
 
 
 def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
+    """Merge the evidence of several layers. A node in more than one keeps its worst outcome."""
     parts = [evidence for _, evidence in by_layer]
     nodes: dict[str, NodeEvidence] = {}
     for part in parts:
-        for node, seen in (part.nodes or {}).items():
-            nodes[node] = worst((nodes.get(node, seen), seen))
-    failing = [(layer, part) for layer, part in by_layer if _has(part, Observed.MISMATCH)]
+        for node, outcome in (part.nodes or {}).items():
+            nodes[node] = worst((nodes.get(node, outcome), outcome))
+    failing = [(layer, part) for layer, part in by_layer if _has_outcome(part, Observed.MISMATCH)]
     farthest = max(parts, key=lambda part: part.distance or 0.0)
-    is_one = len({layer for layer, _ in by_layer if layer}) < 2
+    is_single_layer = len({layer for layer, _ in by_layer if layer}) < 2
     summaries = {part.summary for part in parts if part.summary}
     share = next((part.share for part in parts if part.nodes), "all")
     confirmations = {node: t for part in parts for node, t in (part.confirmations or {}).items()}
     return Evidence(
-        summary=summaries.pop() + ("" if is_one else " in each layer")
+        summary=summaries.pop() + ("" if is_single_layer else " in each layer")
         if len(summaries) == 1
-        else _texts(by_layer, "summary"),
-        counterexample=_texts(by_layer, "counterexample"),
+        else _join_texts(by_layer, "summary"),
+        counterexample=_join_texts(by_layer, "counterexample"),
         coverage=_total_coverage([item for part in parts for item in part.coverage]),
         gaps=tuple(gap for part in parts for gap in part.gaps),
         nodes=nodes if nodes or _is_idle(parts) else None,
         share=share,
-        mismatch=_texts(failing, "mismatch") if all(part.mismatch for _, part in failing) else "",
-        remedy=next((part.remedy for part in parts if part.remedy and _has(part, Observed.GAP)), ""),
+        mismatch=_join_texts(failing, "mismatch") if all(part.mismatch for _, part in failing) else "",
+        remedy=next((part.remedy for part in parts if part.remedy and _has_outcome(part, Observed.GAP)), ""),
         pending=next((part.pending for part in parts if part.pending), None),
         caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),
         distance=farthest.distance,
@@ -150,9 +160,9 @@ def _total_coverage(items: Sequence[Coverage]) -> tuple[Coverage, ...]:
         return tuple(items)
     totals: dict[str, Coverage] = {}
     for item in items:
-        if known := totals.get(item.unit):
-            required = None if item.required is None else item.required + (known.required or 0)
-            totals[item.unit] = Coverage(item.unit, known.examined + item.examined, required, minimum=0)
+        if total := totals.get(item.unit):
+            required = None if item.required is None else item.required + (total.required or 0)
+            totals[item.unit] = Coverage(item.unit, total.examined + item.examined, required, minimum=0)
         else:
             totals[item.unit] = item
     return tuple(totals.values())
@@ -163,11 +173,12 @@ def _is_idle(parts: Sequence[Evidence]) -> bool:
     return not any(part.coverage or part.gaps or part.counterexample for part in parts)
 
 
-def _has(evidence: Evidence, outcome: Observed) -> bool:
-    return any(seen is outcome for seen, _ in (evidence.nodes or {}).values())
+def _has_outcome(evidence: Evidence, outcome: Observed) -> bool:
+    return any(node_outcome is outcome for node_outcome, _ in (evidence.nodes or {}).values())
 
 
-def _texts(by_layer: Sequence[tuple[str, Evidence]], field: str) -> str:
+def _join_texts(by_layer: Sequence[tuple[str, Evidence]], field: str) -> str:
+    """Join one text field of each layer's evidence, prefixing each text with its layer."""
     texts = ((layer, getattr(evidence, field)) for layer, evidence in by_layer)
     return "; ".join(f"{layer} layer: {text}" if layer else text for layer, text in texts if text)
 
@@ -177,10 +188,17 @@ def _non_null(values: Iterator[float | None]) -> list[float]:
 
 
 def in_head_units(view: View, targets: Targets, fact: str) -> str:
-    """Return the fact that gives the blocks of ``fact`` at the heights of ``head``, at all targets."""
+    """Return the equivalent of ``fact`` that is numbered like ``head``, such as ``finalized_slot``.
+
+    Return ``fact`` itself unless all targets have the same equivalent and it was reported.
+    """
     layers = view.memory.layers
     if layers.is_plain:
         return fact
-    others = {layers.of(node).in_head_units(fact) for node in view.targets(targets)}
+    equivalents = {layers.of(node).in_head_units(fact) for node in view.targets(targets)}
     # A journal of an earlier version lacks the facts that its presets have gained since.
-    return other if len(others) == 1 and (other := others.pop()) in view.memory.known else fact
+    return (
+        equivalent
+        if len(equivalents) == 1 and (equivalent := equivalents.pop()) in view.memory.known
+        else fact
+    )

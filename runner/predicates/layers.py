@@ -51,7 +51,7 @@ class Layers:
         self._partners = {
             node: others
             for node in self._declared
-            if (others := tuple(c for c in clients(node) if c != node))
+            if (others := tuple(client for client in clients(node) if client != node))
         }
         self._exempt: dict[str, frozenset[str]] = {}
 
@@ -66,12 +66,16 @@ class Layers:
     @cached_property
     def is_plain(self) -> bool:
         """Whether all nodes are judged together, on the facts that an expression names."""
-        return not self._partners and not any(one.layer or one.units for one in self._declared.values())
+        return not self._partners and not any(
+            declaration.layer or declaration.units for declaration in self._declared.values()
+        )
 
     @cached_property
     def members(self) -> Mapping[str, frozenset[str]]:
         """Layer → the nodes that are compared in it. Empty if that would be all nodes."""
-        names = dict.fromkeys(one.layer for one in self._declared.values() if one.layer)
+        names = dict.fromkeys(
+            declaration.layer for declaration in self._declared.values() if declaration.layer
+        )
         nodes = self._declared.keys() - self._auxiliary
         by_layer = {name: frozenset(n for n in nodes if self.of(n).layer in (name, "")) for name in names}
         return by_layer if len(by_layer) > 1 or self._auxiliary else {}
@@ -89,7 +93,9 @@ class Layers:
     @cached_property
     def facts(self) -> frozenset[str]:
         """The facts that are compared only within a layer."""
-        return frozenset().union(*(one.layered for one in self._declared.values()) if self.members else ())
+        return frozenset().union(
+            *(declaration.layered for declaration in self._declared.values()) if self.members else ()
+        )
 
     @cached_property
     def proposers(self) -> Mapping[str, float]:
@@ -98,14 +104,18 @@ class Layers:
         return {node.name: node.stake for node in nodes if self.of(node.name).units.get("head") == SLOT}
 
     def exempt(self, fact: str) -> frozenset[str]:
-        """Return the clients that leave a fact to a partner. An empty fact stands for the peer graph."""
+        """Return the clients that do not report a fact, but have a partner that does.
+
+        An empty ``fact`` stands for the peer graph, from which validator clients and signers are exempt.
+        """
         if not fact:
             return self._auxiliary
         if fact not in self._exempt:
             self._exempt[fact] = frozenset(
                 node
                 for node, partners in self._partners.items()
-                if not self.of(node).provides(fact) and any(self.of(p).provides(fact) for p in partners)
+                if not self.of(node).provides(fact)
+                and any(self.of(partner).provides(fact) for partner in partners)
             )
         return self._exempt[fact]
 
@@ -116,7 +126,7 @@ class Layers:
 
     def providers(self, fact: str) -> tuple[str, ...]:
         """Return the nodes whose queries provide a fact, in the network's order."""
-        return tuple(node for node, one in self._declared.items() if one.provides(fact))
+        return tuple(node for node, declaration in self._declared.items() if declaration.provides(fact))
 
     def responsible(self, nodes: Iterable[str], fact: str) -> tuple[str, ...]:
         """Return the nodes that must report a fact on behalf of these nodes: they themselves, or partners.
@@ -127,7 +137,9 @@ class Layers:
         responsible: dict[str, None] = {}
         for node in nodes:
             if node in self.exempt(fact):
-                responsible |= dict.fromkeys(p for p in self.partners(node) if self.of(p).provides(fact))
+                responsible |= dict.fromkeys(
+                    partner for partner in self.partners(node) if self.of(partner).provides(fact)
+                )
             elif self.of(node).layer in (*layers, "") or not layers - {""}:
                 responsible[node] = None
         return tuple(responsible)

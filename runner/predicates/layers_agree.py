@@ -49,7 +49,8 @@ class LayersAgree(NodePredicate, name="layers_agree"):
         layers, nodes = view.memory.layers, dict[str, NodeEvidence]()
         for clients in view.roster.participants.split(view.roster.participants.whole(view.targets(self))):
             beacons, executions = (
-                [n for n in clients if layers.of(n).provides(f)] for f in (PARENT, BEACON_PARENT)
+                [client for client in clients if layers.of(client).provides(fact)]
+                for fact in (PARENT, BEACON_PARENT)
             )
             if not beacons or not executions:
                 text = f"has no partner that reports {BEACON_PARENT if beacons else PARENT}"
@@ -60,23 +61,24 @@ class LayersAgree(NodePredicate, name="layers_agree"):
                     for node in (beacon, execution):
                         nodes[node] = worst((nodes.get(node, outcome), outcome))
         if self.share != "all":  # A share counts participants.
-            pairs = view.roster.participants.split(nodes)
-            nodes = {clients[0]: worst(nodes[node] for node in clients) for clients in pairs}
+            participants = view.roster.participants.split(nodes)
+            nodes = {clients[0]: worst(nodes[node] for node in clients) for clients in participants}
         return Evidence(summary="both layers agree", nodes=nodes, share=self.share, remedy=REMEDY)
 
     def _compare(self, view: View, beacon: str, execution: str) -> NodeEvidence:
+        """Check that the execution client's head belongs to one of the beacon node's latest blocks."""
         for node, fact in ((beacon, PARENT), (execution, BEACON_PARENT)):
-            lacking = observations.unobserved(view, (HEAD, fact)).get(node)
-            if lacking or view.fact(node, fact) is None:
-                seen, text = lacking or view.lacks(node, fact)
+            gap = observations.unobserved(view, (HEAD, fact)).get(node)
+            if gap or view.fact(node, fact) is None:
+                outcome, text = gap or view.lacks(node, fact)
                 return (
-                    Observed.PENDING if seen is Observed.PENDING else Observed.GAP,
+                    Observed.PENDING if outcome is Observed.PENDING else Observed.GAP,
                     f"needs {node}, which {text}",
                 )
-        wanted = canonical(str(view.fact(execution, BEACON_PARENT)))
+        beacon_parent = canonical(str(view.fact(execution, BEACON_PARENT)))
         chains = SlotChains(view.of_layer(beacon).memory)
         blocks = [link.block for link in islice(chains.walk(beacon, 0), self.lag + 1)]
-        if blocks and wanted in (blocks[0].root, *(block.parent for block in blocks)):
+        if blocks and beacon_parent in (blocks[0].root, *(block.parent for block in blocks)):
             return Observed.MATCH, "agrees with its partner"
         if not blocks or any(block.parent is None for block in blocks):
             return Observed.GAP, f"cannot be compared: the last blocks of {beacon} were not observed"

@@ -76,6 +76,7 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
 
 
 def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Evidence:
+    """Return the first anomaly as a counterexample, or else the coverage, gaps and caveats of the history."""
     if history.anomalies:
         first = history.anomalies[0]
         return Evidence(
@@ -84,22 +85,25 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
             distance=float(len(history.anomalies)),
             unit="keys",
         )
-    done = [one for one in history.operations if one.outcome == OK]
-    starts, readers = [one.start for one in done], {one.node for one in done if one.kind == READ}
-    during = {
+    succeeded = [operation for operation in history.operations if operation.outcome == OK]
+    starts, readers = (
+        [operation.start for operation in succeeded],
+        {operation.node for operation in succeeded if operation.kind == READ},
+    )
+    counts_by_fault = {
         fault: bisect_right(starts, end) - bisect_left(starts, start)
         for fault, (start, end) in rules.faults_within(view, (-inf, inf)).items()
     }
     recorded = sum(history.recorded(stream.number) for stream in load.streams.values())
     sent = sum(stream.sent for stream in load.streams.values())
     unrecorded = Gap(f"{sent - recorded} operations were not recorded", rules.CHECK_AGENT)
-    unread = [node for node in load.streams if node not in readers]
-    caveats = [f"{names(unread)} served no read"] if unread else []
-    reads: dict[str, list[float]] = {node: [] for node in load.streams}
-    for one in done:
-        if one.kind == READ:
-            reads[one.node].append(one.start)
-    recovering = {node: recoveries(view.memory.loads, node, times) for node, times in reads.items()}
+    without_reads = [node for node in load.streams if node not in readers]
+    caveats = [f"{names(without_reads)} served no read"] if without_reads else []
+    read_times: dict[str, list[float]] = {node: [] for node in load.streams}
+    for operation in succeeded:
+        if operation.kind == READ:
+            read_times[operation.node].append(operation.start)
+    recovering = {node: recoveries(view.memory.loads, node, times) for node, times in read_times.items()}
     caveats += recovery_caveats(recovering)
     if not history.has_cas:
         caveats.append("the workload has no 'register.cas', so lost updates were not checked")
@@ -109,16 +113,16 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
             "so operations that were closer count as concurrent"
         )
     return Evidence(
-        summary=f"the history of {len(done)} successful operations is linearizable",
+        summary=f"the history of {len(succeeded)} successful operations is linearizable",
         coverage=(
             Coverage("operations", recorded, sent, gap=unrecorded),
-            Coverage("nodes", len(load.streams) - len(unread), len(load.streams), minimum=0),
-            *rules.per_fault("successful operations", during),
+            Coverage("nodes", len(load.streams) - len(without_reads), len(load.streams), minimum=0),
+            *rules.per_fault("successful operations", counts_by_fault),
         ),
         gaps=(
             *_failed_controls(load, history),
-            *_unshared(load, done),
-            *_silences(load, done, view, reads, recovering),
+            *_unshared(load, succeeded),
+            *_silences(load, succeeded, view, read_times, recovering),
         ),
         caveats=tuple(caveats),
         distance=0.0,
@@ -127,11 +131,13 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
 
 
 def _describe(anomaly: Anomaly, view: View) -> str:
-    def interval(one: Operation) -> str:
-        end = f"to {one.end - view.zero:.3f} s" if one.outcome == OK else "s on"
-        return f" from {one.start - view.zero:.3f} {end}" if one.start > -inf else ""
+    """Describe an anomaly with its operations and their times, abbreviating a long list in the middle."""
 
-    texts = [one.describe() + interval(one) for one in anomaly.operations]
+    def interval(operation: Operation) -> str:
+        end = f"to {operation.end - view.zero:.3f} s" if operation.outcome == OK else "s on"
+        return f" from {operation.start - view.zero:.3f} {end}" if operation.start > -inf else ""
+
+    texts = [operation.describe() + interval(operation) for operation in anomaly.operations]
     if len(texts) > LISTED:
         texts[LISTED // 2 : -LISTED // 2] = [f"{len(texts) - LISTED} more"]
     return f"key {anomaly.key} is not linearizable, {PROBLEMS[anomaly.kind]}: {'; '.join(texts)}"
@@ -139,7 +145,7 @@ def _describe(anomaly: Anomaly, view: View) -> str:
 
 def _failed_controls(load: WorkloadHistory, history: RegisterHistory) -> Iterator[Gap]:
     """Yield the reasons to distrust the requests, or the order of their operations."""
-    if not any(one.kind != READ and one.outcome == OK for one in history.operations):
+    if not any(operation.kind != READ and operation.outcome == OK for operation in history.operations):
         yield Gap("no write was acknowledged", rules.CHECK_SEND)
     if not history.reads_written:
         remedy = "check that the request, 'value' and 'coded' of 'register.read' match what 'send' writes"
@@ -148,24 +154,24 @@ def _failed_controls(load: WorkloadHistory, history: RegisterHistory) -> Iterato
         yield Gap("two hosts sent the same request after a node had moved", "repeat the run")
     if history.cas_problem:
         yield Gap(history.cas_problem, _CHECK_CAS)
-    elif one := needless_rejection(history.operations):
-        text = f"key {one.key} had the expected value, but {one.describe()}"
+    elif operation := needless_rejection(history.operations):
+        text = f"key {operation.key} had the expected value, but {operation.describe()}"
         yield Gap(text, "check whether the store rejects on contention; if it does not, this is a defect")
     if 2 * history.clock_error_s > RESOLUTION_S:
         text = f"the hosts' clocks are only known to agree within {2 * history.clock_error_s:.1f} s"
         yield Gap(text, "run Seatrial closer to the hosts, or limit 'to' to the nodes of one host")
 
 
-def _unshared(load: WorkloadHistory, done: list[Operation]) -> Iterator[Gap]:
-    """Yield the nodes that never returned another node's write.
+def _unshared(load: WorkloadHistory, succeeded: list[Operation]) -> Iterator[Gap]:
+    """Yield a gap for each node whose reads never returned another node's write.
 
     If responses are slow enough, all operations overlap, and even separate stores are linearizable.
     """
-    writers = {one.node for one in done if one.kind != READ}
+    writers = {operation.node for operation in succeeded if operation.kind != READ}
     sources: dict[str, list[str | None]] = defaultdict(list)
-    for one in done:
-        if one.kind == READ and (source := origin(one.value or "")):
-            sources[one.node].append(load.nodes.get(source[0]))
+    for operation in succeeded:
+        if operation.kind == READ and (source := origin(operation.value or "")):
+            sources[operation.node].append(load.nodes.get(source[0]))
     for node, node_sources in sources.items():
         if writers - {node} and len(node_sources) >= ENOUGH_READS and set(node_sources) == {node}:
             remedy = "check that the nodes share one store; if responses are slow, lower the 'rate'"
@@ -174,9 +180,9 @@ def _unshared(load: WorkloadHistory, done: list[Operation]) -> Iterator[Gap]:
 
 def _silences(
     load: WorkloadHistory,
-    done: list[Operation],
+    succeeded: list[Operation],
     view: View,
-    reads: Mapping[str, list[float]],
+    read_times: Mapping[str, list[float]],
     recovering: Mapping[str, list[Span]],
 ) -> Iterator[Gap]:
     """Yield the intervals in which writes succeeded, but a node that had to serve completed no read.
@@ -185,17 +191,20 @@ def _silences(
     """
     loads = view.memory.loads
     elections = [(t, t + STARTUP_GRACE_S) for fault in loads.faults.values() for t in fault]
-    writes = [one.start for one in done if one.kind != READ]
+    write_times = [operation.start for operation in succeeded if operation.kind != READ]
     span = min(view.zero, load.ready or view.zero), load.stopped
-    longest = RESOLUTION_S + 2 * READ_TURNS * load.every
-    for node, times in reads.items():
+    allowed_s = RESOLUTION_S + 2 * READ_TURNS * load.every
+    for node, times in read_times.items():
         for start, end in subtract(
             span, sorted([*elections, *loads.excused.get(node, ()), *recovering[node]])
         ):
-            for a, b in pairwise([start, *times[bisect_left(times, start) : bisect_right(times, end)], end]):
-                first, last = bisect_left(writes, a), bisect_right(writes, b) - 1
-                if first < last and writes[last] - writes[first] > longest:
+            for since, until in pairwise(
+                [start, *times[bisect_left(times, start) : bisect_right(times, end)], end]
+            ):
+                first, last = bisect_left(write_times, since), bisect_right(write_times, until) - 1
+                if first < last and write_times[last] - write_times[first] > allowed_s:
                     yield Gap(
-                        f"{node} served no read from {view.at(a)} to {view.at(b)}, while writes succeeded",
+                        f"{node} served no read from {view.at(since)} to {view.at(until)}, "
+                        "while writes succeeded",
                         f"make 'register.read' succeed at {node}, or leave the node out of 'to'",
                     )

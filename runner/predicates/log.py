@@ -96,20 +96,22 @@ class Log(NodePredicate, name="log", short="text"):
         nodes: dict[str, NodeEvidence] = {}
         matches, gaps = [], []
         for node in view.targets(self):
-            found = self._search(view, node, since) or log_gap(view, node, self.pattern, since)
-            if isinstance(found, Line):
-                nodes[node] = Observed.MATCH, f"logged it at {view.at(found.end)}"
-                matches.append((found.end, f"{node} logged {found.text!r} at {view.at(found.end)}"))
-            elif found:
-                nodes[node] = Observed.GAP, found.text
-                gaps.append(found)
+            line_or_gap = self._search(view, node, since) or log_gap(view, node, self.pattern, since)
+            if isinstance(line_or_gap, Line):
+                nodes[node] = Observed.MATCH, f"logged it at {view.at(line_or_gap.end)}"
+                matches.append(
+                    (line_or_gap.end, f"{node} logged {line_or_gap.text!r} at {view.at(line_or_gap.end)}")
+                )
+            elif line_or_gap:
+                nodes[node] = Observed.GAP, line_or_gap.text
+                gaps.append(line_or_gap)
             else:
                 nodes[node] = Observed.MISMATCH, f"did not log {self.pattern!r}"
         coverage = [Coverage("logs searched", len(nodes) - len(gaps), len(nodes), minimum=0)]
         if view.memory.logs.patterns is not None:
             size = sum(view.memory.logs.bytes_read.get(node, 0) for node in nodes)
             coverage.append(Coverage("log bytes read in the run", size, minimum=0))
-        silent = [node for node, (seen, _) in nodes.items() if seen is Observed.MISMATCH]
+        without_match = [node for node, (outcome, _) in nodes.items() if outcome is Observed.MISMATCH]
         return Evidence(
             nodes=nodes,
             share=self.share,
@@ -118,18 +120,21 @@ class Log(NodePredicate, name="log", short="text"):
             remedy=gaps[0].remedy if gaps else "",
             caveats=()
             if matches and self.share == "any"
-            else tuple(_caveats(view, self.pattern, silent, since)),
+            else tuple(_caveats(view, self.pattern, without_match, since)),
         )
 
     def _search(self, view: View, node: str, since: float) -> Line | Gap | None:
         """Return the first line inside the window, or else a gap if a line straddles one of its edges."""
-        logs, earliest, opens = view.memory.logs, since, since
-        lead = max(since - RESOLUTION_S, min(since, view.begun))
+        logs, earliest, search_start = view.memory.logs, since, since
+        reaction_start = max(since - RESOLUTION_S, min(since, view.begun))
         # A line that the node was repeating anyway is not a reaction to the fault or to its end.
-        if not view.negated and not any(x.end < lead for x in logs.lines(node, self.pattern, lead - 1, lead)):
-            earliest, opens = since - RESOLUTION_S, lead
+        if not view.negated and not any(
+            line.end < reaction_start
+            for line in logs.lines(node, self.pattern, reaction_start - 1, reaction_start)
+        ):
+            earliest, search_start = since - RESOLUTION_S, reaction_start
         borderline = None
-        for line in logs.lines(node, self.pattern, opens, view.until):
+        for line in logs.lines(node, self.pattern, search_start, view.until):
             if earliest <= line.start and line.end <= view.until:
                 return line
             borderline = borderline or line
@@ -168,28 +173,34 @@ def _between(view: View, span: Line | Loss) -> str:
 
 
 def _losses(view: View, node: str, since: float) -> Iterator[Loss]:
+    """Yield the intervals of the window in which lines of a node's log may have been lost."""
     for loss in view.memory.logs.losses.get(node, ()):
         if loss.end < since or loss.start > view.until:
             continue
         # A start script that overwrites the log loses nothing if the log was read after the node's exit.
         # A truncation that is noticed long after the restart may be a later one.
         restarts = (t for t in view.memory.restarts.get(node, ()) if t >= loss.start - RESOLUTION_S)
-        late = loss.end - next(restarts, loss.end) > _OVERWRITE_NOTICED_S
+        is_noticed_late = loss.end - next(restarts, loss.end) > _OVERWRITE_NOTICED_S
         if (
-            late
+            is_noticed_late
             or loss.cause != "truncated"
             or not view.memory.processes.was_stopped(node, loss.start, RESOLUTION_S)
         ):
             yield loss
 
 
-def _caveats(view: View, pattern: str, silent: Sequence[str], since: float) -> Iterator[str]:
+def _caveats(view: View, pattern: str, without_match: Sequence[str], since: float) -> Iterator[str]:
+    """Yield the reasons why the absence of a matching line at these nodes is weak evidence."""
     logs = view.memory.logs
     if logs.patterns is None:
         yield "this journal does not record how much of each log was read"
-    elif empty := [node for node in silent if not logs.bytes_read.get(node)]:
+    elif empty := [node for node in without_match if not logs.bytes_read.get(node)]:
         yield f"{names(empty)} logged nothing at all; check that the output goes to the log that is read"
-    if copied := [n for n in silent if any(loss.cause == "copied" for loss in _losses(view, n, since))]:
+    if copied := [
+        node for node in without_match if any(loss.cause == "copied" for loss in _losses(view, node, since))
+    ]:
         yield f"copytruncate on {names(copied)} discards lines written between the copy and the truncation"
-    if view.phase == "always" and (early := [n for n in silent if any(logs.lines(n, pattern, -inf, since))]):
+    if view.phase == "always" and (
+        early := [node for node in without_match if any(logs.lines(node, pattern, -inf, since))]
+    ):
         yield f"{names(early)} logged {pattern!r} before the steady state, which 'always' does not cover"

@@ -82,11 +82,12 @@ class LogIndex:
             self.patterns = frozenset(event["log_patterns"])
 
     def _add(self, event: LogEvent, end: float) -> None:
+        """Index a ``log`` event: message IDs as arrivals, and any other match as lines with time bounds."""
         start, count = float(event.get("from", end)), int(event.get("count", 1))
         if "ids" in event:
             stamps = {
-                name: self._clocks.time_of(event["node"], stamp_s, event["resolution_s"], start, end)
-                for name, stamp_s in zip(event["ids"], event.get("stamps_s", ()), strict=False)
+                message_id: self._clocks.time_of(event["node"], stamp_s, event["resolution_s"], start, end)
+                for message_id, stamp_s in zip(event["ids"], event.get("stamps_s", ()), strict=False)
                 if stamp_s is not None
             }
             self.arrivals[event["pattern"]].record(event["node"], event["ids"], start, end, stamps)
@@ -96,8 +97,8 @@ class LogIndex:
             spans += [(start, start + float(event["first_s"])), (end - float(event["last_s"]), end)]
         lines = self._lines.setdefault((event["node"], str(event["pattern"])), [])
         text = str(event.get("text", ""))
-        for a, b in spans:
-            insort(lines, Line(b, a, text))
+        for line_start, line_end in spans:
+            insort(lines, Line(line_end, line_start, text))
         self._widest_s = max(self._widest_s, end - start)
 
     def lines(self, node: str, pattern: str, since: float, until: float) -> Iterator[Line]:

@@ -12,7 +12,7 @@ _OPPOSITE = {Answer.HELD: Answer.VIOLATED, Answer.VIOLATED: Answer.HELD, Answer.
 
 def negation(found: Finding) -> Finding:
     """Negate a condition's result: held becomes violated and vice versa."""
-    nodes = {n: (_OPPOSITE[answer], text) for n, (answer, text) in found.nodes.items()}
+    nodes = {node: (_OPPOSITE[answer], text) for node, (answer, text) in found.nodes.items()}
     answer = _OPPOSITE[found.answer]
     return found._replace(
         answer=answer, distance=None, nodes=nodes, per_node=False, confirmed=None, measured_from=None
@@ -38,9 +38,13 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         overall=all(part.overall for part in worst),
         coverage=tuple(dict.fromkeys(item for part in parts for item in part.coverage)),
         caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),
-        silent_since=min((p.silent_since for p in worst if p.silent_since is not None), default=None),
-        confirmed=min((p.confirmed for p in parts if p.confirmed is not None), default=None),
-        measured_from=max((p.measured_from for p in parts if p.measured_from is not None), default=None),
+        silent_since=min(
+            (part.silent_since for part in worst if part.silent_since is not None), default=None
+        ),
+        confirmed=min((part.confirmed for part in parts if part.confirmed is not None), default=None),
+        measured_from=max(
+            (part.measured_from for part in parts if part.measured_from is not None), default=None
+        ),
         error=next((part.error for part in parts if part.error), ""),
         polled=max(polled) if len(polled) == len(worst) else None,
     )
@@ -52,4 +56,8 @@ def applicable(parts: Sequence[Finding]) -> Sequence[Finding]:
 
 
 def _rank(finding: Finding) -> tuple[int, bool, bool]:
+    """Return a sort key that puts the worst finding first.
+
+    Among unknown results, a coverage gap precedes "too early", which precedes "no running target".
+    """
     return SEVERITY[finding.answer], finding.neutral, not finding.early

@@ -24,10 +24,17 @@ def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, flo
     view = view.of_layer(node)
     result, value = _examine_observed(view, node, bound)
     is_relative = bound.fact in ("lag", "fork_depth") and view.fact(node, bound.fact) is None
+    # ``result[0][0]`` is the outcome, and ``top_height[1]`` is whether a node's height is unobserved.
     if is_relative and result[0][0] in (Observed.MATCH, Observed.MISMATCH) and view.top_height[1]:
         # The value is only a lower bound while a node that may be ahead, or on a fork, is unobserved.
-        larger = (v for v in (bound.value, inf) if isinstance(v, int | float) and v > value)
-        if any(examine_value(view, bound, v)[0][0] is not result[0][0] for v in larger):
+        possible_values = (
+            possible
+            for possible in (bound.value, inf)
+            if isinstance(possible, int | float) and possible > value
+        )
+        if any(
+            examine_value(view, bound, possible)[0][0] is not result[0][0] for possible in possible_values
+        ):
             text = f"has an unknown {bound.fact}, because another node's height was not observed"
             return (Observed.GAP, text), 0.0
     return result
@@ -66,10 +73,13 @@ def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence
     The outcome is known only if it is the same for the whole range.
     """
     result = examine_value(view, bound, depth.least)
-    others = (
-        v for v in (bound.value, depth.most) if isinstance(v, int | float) and depth.least < v <= depth.most
+    # The outcome can only change at the bound itself or at the end of the range.
+    possible_depths = (
+        possible
+        for possible in (bound.value, depth.most)
+        if isinstance(possible, int | float) and depth.least < possible <= depth.most
     )
-    if all(examine_value(view, bound, v)[0][0] is result[0][0] for v in others):
+    if all(examine_value(view, bound, possible)[0][0] is result[0][0] for possible in possible_depths):
         return result
     text = f"has a {bound.fact} between {depth.least} and {depth.most}"
     return (Observed.PENDING if depth.searching and not view.last else Observed.GAP, text), 0.0
@@ -101,17 +111,21 @@ def value_of(view: View, node: str, fact: str) -> Any:
     view = view.of_layer(node)
     t, memory = view.now.t, view.memory
     if fact == "restarts":
-        return len([r for r in memory.restarts.get(node, ()) if r >= view.zero])
+        return len([restart for restart in memory.restarts.get(node, ()) if restart >= view.zero])
     if fact in DEPTHS:
         return depth.least if (depth := _depth(view, node, fact)) else None
     if fact == "finality_age":
-        for final in (memory.layers.of(node).in_head_units("finalized"), "finalized"):
-            if memory.number(final, node, t) is not None:
-                return t - memory.series(final)[node].unchanged_since()
+        for finalized_fact in (memory.layers.of(node).in_head_units("finalized"), "finalized"):
+            if memory.number(finalized_fact, node, t) is not None:
+                return t - memory.series(finalized_fact)[node].unchanged_since()
     if fact == "lag":
         height = view.fact(node, "height")
-        top = view.earlier_top_heights.get(node, view.top_height[0])
-        return max(0, top - height) if isinstance(height, int | float) and top is not None else None
+        top_height = view.earlier_top_heights.get(node, view.top_height[0])
+        return (
+            max(0, top_height - height)
+            if isinstance(height, int | float) and top_height is not None
+            else None
+        )
     return None
 
 
@@ -128,8 +142,8 @@ def examine_value(view: View, bound: Bound, value: Any) -> tuple[NodeEvidence, f
         return (Observed.GAP, f"does not report {bound.fact}"), 0.0
     try:
         result = compare(bound, value, view.units)
-    except Incomparable as why:
-        return (Observed.GAP, str(why)), 0.0
+    except Incomparable as error:
+        return (Observed.GAP, str(error)), 0.0
     text = f"{bound.fact} is {format_fact(result.value)}"
     text += "" if bound.op is None else f", {bound.op} {bound.value} wanted"
     return (Observed.MATCH if result.holds else Observed.MISMATCH, text), result.missing

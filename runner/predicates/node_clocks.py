@@ -60,6 +60,7 @@ class NodeClocks:
         if skew is None or skew.strobes or skew.frozen_since is not None:
             return None
         rate = 1 + sum(ppm for _, ppm in skew.drifts) * 1e-6
+        # A clock at less than half speed is too slow to date a line.
         if rate < 0.5:
             return None
         t = end + nearest(stamp_s - skew.error_at(end)) / rate

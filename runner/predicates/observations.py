@@ -45,6 +45,7 @@ def outdated(view: Instant, facts: Sequence[str]) -> dict[str, NodeEvidence]:
     by_node: dict[str, NodeEvidence] = {}
     for fact in (source_of(view, name) for name in facts):
         for node, polls in visibility.polls.get(fact, {}).items():
+            # A poll is (request time, arrival time).
             text = f"was last polled for {fact} at {view.at(polls[-1][0])}"
             if view.now.t > visibility.due(node, fact) + view.sample_s:
                 by_node[node] = Observed.GAP, text
@@ -55,8 +56,13 @@ def outdated(view: Instant, facts: Sequence[str]) -> dict[str, NodeEvidence]:
 
 def last_polled(view: Instant, facts: Sequence[str], nodes: Iterable[str]) -> float | None:
     """Return when any of the nodes was last polled; None if one reports ``facts`` with every sample."""
-    polled = [of for fact in facts if (of := view.memory.visibility.polls.get(source_of(view, fact)))]
-    times = [max((of[n][-1][0] for of in polled if n in of), default=inf) for n in (nodes if polled else ())]
+    polls_by_fact = [
+        polls for fact in facts if (polls := view.memory.visibility.polls.get(source_of(view, fact)))
+    ]
+    times = [
+        max((polls[node][-1][0] for polls in polls_by_fact if node in polls), default=inf)
+        for node in (nodes if polls_by_fact else ())
+    ]
     return None if inf in times else max(times, default=None)
 
 
@@ -67,8 +73,10 @@ def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:
         return []
     return [
         (start, end)
-        for a, b in spans
-        for start, end in subtract((max(a, view.since), min(b, view.now.t)), _excused(view, node, a))
+        for interrupted, resumed in spans
+        for start, end in subtract(
+            (max(interrupted, view.since), min(resumed, view.now.t)), _excused(view, node, interrupted)
+        )
         if exceeds_resolution(end - start, view.sample_s)
     ]
 
@@ -79,8 +87,10 @@ def _excused(view: Instant, node: str, interrupted: float) -> Iterator[Span]:
         if end is None:
             yield start, inf
         elif interrupted < end:  # a later interruption follows the first response
-            slow = (until for began, until in view.memory.slow_starts.get(node, ()) if began <= end)
-            yield start, max(end, _started(view, node, start, end) + STARTUP_GRACE_S, *slow)
+            slow_start_ends = (
+                until for began, until in view.memory.slow_starts.get(node, ()) if began <= end
+            )
+            yield start, max(end, _started(view, node, start, end) + STARTUP_GRACE_S, *slow_start_ends)
 
 
 def _started(view: Instant, node: str, start: float, end: float) -> float:
@@ -111,7 +121,7 @@ def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | No
 
 def failed_audit(view: Instant, node: str, fact: str) -> NodeEvidence | None:
     """Report a running node whose blocks could not be re-read at the end of the run; otherwise None."""
-    why = view.memory.audit_failures.get((fact, node))
-    if why is None or not view.is_running(node):
+    reason = view.memory.audit_failures.get((fact, node))
+    if reason is None or not view.is_running(node):
         return None
-    return Observed.GAP, f"returned no {fact} block in the final audit ({why})"
+    return Observed.GAP, f"returned no {fact} block in the final audit ({reason})"

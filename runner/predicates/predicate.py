@@ -180,6 +180,7 @@ class Predicate(Values):
     @model_validator(mode="before")
     @classmethod
     def _expand_short_form(cls, value: Any) -> Any:
+        """Expand a scalar such as ``agree: head`` to the field that ``short`` names."""
         if isinstance(value, dict):
             return value
         if value is None:

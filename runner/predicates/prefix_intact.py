@@ -95,31 +95,41 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         height = view.memory.number(self.fact, node, view.begun)
         if height is not None:
             return height
-        earlier = view.memory.values(self.fact, node, view.begun)[:1]
-        return next((float(h) for t, h in earlier if t <= view.begun and not isinstance(h, str)), None)
+        last_report = view.memory.values(self.fact, node, view.begun)[:1]
+        return next(
+            (float(value) for t, value in last_report if t <= view.begun and not isinstance(value, str)), None
+        )
 
-    def _refute(self, view: View, ledger: Ledger, node: str, starts: list[float]) -> NodeEvidence | None:
+    def _refute(self, view: View, ledger: Ledger, node: str, fault_times: list[float]) -> NodeEvidence | None:
         """Return evidence that a node lost a finalized block or does not report any; otherwise None."""
-        node_height, before = (view.memory.number(self.fact, node, t) for t in (view.now.t, view.begun))
+        node_height, height_before = (
+            view.memory.number(self.fact, node, t) for t in (view.now.t, view.begun)
+        )
         if node_height is None:
             return view.lacks(node, self.fact)
         if (
-            before is not None
-            and node_height < before
+            height_before is not None
+            and node_height < height_before
             and not lost_only_unstored(view, self.fact, node, view.begun, view.now.t)
         ):
-            return Observed.MISMATCH, f"{self.fact} is at {node_height:g}, at {before:g} before"
+            return Observed.MISMATCH, f"{self.fact} is at {node_height:g}, at {height_before:g} before"
         if node not in ledger.latest:
             return Observed.GAP, NO_HASH.format(self.fact)
         for height in ledger.forked:
-            seen = {digest: min(by.values()) for digest, by in ledger.reports[height].items()}
-            start = starts[min(bisect_left(starts, min(seen.values())), len(starts) - 1)]
-            old = {digest for digest, t in seen.items() if t <= start}
-            now = ledger.latest[node].get(height)
-            if old and now is not None and now not in old:
+            first_reported = {
+                digest: min(reporters.values()) for digest, reporters in ledger.reports[height].items()
+            }
+            # Take the first fault after this height was first reported, or else the last fault.
+            fault_start = fault_times[
+                min(bisect_left(fault_times, min(first_reported.values())), len(fault_times) - 1)
+            ]
+            pre_fault_hashes = {digest for digest, t in first_reported.items() if t <= fault_start}
+            current_hash = ledger.latest[node].get(height)
+            if pre_fault_hashes and current_hash is not None and current_hash not in pre_fault_hashes:
                 return (
                     Observed.MISMATCH,
-                    f"has {short(now, old)} at height {height} instead of {short(min(old), [now])}",
+                    f"has {short(current_hash, pre_fault_hashes)} at height {height} "
+                    f"instead of {short(min(pre_fault_hashes), [current_hash])}",
                 )
         return None
 
@@ -130,36 +140,50 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         return max(view.span_start, view.begun, restarts[-1] if restarts else view.begun)
 
     def _is_confirmed(self, view: View, ledger: Ledger, node: str) -> bool:
+        """Return whether the node's last pre-fault block (its anchor) was recently shown to be unchanged."""
         anchor, tip = self._anchor(view, node), ledger.tip.get(node)
         if anchor is None or tip is None:
             return False
         if tip[0] >= anchor and ledger.reports[tip[0]][tip[1]][node] <= view.begun:
             return True  # the tip is the anchor
-        until = view.memory.confirmations[self.fact, node].intact_until(node, anchor, view.begun, ledger)
-        falls = takewhile(lambda fall: fall.t > until, reversed(view.memory.falls.get(self.fact, [])))
-        if any(fall.node == node for fall in falls):
+        confirmed_until = view.memory.confirmations[self.fact, node].intact_until(
+            node, anchor, view.begun, ledger
+        )
+        later_decreases = takewhile(
+            lambda decrease: decrease.t > confirmed_until, reversed(view.memory.falls.get(self.fact, []))
+        )
+        if any(decrease.node == node for decrease in later_decreases):
             return False  # the node has replaced blocks since, to an unknown depth
-        return until >= max(self._earliest(view, node), view.now.t - VALID_SAMPLES * view.sample_s)
+        return confirmed_until >= max(self._earliest(view, node), view.now.t - VALID_SAMPLES * view.sample_s)
 
     def _unconfirmed(self, view: View, ledger: Ledger, node: str, confirmed: set[str]) -> NodeEvidence | None:
         """Examine a node whose last pre-fault block was not read again; return None if the node is exempt."""
         anchor, (height, digest) = self._anchor(view, node), ledger.tip.get(node, (-1, ""))
         if anchor is not None and height < anchor:  # a wiped node has to catch up only by a deadline
-            behind = f"{self.fact} is at {height}, at {anchor:g} before"
-            return (Observed.MISMATCH, behind) if view.phase == "after" else None
+            behind_text = f"{self.fact} is at {height}, at {anchor:g} before"
+            return (Observed.MISMATCH, behind_text) if view.phase == "after" else None
         text = f"did not return its {self.fact} block from before the fault again"
         if anchor is not None and view.now.t - self._earliest(view, node) < FIRST_SAMPLES * view.sample_s:
             # Where an intact prefix is the failure, the wait counts towards the resolution.
             is_failure = view.negated or parse_share(self.share).is_capped
-            opening = view.phase != "after" and self._earliest(view, node) == max(view.span_start, view.begun)
-            return (Observed.GAP if is_failure and opening else Observed.PENDING), text
-        falls = takewhile(lambda fall: fall.t > view.begun, reversed(view.memory.falls.get(self.fact, [])))
-        if any(fall.node == node for fall in falls):
+            window_just_opened = view.phase != "after" and self._earliest(view, node) == max(
+                view.span_start, view.begun
+            )
+            return (Observed.GAP if is_failure and window_just_opened else Observed.PENDING), text
+        decreases = takewhile(
+            lambda decrease: decrease.t > view.begun, reversed(view.memory.falls.get(self.fact, []))
+        )
+        if any(decrease.node == node for decrease in decreases):
             return Observed.GAP, text  # after a rewrite, other nodes' confirmations may be outdated too
         recent = ((height, digest), *islice(reversed(ledger.latest[node].items()), RECENT_BLOCKS))
-        for at, block in recent:
-            reporters = ledger.reports.get(at, {}).get(block, {})
-            fresh = at == height or reporters[node] >= self._earliest(view, node)
-            if fresh and block != EMPTY and at >= (anchor or 0) and not confirmed.isdisjoint(reporters):
+        for block_height, block_hash in recent:
+            reporters = ledger.reports.get(block_height, {}).get(block_hash, {})
+            is_recent = block_height == height or reporters[node] >= self._earliest(view, node)
+            if (
+                is_recent
+                and block_hash != EMPTY
+                and block_height >= (anchor or 0)
+                and not confirmed.isdisjoint(reporters)
+            ):
                 return Observed.MATCH, "shares a later block with a node whose prefix is intact"
         return Observed.GAP, text

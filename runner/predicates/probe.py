@@ -93,7 +93,7 @@ def _unanswered(text: str) -> Evidence:
 def shown(value: Any) -> str:
     """Summarize a probe's output, leading with the HTTP or exit status if there is one."""
     if isinstance(value, dict) and "status" in value:
-        more = str(value.get("stderr") or value.get("stdout") or value.get("body") or "").strip()
-        return f"status {value['status']}" + (f" ({more[:80]})" if more else "")
+        detail = str(value.get("stderr") or value.get("stdout") or value.get("body") or "").strip()
+        return f"status {value['status']}" + (f" ({detail[:80]})" if detail else "")
     text = value if isinstance(value, str) else json.dumps(value)
     return text if len(text) <= 120 else text[:117] + "..."

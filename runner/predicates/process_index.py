@@ -101,11 +101,12 @@ class ProcessIndex:
             self._complete = True
 
     def _exit(self, event: _Exit, t: float) -> None:
+        """Record an exit, and classify it as expected, part of the deployment, a suspect or a crash."""
         crash = Crash.of(event)
         if event["event"] == "exited":
-            spans = self._stopped.setdefault(crash.node, [])
-            if not spans or spans[-1][1] != inf:
-                spans.append((t, inf))
+            stopped_spans = self._stopped.setdefault(crash.node, [])
+            if not stopped_spans or stopped_spans[-1][1] != inf:
+                stopped_spans.append((t, inf))
                 if event.get("expected"):
                     self._not_restarted[crash.node] = t
         if event.get("in_deployment"):
@@ -113,14 +114,16 @@ class ProcessIndex:
         elif not event.get("certain", True) or (crash.node in self.ambiguous and not event.get("expected")):
             self.suspects.append(crash)
         elif not event.get("expected"):
-            before, self._latest[crash.node] = self._latest.get(crash.node), crash
+            previous, self._latest[crash.node] = self._latest.get(crash.node), crash
             # A wrapper that exits because its program did is not a second crash.
-            if crash.program or not (before and before.program and t - before.t < _SAME_CRASH_S):
+            if crash.program or not (previous and previous.program and t - previous.t < _SAME_CRASH_S):
                 self.crashes.append(crash)
 
     def doubt_next_kill(self, node: str, since: float) -> None:
-        """Make a node's next exit a suspect if a failed stop command may have caused it."""
-        crash = next((c for c in self.crashes if c.node == node and c.t >= since), None)
+        """Reclassify the node's first crash from ``since`` on as a suspect if it resembles a stop."""
+        crash = next(
+            (candidate for candidate in self.crashes if candidate.node == node and candidate.t >= since), None
+        )
         if crash and crash.code in _STOP_CODES and not (crash.text or crash.program):
             self.crashes.remove(crash)
             self.suspects.append(crash)
@@ -138,9 +141,11 @@ class ProcessIndex:
 
     def still_down(self, node: str, since: float, until: float) -> Crash | None:
         """Return a crash before ``since`` after which the node was not started again by ``until``."""
-        spans = [start for start, end in self._stopped.get(node, ()) if start < since and end > until]
-        crashes = (c for c in self.crashes if c.node == node and c.t < since) if spans else ()
-        return next((crash for crash in crashes if crash.t >= spans[0] - _SAME_CRASH_S), None)
+        stop_times = [start for start, end in self._stopped.get(node, ()) if start < since and end > until]
+        crashes = (
+            (crash for crash in self.crashes if crash.node == node and crash.t < since) if stop_times else ()
+        )
+        return next((crash for crash in crashes if crash.t >= stop_times[0] - _SAME_CRASH_S), None)
 
     def was_stopped(self, node: str, t: float, slack_s: float) -> bool:
         """Check whether the node had exited by ``t``, and was not restarted more than ``slack_s`` before."""

@@ -61,11 +61,12 @@ def rise(series: Series[float] | None, now: float, base: float, start: float = -
     value = series.at(now) if series else None
     if series is None or value is None:
         return None
-    since, before = series.first(min(base, now)) or (now, value)
+    since, base_value = series.first(min(base, now)) or (now, value)
     first = max(0, bisect_right(series.times, start) - 1)
+    # More than two distinct values are more than one change.
     repeated = len(set(series.values[first : first + KEPT]) - {None}) > 2
     changed = series.unchanged_since()
-    return Rise(value - before, now - since, max(since, changed), repeated, changed)
+    return Rise(value - base_value, now - since, max(since, changed), repeated, changed)
 
 
 class Timing(NamedTuple):
@@ -93,19 +94,23 @@ class IntervalPredicate(NodePredicate):
     def timing(self, view: View) -> Timing:
         """Return the declared or learned interval. A fact cannot rise more often than it is polled."""
         learned = view.memory.interval(self.fact)
-        every = self.interval.seconds(view.units) if self.interval else learned.rise_s if learned else None
-        if every is None:
+        interval_s = (
+            self.interval.seconds(view.units) if self.interval else learned.rise_s if learned else None
+        )
+        if interval_s is None:
             return Timing(None, MIN_STALL_S)
-        every = max(every, view.sample_s, view.memory.visibility.poll_interval_s(self.fact))
-        regular = Timing(every, max(MIN_STALL_S, INTERVALS * every))
+        interval_s = max(interval_s, view.sample_s, view.memory.visibility.poll_interval_s(self.fact))
+        regular = Timing(interval_s, max(MIN_STALL_S, INTERVALS * interval_s))
         if self.random is False:
             return regular
         if self.random or self.fact in view.memory.random_facts:
-            longest_s = (1 + SPREADS) * every
+            longest_s = (1 + SPREADS) * interval_s
         else:
-            pace = view.memory.paces.get(self.fact)
-            longest_s = pace.longest_gap_s(view.sample_s) if pace else 0.0
-        return Timing(every, max(regular.stall_s, longest_s), view.memory.possible_gaps_s.get(self.fact, 0.0))
+            estimator = view.memory.paces.get(self.fact)
+            longest_s = estimator.longest_gap_s(view.sample_s) if estimator else 0.0
+        return Timing(
+            interval_s, max(regular.stall_s, longest_s), view.memory.possible_gaps_s.get(self.fact, 0.0)
+        )
 
     def rise_interval_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
         """Return the declared or learned interval."""
@@ -177,30 +182,39 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def examine(self, view: View) -> Evidence:
         """Measure how much the fact increased at each target node."""
         timing = self.timing(view)
-        speed = self.rate * self._usual_speed(view, timing) if self.rate else 0.0
-        rises = self._rises(view, timing, speed)
+        required_speed = self.rate * self._usual_speed(view, timing) if self.rate else 0.0
+        rises = self._rises(view, timing, required_speed)
         outcomes = {
-            node_rise: self._outcome(view, node_rise, timing, speed)
+            node_rise: self._outcome(view, node_rise, timing, required_speed)
             for node_rise in set(rises.values())
             if node_rise
         }
         nodes = {
-            n: outcomes[node_rise] if node_rise else self.lacks(view, n) for n, node_rise in rises.items()
+            node: outcomes[node_rise] if node_rise else self.lacks(view, node)
+            for node, node_rise in rises.items()
         }
         if self.gain is not None:
             nodes |= self._undated_gains(view, nodes)
         confirmations = self._confirmations(view, rises, timing)
-        failed = (node_rise for node_rise, (seen, _) in outcomes.items() if seen is Observed.MISMATCH)
+        failed = (node_rise for node_rise, (outcome, _) in outcomes.items() if outcome is Observed.MISMATCH)
         return Evidence(
             summary=f"{self.fact} rises",
             nodes=nodes,
             share=self.share,
             remedy=_remedy(timing) if outcomes else "",
-            distance=max((max(1.0, (self.gain or speed * r.seen_s - 1) - r.by) for r in failed), default=0.0),
+            distance=max(
+                (
+                    max(1.0, (self.gain or required_speed * node_rise.seen_s - 1) - node_rise.by)
+                    for node_rise in failed
+                ),
+                default=0.0,
+            ),
             unit="heights",
             confirmed=parse_share(self.share).latest(confirmations),
             confirmations=confirmations,
-            measured_from=view.now.t - min(r.seen_s for r in outcomes) if speed and outcomes else None,
+            measured_from=view.now.t - min(node_rise.seen_s for node_rise in outcomes)
+            if required_speed and outcomes
+            else None,
         )
 
     def halt_limit(self, view: View, allowance_s: float) -> ProgressLimit | None:
@@ -220,48 +234,55 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         # A change in the node's first reports is its catch-up or its rollback, not progress.
         settle_s = resolution_s(view.sample_s) + view.memory.visibility.poll_interval_s(self.fact)
         for node in self.judged(view):
-            spans = view.memory.down.get(node)
-            if not (limit and spans and node in series) or (back := spans[-1][1]) is None:
+            downtimes = view.memory.down.get(node)
+            if not (limit and downtimes and node in series) or (resumed_at := downtimes[-1][1]) is None:
                 continue
-            if series[node].unchanged_since() <= back + settle_s:
-                yield node, back + limit.longest_halt_s
+            if series[node].unchanged_since() <= resumed_at + settle_s:
+                yield node, resumed_at + limit.longest_halt_s
 
-    def _rises(self, view: View, timing: Timing, speed: float) -> dict[str, Rise | None]:
+    def _rises(self, view: View, timing: Timing, required_speed: float) -> dict[str, Rise | None]:
         """Measure the fact's increase per target. Without a deadline, skip recently restarted nodes."""
         now, series = view.now.t, view.memory.series(self.fact)
-        allowance_s = self._max_pause_s(view, timing, speed)
+        allowance_s = self._max_pause_s(view, timing, required_speed)
         # A rise before the fault is no progress during it, and a rise before its end is no recovery.
         earliest = {"after": view.since, "during": view.effect()}.get(view.phase, -inf)
-        if speed and view.phase in ("during", "always"):
+        if required_speed and view.phase in ("during", "always"):
             earliest = max(earliest, min(view.span_start, now - timing.stall_s))
-        back_s = max(INTERVALS * timing.stall_s, INTERVALS / speed) if speed else allowance_s
+        lookback_s = (
+            max(INTERVALS * timing.stall_s, INTERVALS / required_speed) if required_speed else allowance_s
+        )
         if timing.interval_s is None and view.phase in ("before", "trigger"):
-            back_s = inf
+            lookback_s = inf
         if self.gain is not None:
-            earliest, back_s = view.effect(first=True), inf
-        found: dict[str, Rise | None] = {}
-        shared: dict[tuple[int, float], Rise | None] = {}  # many nodes share one series
+            earliest, lookback_s = view.effect(first=True), inf
+        rises: dict[str, Rise | None] = {}
+        cache: dict[tuple[int, float], Rise | None] = {}  # many nodes share one series
         for node in self.judged(view):
             start = earliest
             if view.phase not in ("after", "before") and view.memory.was_down(
                 node, max(start, now - allowance_s)
             ):
                 if self.gain is None and (stall := self._stall_across_stops(view, node, allowance_s)):
-                    found[node] = stall
+                    rises[node] = stall
                 continue
             if view.phase == "during" or (self.gain and not view.memory.was_down(node, start)):
                 start = view.memory.visibility.first_current(node, self.fact, start)
-            if speed and view.phase == "after" and node in series and not _only_fell(series[node], start):
+            if (
+                required_speed
+                and view.phase == "after"
+                and node in series
+                and not _only_fell(series[node], start)
+            ):
                 # The stall and the catch-up jump that ends it are not part of the speed after the recovery.
                 times = series[node].times
                 start = max(start, times[min(bisect_right(times, start), len(times) - 1)])
             key = id(series.get(node)), start
-            if key not in shared:
-                shared[key] = rise(series.get(node), now, max(start, now - back_s), start)
-            found[node] = shared[key]
+            if key not in cache:
+                cache[key] = rise(series.get(node), now, max(start, now - lookback_s), start)
+            rises[node] = cache[key]
             if view.reopened is not None and self.gain is None:
-                found[node] = self._stall_across_flaps(view, node, allowance_s) or found[node]
-        return found
+                rises[node] = self._stall_across_flaps(view, node, allowance_s) or rises[node]
+        return rises
 
     def _stall_across_stops(self, view: View, node: str, allowance_s: float) -> Rise | None:
         """Return a pause that several stops of a node interrupted, if the node ran for long enough in it.
@@ -272,7 +293,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if series is None or series.at(now) is None:
             return None
         base = max(series.unchanged_since(), view.effect(first=True))
-        stops = [(max(a, base), b or now) for a, b in view.memory.down.get(node, ()) if (b or now) > base]
+        stops = [
+            (max(down_from, base), down_to or now)
+            for down_from, down_to in view.memory.down.get(node, ())
+            if (down_to or now) > base
+        ]
         stopped_s = sum(end - start for start, end in stops)
         if len(stops) < 2 or now - base - stopped_s < allowance_s + min(allowance_s, stopped_s):
             return None
@@ -291,16 +316,17 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             else None
         )
 
-    def _max_pause_s(self, view: View, timing: Timing, speed: float) -> float:
+    def _max_pause_s(self, view: View, timing: Timing, required_speed: float) -> float:
         """Return the longest allowed pause. It is doubled under a fault, as faulted proposers miss turns."""
         extra_s = (
             timing.stall_s + view.memory.visibility.poll_interval_s(self.fact)
             if view.phase == "during"
             else 0.0
         )
-        return max(timing.stall_s + extra_s, DUE / speed if speed else 0.0)
+        return max(timing.stall_s + extra_s, DUE / required_speed if required_speed else 0.0)
 
-    def _outcome(self, view: View, node_rise: Rise, timing: Timing, speed: float) -> NodeEvidence:
+    def _outcome(self, view: View, node_rise: Rise, timing: Timing, required_speed: float) -> NodeEvidence:
+        """Classify one node's rise by ``gain``, else by its pause and, with ``rate``, by its speed."""
         if self.gain is not None:
             since = view.at(view.now.t - node_rise.seen_s)
             return observed(
@@ -311,44 +337,50 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if timing.interval_s is None and node_rise.by <= 0:
             return Observed.GAP, f"{text}, {UNKNOWN_INTERVAL}"
         paused_s = view.now.t - node_rise.last if node_rise.by > 0 else node_rise.seen_s
-        if self._has_stalled(view, node_rise, paused_s, timing, speed):
+        if self._has_stalled(view, node_rise, paused_s, timing, required_speed):
             text = f"{self.fact} did not rise in {paused_s:.1f} s"
             if view.now.t - node_rise.changed < timing.possible_gap_s:
                 return Observed.GAP, f"{text}, but its intervals are irregular"
             return Observed.MISMATCH, text
-        jumped = view.last and node_rise.by > 0 and not node_rise.repeated
-        if jumped and paused_s >= max(timing.stall_s, 1 / speed if speed else 0.0):
+        rose_only_once = view.last and node_rise.by > 0 and not node_rise.repeated
+        if rose_only_once and paused_s >= max(timing.stall_s, 1 / required_speed if required_speed else 0.0):
             return Observed.PENDING, f"{self.fact} rose only once, and not in the last {paused_s:.1f} s"
-        if self.rate and not speed:
+        if self.rate and not required_speed:
             return Observed.GAP, f"has no steady-state growth rate of {self.fact} to compare with"
         # Repeated rises under the fault bridge a window that is too short to contain another one.
-        bridged = view.phase == "during" and node_rise.repeated
-        if view.phase in ("during", "always") and node_rise.last <= view.since and not bridged:
+        is_bridged = view.phase == "during" and node_rise.repeated
+        if view.phase in ("during", "always") and node_rise.last <= view.since and not is_bridged:
             return (
                 Observed.PENDING,
                 f"{self.fact} has not risen in the window, which is too short to prove a stall",
             )
-        if node_rise.by <= 0 or (speed and node_rise.seen_s < timing.stall_s - view.sample_s):
+        if node_rise.by <= 0 or (required_speed and node_rise.seen_s < timing.stall_s - view.sample_s):
             return Observed.PENDING, f"{text}, too short a time to judge progress"
-        if not speed:
+        if not required_speed:
             return Observed.MATCH, text
-        wanted = speed * node_rise.seen_s
+        required_gain = required_speed * node_rise.seen_s
         # One block more or less depends on where the samples fall.
         return observed(
-            node_rise.by >= wanted - 1, f"{text}, {self.rate:.0%} of the usual speed is {wanted:.1f}"
+            node_rise.by >= required_gain - 1,
+            f"{text}, {self.rate:.0%} of the usual speed is {required_gain:.1f}",
         )
 
     def _has_stalled(
-        self, view: View, node_rise: Rise, paused_s: float, timing: Timing, speed: float
+        self, view: View, node_rise: Rise, paused_s: float, timing: Timing, required_speed: float
     ) -> bool:
+        """Return whether a pause is long enough to be a stall.
+
+        The limit is shorter where waiting cannot help: when the window closes without any rise in it, and in
+        a recovery that has had no rise yet.
+        """
         if timing.interval_s is None:
             return False
-        limit_s = self._max_pause_s(view, timing, speed)
+        limit_s = self._max_pause_s(view, timing, required_speed)
         if view.last and node_rise.by <= 0 and view.now.t - node_rise.seen_s <= view.since + view.sample_s:
             limit_s = timing.stall_s
         elif view.last and node_rise.last <= view.since:
             limit_s = self._max_pause_s(view, timing, 0.0)
-        elif view.phase == "after" and node_rise.by <= 0 and not speed:
+        elif view.phase == "after" and node_rise.by <= 0 and not required_speed:
             limit_s = DUE * timing.interval_s
         return paused_s >= limit_s - (view.sample_s / 2 if node_rise.by <= 0 else 0.0)
 
@@ -357,8 +389,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         series, base = view.memory.series(self.fact), view.effect(first=True)
         return {
             node: (Observed.GAP, f"was not observed when the window opened, and {text}")
-            for node, (seen, text) in nodes.items()
-            if seen is Observed.MISMATCH
+            for node, (outcome, text) in nodes.items()
+            if outcome is Observed.MISMATCH
             and (series[node].at(view.now.t) or 0.0) - (series[node].before(base) or 0.0) >= (self.gain or 0)
             and view.memory.visibility.first_current(node, self.fact, base) > base + 2 * view.sample_s
         }
@@ -380,7 +412,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             return memory.rates[self.fact]
         until = min(view.now.t, memory.first_fault)
         since = min(until, view.zero or until) - max(BASELINE_S, 2 * timing.stall_s)
-        speeds = [s for of in memory.series(self.fact).values() if (s := _speed(of, since, until)) > 0]
+        speeds = [
+            speed
+            for series in memory.series(self.fact).values()
+            if (speed := _speed(series, since, until)) > 0
+        ]
         if not speeds:
             learned = memory.interval(self.fact)
             unit_s = self.interval.seconds(view.units) if self.interval else learned.unit_s if learned else 0
@@ -391,6 +427,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
 
 
 def _remedy(timing: Timing) -> str:
+    """Return how to close a gap that an unknown or possibly irregular block interval causes."""
     if not timing.interval_s:
         return "declare the block interval with 'interval'"
     return "declare whether the intervals are 'random'" if timing.possible_gap_s else ""
@@ -405,8 +442,15 @@ def _only_fell(series: Series[float], since: float) -> bool:
 def _speed(series: Series[float], since: float, until: float) -> float:
     """Measure the fact's rate of increase, excluding start-up; 0 with fewer than three increases."""
     span = slice(max(2, bisect_right(series.times, since)), bisect_right(series.times, until))
-    seen = [(t, v) for t, v in zip(series.times[span], series.values[span], strict=True) if v is not None]
-    return (seen[-1][1] - seen[0][1]) / (seen[-1][0] - seen[0][0]) if len(seen) > 2 else 0.0
+    points = [
+        (t, value)
+        for t, value in zip(series.times[span], series.values[span], strict=True)
+        if value is not None
+    ]
+    if len(points) <= 2:
+        return 0.0
+    (first_t, first_value), (last_t, last_value) = points[0], points[-1]
+    return (last_value - first_value) / (last_t - first_t)
 
 
 class Stalled(IntervalPredicate, name="stalled", short="fact"):
@@ -433,16 +477,16 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
     def examine(self, view: View) -> Evidence:
         """Compare the fact's increase at each target with the increase that still counts as stalled."""
         timing, series = self.timing(view), view.memory.series(self.fact)
-        whole = view.phase in ("during", "always")
+        spans_window = view.phase in ("during", "always")
         nodes: dict[str, NodeEvidence] = {}
         # Where a stall is the defect, one early rise must not rule it out for the rest of the window.
         is_defect = view.negated or parse_share(self.share).is_capped
         if timing.interval_s and not is_defect and slot_timing.counts_epochs(view, self.fact):
             timing = timing._replace(stall_s=max(MIN_STALL_S, slot_timing.STALL_EPOCHS * timing.interval_s))
-        back_s = inf if whole and not is_defect else timing.stall_s
+        lookback_s = inf if spans_window and not is_defect else timing.stall_s
         excess = 0.0
         for node in self.judged(view):
-            base = max(view.span_start if whole else -inf, view.now.t - back_s)
+            base = max(view.span_start if spans_window else -inf, view.now.t - lookback_s)
             base = view.memory.visibility.first_current(node, self.fact, base)
             node_rise = rise(series.get(node), view.now.t, base)
             nodes[node] = (
@@ -459,6 +503,7 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         )
 
     def _outcome(self, view: View, series: Series[float], node_rise: Rise, timing: Timing) -> NodeEvidence:
+        """Classify one node: it rose by more than ``gain``, has paused long enough, or is still undecided."""
         base = view.now.t - node_rise.seen_s
         text = f"{self.fact} rose by {node_rise.by:g} since {view.at(base)}"
         if node_rise.by > self.gain:

@@ -85,29 +85,39 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         due, interval_s = view.now.t - self.latency.seconds(view.units), self.interval.seconds(view.units)
         opened = 0.0 if view.phase == "before" else view.span_start  # the hold may be shorter than latency
         # Reach back beyond the previous sample, so that no deadline falls into a sampling gap.
-        recent = due - view.sample_s - max(view.sample_s, view.now.t - view.memory.looked[0])
-        since = max(opened, min(recent, due - interval_s))
+        newly_due_from = due - view.sample_s - max(view.sample_s, view.now.t - view.memory.looked[0])
+        since = max(opened, min(newly_due_from, due - interval_s))
         candidates = view.memory.logs.arrivals[self.pattern].between(since, due)
-        messages = [message for message in candidates if message.latest > recent] or candidates[-1:]
+        messages = [message for message in candidates if message.latest > newly_due_from] or candidates[-1:]
         if not (targets := view.judged(self)):
             return Evidence(nodes={})
         if not messages:
             gap = Gap(f"no node logged a new message that matches {self.match!r}", _NO_MESSAGES)
             return Evidence(pending=gap) if due - opened < interval_s else Evidence(gaps=(gap,))
         # Any node may be the origin of a message that reached no other node.
-        present, begin = replace(view, until=view.now.t), min(message.earliest for message in messages)
+        view_until_now, earliest = (
+            replace(view, until=view.now.t),
+            min(message.earliest for message in messages),
+        )
         watched = dict.fromkeys((*targets, *view.running()))
-        unread = {node: why for node in watched if (why := log_gap(present, node, self.pattern, begin))}
+        unread = {
+            node: log_problem
+            for node in watched
+            if (log_problem := log_gap(view_until_now, node, self.pattern, earliest))
+        }
         gaps = [Gap(f"{node}: {gap.text}", gap.remedy) for node, gap in unread.items()]
-        if view.memory.logs.arrivals[self.pattern].undated(recent, due):
+        if view.memory.logs.arrivals[self.pattern].undated(newly_due_from, due):
             gaps.append(Gap("the logs were read too late to time the messages", _IMPRECISE))
         has_deadline = view.phase in ("after", "before")  # a node that is still starting has not recovered
         deliveries = 0
         for message in messages:
-            receivers = [n for n in targets if has_deadline or not view.memory.was_down(n, message.latest)]
+            receivers = [
+                node for node in targets if has_deadline or not view.memory.was_down(node, message.latest)
+            ]
             timely, late = self._classify(view, message, receivers, unread)
-            counts = range(timely, len(receivers) - len(late) + 1)
-            results = {parse_share(self.share).accepts(count, len(receivers)) for count in counts}
+            # A receiver that is neither certainly in time nor certainly late is counted both ways.
+            possible_counts = range(timely, len(receivers) - len(late) + 1)
+            results = {parse_share(self.share).accepts(count, len(receivers)) for count in possible_counts}
             if receivers and results == {False}:
                 return Evidence(
                     counterexample=f"{message.id!r} from {view.at(message.latest)} reached {timely} of "
@@ -128,7 +138,7 @@ class Propagates(NodePredicate, name="propagates", short="match"):
     def _classify(
         self, view: View, message: Message, receivers: Sequence[str], unread: Mapping[str, Gap]
     ) -> tuple[int, list[str]]:
-        """Return the number of nodes that certainly received a message in time, and those that did not."""
+        """Return how many receivers certainly got a message in time, and which ones certainly did not."""
         latency_s, timely, late = self.latency.seconds(view.units), 0, []
         deadline = message.latest + latency_s
         for node in receivers:

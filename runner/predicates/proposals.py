@@ -31,6 +31,7 @@ POLL_REMEDY = f"poll {HEAD} and {PARENT} at least twice per slot ('every' in 'ob
 
 
 def _slot_limit(value: Any) -> Any:
+    """Validate a limit on missed slots: a number, or a percentage below 100%."""
     if type(value) is int and value >= 0:
         return value
     if isinstance(value, str) and re.fullmatch(rf"{NUMBER}%", value) and float(value[:-1]) < 100:
@@ -117,9 +118,9 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
         now = view.now.t
         start = now - (slots + 3) * slot_s if view.phase in ("before", "trigger") else view.span_start
         nodes: dict[str, NodeEvidence] = {}
-        most = 0
+        max_missed = 0
         # A recovery excuses failures up to the resolution, but a missed slot is no artefact of sampling.
-        lasting = (
+        slots_to_report = (
             ceil((resolution_s(view.sample_s) + 2 * view.sample_s) / slot_s) if view.phase == "after" else 1
         )
         for node, chains in _chains(view, self.judged(view)).items():
@@ -127,22 +128,31 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
             if period is None or view.fact(node, PARENT) is None:
                 nodes[node] = view.lacks(node, PARENT)
             else:
-                earlier = (chains.period(node, start, now, slot_s, slots, back) for back in range(1, lasting))
-                failed = [one for one in (period, *earlier) if one and one.missed > allowed]
+                earlier = (
+                    chains.period(node, start, now, slot_s, slots, slots_back)
+                    for slots_back in range(1, slots_to_report)
+                )
+                failed = [
+                    candidate for candidate in (period, *earlier) if candidate and candidate.missed > allowed
+                ]
                 period = failed[0] if failed else period
-                nodes[node], most = self._outcome(period, slots, allowed), max(most, period.missed)
+                nodes[node], max_missed = (
+                    self._outcome(period, slots, allowed),
+                    max(max_missed, period.missed),
+                )
         return Evidence(
-            summary=f"{most} of the last {slots} slots were missed",
+            summary=f"{max_missed} of the last {slots} slots were missed",
             nodes=nodes,
             share=self.share,
             remedy=POLL_REMEDY,
-            distance=float(max(0, most - allowed)),
+            distance=float(max(0, max_missed - allowed)),
             unit="slots",
             measured_from=max(start, now - (slots + 2) * slot_s),
         )
 
     @staticmethod
     def _outcome(period: Period, slots: int, allowed: int) -> NodeEvidence:
+        """Classify a node by the slots that it certainly missed, and by those that were not observed."""
         text = f"has no block in {period.missed} of the last {period.slots} slots"
         if period.missed > allowed:
             return Observed.MISMATCH, f"{text}, at most {allowed} of {slots} wanted"
@@ -194,9 +204,9 @@ class Proposed(SlotPredicate, name="proposed"):
         ranges = self._ranges(view, beacons)
         if isinstance(ranges, Gap):
             return Evidence(gaps=(ranges,))
-        start, lacking = view.effect(first=True), observations.unobserved(view, self.needs().facts)
+        start, unobserved = view.effect(first=True), observations.unobserved(view, self.needs().facts)
         periods = [
-            None if node in lacking else chains.period(node, start, view.now.t, slot_s)
+            None if node in unobserved else chains.period(node, start, view.now.t, slot_s)
             for node, chains in _chains(
                 view, tuple(filter(view.is_running, beacons)), attributed=True
             ).items()
@@ -212,8 +222,8 @@ class Proposed(SlotPredicate, name="proposed"):
     def _ranges(self, view: View, beacons: Sequence[str]) -> Mapping[str, range] | Gap:
         """Return the validator indices of each beacon node's participant, or why they are not known."""
         # Deposits add validators later, and their owners are not known.
-        first = (series.first(0.0) for series in view.memory.series(VALIDATORS).values())
-        if not (counts := [int(found[1]) for found in first if found and found[1]]):
+        first_reports = (series.first(0.0) for series in view.memory.series(VALIDATORS).values())
+        if not (counts := [int(report[1]) for report in first_reports if report and report[1]]):
             return NO_COUNT
         total, owners = median_low(counts), _owners(view, beacons)
         stakes = {node.name: node.stake for node in view.roster.nodes}
@@ -244,22 +254,28 @@ def _owners(view: View, beacons: Sequence[str]) -> list[tuple[str, ...]]:
 
 def _proposal(view: View, indices: range, periods: Sequence[Period | None], start: float) -> NodeEvidence:
     """Examine one participant. ``periods`` has the window on each beacon node's chain; None if unobserved."""
-    having = unknown = missing = 0
+    with_block = unknown = without_block = 0
     for period in periods:
         proposers = [block.proposer for block in period.blocks if block.seen >= start] if period else []
         if any(index is not None and index in indices for index in proposers):
-            having += 1
+            with_block += 1
         elif period is None or period.unknown or None in proposers:
             unknown += 1
         elif period.missed:
-            missing += 1
-    own = f"validators {indices[0]} to {indices[-1]}"
-    if 2 * having > len(periods):
-        return Observed.MATCH, f"has proposed a block with {own}"
-    if 2 * (having + unknown) > len(periods):
-        return Observed.GAP, f"may have proposed a block with {own}, in a slot that was not observed"
-    if having:
-        return Observed.MISMATCH, f"has a block on the chain of only {having} of {len(periods)} beacon nodes"
-    if 2 * missing < len(periods):
+            without_block += 1
+    validator_text = f"validators {indices[0]} to {indices[-1]}"
+    if 2 * with_block > len(periods):
+        return Observed.MATCH, f"has proposed a block with {validator_text}"
+    if 2 * (with_block + unknown) > len(periods):
+        return (
+            Observed.GAP,
+            f"may have proposed a block with {validator_text}, in a slot that was not observed",
+        )
+    if with_block:
+        return (
+            Observed.MISMATCH,
+            f"has a block on the chain of only {with_block} of {len(periods)} beacon nodes",
+        )
+    if 2 * without_block < len(periods):
         return Observed.PENDING, "has had no turn to propose: no slot was missed"
-    return Observed.MISMATCH, f"has no block of {own} on the chain since {view.at(start)}"
+    return Observed.MISMATCH, f"has no block of {validator_text} on the chain since {view.at(start)}"

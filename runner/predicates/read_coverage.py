@@ -30,23 +30,25 @@ def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
         for writer, times in writers.items()
         if times.count(*window)
     }
-    none = Gap("no acknowledged write was read in the window", sending_remedy(load))
-    total = Coverage("reads", reads.count(*window), gap=none)
+    no_reads = Gap("no acknowledged write was read in the window", sending_remedy(load))
+    total = Coverage("reads", reads.count(*window), gap=no_reads)
     faults = faults_within(view, window)
-    during = per_fault("reads", {fault: reads.count(*span) for fault, span in faults.items()})
+    by_fault = per_fault("reads", {fault: reads.count(*span) for fault, span in faults.items()})
     if not load.audits:
-        return Evidence(coverage=(total, *during), gaps=tuple(_ended_early(load, view)))
-    possible = sum(_readers_of(load, writer) for writer in load.streams)
-    covered = Coverage("writer-reader pairs", len(pairs), possible, minimum=0)
+        return Evidence(coverage=(total, *by_fault), gaps=tuple(_ended_early(load, view)))
+    possible_pairs = sum(_readers_of(load, writer) for writer in load.streams)
+    pair_coverage = Coverage("writer-reader pairs", len(pairs), possible_pairs, minimum=0)
     # While the run goes on, the latest reads are still in flight.
     recovering = {reader: _recoveries(load, view, reader) for reader in reads.readers if load.whole}
     gap = next(_unread_pairs(load, view, recovering), None) if load.whole else None
     caveats = recovery_caveats(recovering)
-    if len(pairs) < possible and not gap:
+    if len(pairs) < possible_pairs and not gap:
         caveats.append("pairs with a stopped node, without a quorum or with too few writes were not read")
     if reads.rotation_s:
         caveats.append("reads on another host than the writer's were sent up to 2 s after the write")
-    return Evidence(coverage=(total, covered, *during), gaps=(gap,) if gap else (), caveats=tuple(caveats))
+    return Evidence(
+        coverage=(total, pair_coverage, *by_fault), gaps=(gap,) if gap else (), caveats=tuple(caveats)
+    )
 
 
 def _readers_of(load: WorkloadHistory, writer: str) -> int:
@@ -62,7 +64,11 @@ def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
     served = sorted(
         t for times in load.reads.answered.get(reader, {}).values() for t in times.times(-inf, inf)
     )
-    return [(a, b) for a, b in recoveries(loads, reader, served) if a < view.now.t and b > view.since]
+    return [
+        (start, end)
+        for start, end in recoveries(loads, reader, served)
+        if start < view.now.t and end > view.since
+    ]
 
 
 def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, list[Span]]) -> Iterator[Gap]:
@@ -76,12 +82,12 @@ def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, li
             if reader == writer and len(reads.readers) > 1:
                 continue
             for start, end in _silences(load, view, writer, reader, recovering[reader]):
-                edges = start + _EDGE_S, end - _EDGE_S - reads.rotation_s
-                if stream.acknowledged_between(*edges) >= needed:
-                    why = f" ({reads.failures[reader]})" if reader in reads.failures else ""
+                inner_span = start + _EDGE_S, end - _EDGE_S - reads.rotation_s
+                if stream.acknowledged_between(*inner_span) >= needed:
+                    detail = f" ({reads.failures[reader]})" if reader in reads.failures else ""
                     yield Gap(
                         f"{reader} served no read of the writes to {writer} "
-                        f"from {view.at(start)} to {view.at(end)}{why}",
+                        f"from {view.at(start)} to {view.at(end)}{detail}",
                         f"make 'read' succeed at {reader}, or leave the node out of 'read.at'",
                     )
 
@@ -96,17 +102,19 @@ def _silences(
     times = load.reads.answered.get(reader, {}).get(writer)
     excused = sorted([*view.memory.loads.excused.get(reader, ()), *recovering])
     for start, end in subtract((view.since, view.now.t), excused):
-        for a, b in pairwise([start, *(times.times(start, end) if times else ()), end]):
-            if b - a > RESOLUTION_S + load.reads.rotation_s:
-                yield a, b
+        for silent_from, silent_to in pairwise([start, *(times.times(start, end) if times else ()), end]):
+            if silent_to - silent_from > RESOLUTION_S + load.reads.rotation_s:
+                yield silent_from, silent_to
 
 
 def _ended_early(load: WorkloadHistory, view: View) -> Iterator[Gap]:
     """Yield a gap if reads ended long before the writes did; old journals do not name their readers."""
-    pairs = (times for writers in load.reads.answered.values() for times in writers.values())
+    times_by_pair = (times for writers in load.reads.answered.values() for times in writers.values())
     until = min(view.now.t, load.stopped)
-    last = max((t for times in pairs for t in times.times(view.since, view.now.t)[-1:]), default=until)
-    unread = sum(stream.acknowledged_between(last, until) for stream in load.streams.values())
-    if until - last > load.timeout + STOPPED_S and unread >= _OLD_ENOUGH:
-        text = f"nothing was read back since {view.at(last)}, although {unread} writes were acknowledged"
+    last_read = max(
+        (t for times in times_by_pair for t in times.times(view.since, view.now.t)[-1:]), default=until
+    )
+    unread = sum(stream.acknowledged_between(last_read, until) for stream in load.streams.values())
+    if until - last_read > load.timeout + STOPPED_S and unread >= _OLD_ENOUGH:
+        text = f"nothing was read back since {view.at(last_read)}, although {unread} writes were acknowledged"
         yield Gap(text, "check the workload's 'read' request")

@@ -16,21 +16,23 @@ def recoveries(loads: WorkloadHistories, node: str, reads: Sequence[float]) -> l
     ``reads`` has the sorted times of the reads that it served. A node that never serves again is not excused.
     If another fault hits it before the deadline, the later deadline applies.
     """
-    found: list[Span] = []
+    intervals: list[Span] = []
     excused = loads.excused.get(node, ())
     for end in sorted({end for _, end in excused}):
-        at, deadline = bisect_left(reads, end), end - STARTUP_GRACE_S + loads.recovery_s
-        if at == len(reads) or any(a <= end < b for a, b in excused):
+        next_read, deadline = bisect_left(reads, end), end - STARTUP_GRACE_S + loads.recovery_s
+        if next_read == len(reads) or any(
+            other_start <= end < other_end for other_start, other_end in excused
+        ):
             continue
-        until = min([reads[at], *(start for start, _ in excused if start > end)])
+        until = min([reads[next_read], *(start for start, _ in excused if start > end)])
         if end + RESOLUTION_S < until <= deadline:
-            found.append((end, until))
-    return found
+            intervals.append((end, until))
+    return intervals
 
 
 def recovery_caveats(spans: Mapping[str, Sequence[Span]]) -> list[str]:
     """Describe the excused recoveries of each node, if there are any."""
-    slow = [node for node, own in spans.items() if own]
+    slow = [node for node, node_spans in spans.items() if node_spans]
     if not slow:
         return []
     longest_s = STARTUP_GRACE_S + max(end - start for node in slow for start, end in spans[node])

@@ -38,20 +38,28 @@ def compared(view: View, targets: Targets, judged: tuple[str, ...]) -> tuple[str
 
 
 def about_targets(evidence: Evidence, judged: tuple[str, ...]) -> Evidence:
-    """Reduce evidence on the ``compared`` nodes to the targets. A match needs a second node."""
+    """Restrict the evidence to the target, if a single target was compared with other nodes.
+
+    A lone target always matches itself, so its match counts only if another node matches too. Otherwise it is
+    a mismatch if all others mismatch, and undecided if any of them is. With several targets, the evidence is
+    returned unchanged.
+    """
     if len(judged) != 1 or not evidence.nodes:
         return evidence
     (target,), others = judged, dict(evidence.nodes)
-    own = others.pop(target)
+    target_evidence = others.pop(target)
     if not others:
         return replace(evidence, pending=NO_COMPARISON)
-    outcomes = {seen for seen, _ in others.values()}
-    if own[0] is Observed.MATCH and Observed.MATCH not in outcomes:
-        unknown = outcomes - {Observed.MISMATCH}
-        seen = Observed.PENDING if unknown == {Observed.PENDING} else Observed.GAP
+    other_outcomes = {outcome for outcome, _ in others.values()}
+    if target_evidence[0] is Observed.MATCH and Observed.MATCH not in other_outcomes:
+        undecided = other_outcomes - {Observed.MISMATCH}
+        undecided_outcome = Observed.PENDING if undecided == {Observed.PENDING} else Observed.GAP
         reasons = grouped({node: text for node, (_, text) in others.items()})
-        own = (seen if unknown else Observed.MISMATCH), f"matches no other node: {reasons}"
-    return replace(evidence, nodes={target: own}, distance=None, unit="")
+        target_evidence = (
+            (undecided_outcome if undecided else Observed.MISMATCH),
+            f"matches no other node: {reasons}",
+        )
+    return replace(evidence, nodes={target: target_evidence}, distance=None, unit="")
 
 
 def without_majority(
@@ -63,4 +71,6 @@ def without_majority(
     """
     if 2 * len(rivals) < len(nodes):
         return {}
-    return {n: (Observed.MISMATCH, text) for n, (seen, _) in nodes.items() if seen is Observed.MATCH}
+    return {
+        node: (Observed.MISMATCH, text) for node, (outcome, _) in nodes.items() if outcome is Observed.MATCH
+    }

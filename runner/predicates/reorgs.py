@@ -85,7 +85,8 @@ class _NodeReorgs:
         self._top, self._tip_seen = -1, -inf
 
     def take(self, t: float, points: Sequence[Point], tip: Point | None, restarts: Sequence[float]) -> None:
-        if tip and tip[0] < self.tip and any(self._tip_seen < at <= t + 1 for at in restarts):
+        """Process the blocks of one report, and detect a tip that fell because of a restart or a reorg."""
+        if tip and tip[0] < self.tip and any(self._tip_seen < restart <= t + 1 for restart in restarts):
             self.rewind = _Rewind(t, max(self.tip, self.rewind.tip if self.rewind else 0), -1, t)
         elif tip and tip[0] < self.tip:
             self.reorgs.append(_Reorg(self._tip_seen, t, tip[0] + 1, self.tip, self.tip))
@@ -103,22 +104,24 @@ class _NodeReorgs:
 
     def bounds(self, reorg: _Reorg) -> tuple[int, int]:
         """Return the least and the greatest number of blocks that a reorg replaced."""
-        low, high = reorg.highest - reorg.lowest + 1, reorg.top - reorg.intact
+        least, most = reorg.highest - reorg.lowest + 1, reorg.top - reorg.intact
         if not self._empty:
-            return low, high
+            return least, most
         span = range(reorg.intact + 1, reorg.top + 1)
-        blocks, empty = (
+        # Empty slots are not blocks. For speed, iterate over the smaller of the span and the known heights.
+        filled, empty = (
             {
-                h
-                for h in (span if high < len(seen) else seen)
-                if h in span and seen.get(h, inf) < reorg.noticed
+                height
+                for height in (span if most < len(first_seen) else first_seen)
+                if height in span and first_seen.get(height, inf) < reorg.noticed
             }
-            for seen in (self._filled, self._empty)
+            for first_seen in (self._filled, self._empty)
         )
-        low = max(1, sum(reorg.lowest <= height <= reorg.highest for height in blocks))
-        return low, max(low, high - len(empty - blocks))
+        least = max(1, sum(reorg.lowest <= height <= reorg.highest for height in filled))
+        return least, max(least, most - len(empty - filled))
 
     def _compare(self, t: float, height: int, digest: str, tip: int) -> None:
+        """Store a block. If its height was reported earlier, record whether it was kept or replaced."""
         old, first_seen = self._blocks.get(height), t
         (self._empty if digest == EMPTY else self._filled).setdefault(height, t)
         if old is not None and old.first_seen < t:
@@ -140,6 +143,7 @@ class _NodeReorgs:
         return self.reorgs[first:]
 
     def _replaced(self, t: float, height: int, old: _Block) -> None:
+        """Record a replaced block: as the end of a rewind, as part of a known reorg, or as a new reorg."""
         if (rewind := self.rewind) and old.last_seen < rewind.t:
             self.reorgs.append(
                 _Reorg(rewind.t, t, height, max(height, rewind.tip), self._top, rewind.replayed)
@@ -158,26 +162,33 @@ class _NodeReorgs:
     def _is_separate(self, reorg: _Reorg, height: int, old: _Block) -> bool:
         """Check whether the lower of two replaced blocks may have been orphaned by a block between them."""
         if height < reorg.lowest:
-            is_buried, low, high, seen = old.is_buried, height, reorg.lowest, reorg.after
+            is_buried, low, high, seen_at = old.is_buried, height, reorg.lowest, reorg.after
         else:
-            is_buried, low, high, seen = (
+            is_buried, low, high, seen_at = (
                 reorg.is_buried or reorg.lowest < reorg.highest,
                 reorg.highest,
                 height,
                 old.last_seen,
             )
         between = (block for h, block in self._blocks.items() if low < h < high)
-        return not is_buried and any(block.digest != EMPTY and block.first_seen <= seen for block in between)
+        return not is_buried and any(
+            block.digest != EMPTY and block.first_seen <= seen_at for block in between
+        )
 
     def _kept(self, t: float, height: int, old: _Block) -> None:
+        """Use a block that was found unchanged to narrow the bounds of the rewind and of recent reorgs."""
         if (rewind := self.rewind) and old.first_seen < rewind.t and height > rewind.replayed:
             self.rewind = rewind._replace(replayed=height, checked=t)
         for reorg in self._since(old):
             if height < reorg.lowest and old.first_seen <= reorg.after:
                 reorg.intact = max(reorg.intact, height)
             elif reorg.highest < height <= reorg.top:  # the block was on the new chain already
-                earlier = (h for h, b in self._blocks.items() if h < height and b.first_seen < old.first_seen)
-                reorg.top = max(reorg.highest, max(earlier, default=0))
+                earlier_heights = (
+                    block_height
+                    for block_height, block in self._blocks.items()
+                    if block_height < height and block.first_seen < old.first_seen
+                )
+                reorg.top = max(reorg.highest, max(earlier_heights, default=0))
 
 
 class Reorgs:
@@ -191,11 +202,12 @@ class Reorgs:
     def record(
         self, t: float, nodes: Sequence[str], points: Sequence[Point], tip: Point | None = None
     ) -> None:
-        """Take blocks that the nodes reported, whether new, changed or unchanged."""
+        """Queue the blocks that the nodes reported, whether new, changed or unchanged."""
         self._queued.append((t, nodes, points, tip))
 
     def forget(self, node: str) -> None:
         """Forget the blocks of a wiped node, but not its reorgs."""
+        # An entry without blocks marks the wipe.
         self._queued.append((inf, (node,), (), None))
 
     def depth(self, node: str, since: float, now: float, sample_s: float) -> Depth:
@@ -204,22 +216,22 @@ class Reorgs:
         node_reorgs = self._nodes.get(node) or _NodeReorgs()
         search_s = SEARCH_SAMPLES * sample_s
         depths = [
-            Depth(*node_reorgs.bounds(r), now - r.noticed < search_s)
-            for r in node_reorgs.reorgs
-            if r.noticed >= since
+            Depth(*node_reorgs.bounds(reorg), now - reorg.noticed < search_s)
+            for reorg in node_reorgs.reorgs
+            if reorg.noticed >= since
         ]
         if rewind := node_reorgs.rewind:
             depths.append(Depth(0, rewind.tip - rewind.replayed, now - rewind.checked < search_s))
         if now - node_reorgs.unverified_since > REREAD_SAMPLES * sample_s:
             depths.append(Depth(0, node_reorgs.tip))  # any reorg to a longer chain would go unnoticed
-        settled = bisect_left(node_reorgs.jumps, (now - REREAD_SAMPLES * sample_s, 0))
-        if settled and node_reorgs.jumps[settled - 1][0] >= since:
-            depths.append(
-                Depth(0, node_reorgs.jumps[settled - 1][1])
-            )  # the jump may have replaced the whole chain
+        old_jump_count = bisect_left(node_reorgs.jumps, (now - REREAD_SAMPLES * sample_s, 0))
+        if old_jump_count and node_reorgs.jumps[old_jump_count - 1][0] >= since:
+            # The jump may have replaced the whole chain.
+            depths.append(Depth(0, node_reorgs.jumps[old_jump_count - 1][1]))
         return deepest(*depths)
 
     def _catch_up(self) -> None:
+        """Process the queued reports. One without blocks is a wipe, which keeps only the node's reorgs."""
         for t, nodes, points, tip in self._queued:
             for node in nodes:
                 node_reorgs = self._nodes.get(node)

@@ -52,14 +52,18 @@ def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) ->
 
     An edge that only one end still lists neither connects the two nodes nor shows that they have parted.
     """
-    finding = examine(view)
+    evidence = examine(view)
     baseline = graph_baseline(view) if graph in view.now.reported else None
-    if baseline is None or graph not in baseline.mutual or not (dropped := _one_sided(view, graph)):
-        return finding
+    if baseline is None or graph not in baseline.mutual or not (one_sided := _one_sided(view, graph)):
+        return evidence
     reported = view.now.reported[graph]
-    lists = {node: peers.difference(dropped.get(node, ())) for node, peers in reported.lists.items()}
-    now = replace(view.now, reported={**view.now.reported, graph: ReportedGraph(lists, reported.unknown)})
-    return (min if view.negated else max)(finding, examine(replace(view, now=now)), key=_failures)
+    lists = {node: peers.difference(one_sided.get(node, ())) for node, peers in reported.lists.items()}
+    mutual_snapshot = replace(
+        view.now, reported={**view.now.reported, graph: ReportedGraph(lists, reported.unknown)}
+    )
+    return (min if view.negated else max)(
+        evidence, examine(replace(view, now=mutual_snapshot)), key=_failures
+    )
 
 
 def _one_sided(view: View, graph: str) -> dict[str, list[str]]:
@@ -74,7 +78,8 @@ def _one_sided(view: View, graph: str) -> dict[str, list[str]]:
 
 
 def _failures(evidence: Evidence) -> int:
-    mismatches = sum(seen is Observed.MISMATCH for seen, _ in (evidence.nodes or {}).values())
+    """Count the mismatching nodes and the counterexample, to rank two pieces of evidence."""
+    mismatches = sum(outcome is Observed.MISMATCH for outcome, _ in (evidence.nodes or {}).values())
     return mismatches + bool(evidence.counterexample)
 
 
@@ -96,15 +101,15 @@ def within_coverage(
     if not missing:
         return evidence
     # If lists are mutual, the only edges that can be hidden are those between two nodes without a list.
-    exact = (local or len(missing) == 1) and current_graph(view, graph).is_mutual
-    pending = all(seen is Observed.PENDING for seen, _ in missing.values())
+    known_edges_suffice = (local or len(missing) == 1) and current_graph(view, graph).is_mutual
+    pending = all(outcome is Observed.PENDING for outcome, _ in missing.values())
     gap = Observed.PENDING if pending else Observed.GAP, f"depends on the peer list of {names(list(missing))}"
     if evidence.nodes is None:
-        if exact and missing.keys().isdisjoint(targets):
+        if known_edges_suffice and missing.keys().isdisjoint(targets):
             return evidence
         return Evidence(nodes={node: missing.get(node, gap) for node in targets}, remedy=REMEDY)
     nodes = {
-        node: missing.get(node) or (outcome if exact or outcome[0] is stable else gap)
+        node: missing.get(node) or (outcome if known_edges_suffice or outcome[0] is stable else gap)
         for node, outcome in evidence.nodes.items()
     }
     return replace(evidence, nodes=nodes, remedy=REMEDY, distance=None, mismatch="")

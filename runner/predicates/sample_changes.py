@@ -31,7 +31,7 @@ class PointGroup:
 
     def points(self) -> list[Point]:
         """Return all reported (height, hash) pairs, with the tip last."""
-        others = [p for p in map(point_of, self.more) if p != self.tip]
+        others = [point for point in map(point_of, self.more) if point != self.tip]
         return [*others, self.tip] if self.tip else others
 
 
@@ -70,18 +70,19 @@ class SampleChanges:
 
     def points(self) -> Iterator[PointGroup]:
         """Yield each group of nodes with the same report for a (height, hash) fact."""
-        for (name, *_), (tip, more, parts) in self._points.items():
-            yield PointGroup(name, tip, more, self._joined(parts))
+        for (name, *_), (tip, other_blocks, parts) in self._points.items():
+            yield PointGroup(name, tip, other_blocks, self._joined(parts))
 
     def _take(
         self,
         nodes: Sequence[str],
         facts: Mapping[str, Any],
         points: Mapping[str, Sequence[Sequence[Any]]],
-        subjects: frozenset[str] | None,
+        retained_facts: frozenset[str] | None,
     ) -> None:
+        """Sort the changed facts of a group of nodes by type: absent, number, block or text."""
         for name, value in facts.items():
-            if subjects is not None and name not in subjects:
+            if retained_facts is not None and name not in retained_facts:
                 continue
             if value is None:
                 self.gone += [(name, node) for node in nodes]
@@ -92,32 +93,42 @@ class SampleChanges:
             elif isinstance(value, str | bool):
                 self._texts.setdefault(name, []).append((nodes, canonical(str(value))))
         for name, fact_points in points.items():
-            if fact_points and (subjects is None or name in subjects) and not is_point(facts.get(name)):
+            if (
+                fact_points
+                and (retained_facts is None or name in retained_facts)
+                and not is_point(facts.get(name))
+            ):
                 self._add(nodes, name, None, fact_points)
 
     def _add(
-        self, nodes: Sequence[str], name: str, tip: Sequence[Any] | None, more: Sequence[Sequence[Any]]
+        self,
+        nodes: Sequence[str],
+        name: str,
+        tip: Sequence[Any] | None,
+        other_blocks: Sequence[Sequence[Any]],
     ) -> None:
-        if len(more) == 1 and more[0] == tip:
-            more = ()
-        pairs = [(height, str(digest)) for height, digest in more]
+        """Add nodes to the group that reported the same tip and the same additional blocks for a fact."""
+        if len(other_blocks) == 1 and other_blocks[0] == tip:
+            other_blocks = ()
+        pairs = [(height, str(digest)) for height, digest in other_blocks]
         key = (name, None if tip is None else (tip[0], str(tip[1])), *pairs)
         group = self._points.get(key)
         if group is None:
-            group = self._points[key] = None if tip is None else point_of(tip), more, []
+            group = self._points[key] = None if tip is None else point_of(tip), other_blocks, []
         group[2].append(nodes)
 
     def _joined(self, parts: Parts) -> Sequence[str]:
+        """Concatenate groups of nodes, in the order of the sample."""
         if len(parts) == 1:
             return parts[0]
         return sorted(chain.from_iterable(parts), key=self.order.__getitem__)
 
 
 def _group_changes(
-    changes: Sequence[Change], subjects: frozenset[str] | None
+    changes: Sequence[Change], retained_facts: frozenset[str] | None
 ) -> Iterator[tuple[list[str], Any, Any]]:
     """Yield groups of nodes with equal relevant changes, with the first node's facts and points."""
-    names = None if subjects is None else tuple(subjects)
+    names = None if retained_facts is None else tuple(retained_facts)
     defaults = (...,) * len(names or ())
     groups: dict[bytes | str, tuple[list[str], Any, Any]] = {}
     by_identity: dict[tuple[int, int], list[str]] = {}  # Identical objects need no comparison.

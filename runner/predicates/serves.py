@@ -48,6 +48,7 @@ MORE_CPU = "use a host with more free CPU, lower the 'rate', or set 'latency' to
 
 
 def _latency(value: Any) -> Any:
+    """Parse ``latency``: a percentage of at least 100% as a factor, or a duration."""
     if isinstance(value, float | Duration):
         return value
     if isinstance(value, str) and (match := re.fullmatch(rf"({NUMBER})%", value)):
@@ -106,79 +107,83 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         running = view.judged(self)
         if not running:
             return Evidence(nodes={})
-        to = [node for node in running if node in load.streams]
-        if not to:
+        recipients = [node for node in running if node in load.streams]
+        if not recipients:
             return _gap(f"no requests are sent to {names(running)}", "add the nodes to the workload's 'to'")
-        now = min(view.now.t, load.known_until(to))
+        now = min(view.now.t, load.known_until(recipients))
         if load.whole and now > load.stopped:  # the workload ended on purpose, unless that was long ago
             now = max(load.stopped, now - SILENT_S)
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"no responses were recorded since {view.at(now)}", CHECK_AGENT)
         since = max(load.at, view.since, view.onset or 0.0) if view.phase != "before" else load.at
-        start = max(since, now - recent_s(load, len(to)))
-        recent = tally((load.streams[n], max(start, _resumed_at(view, n)), now) for n in to)
+        start = max(since, now - recent_s(load, len(recipients)))
+        recent = tally((load.streams[node], max(start, _resumed_at(view, node)), now) for node in recipients)
         if recent.due < MIN_REQUESTS:
             text = f"only {recent.due} requests were due yet, {MIN_REQUESTS} are needed"
             return Evidence(pending=Gap(text, sending_remedy(load)))
-        before = self._baseline(load, to, view)
-        if isinstance(before, Gap):
-            return Evidence(gaps=(before,))
-        evidence = self._compared(load, recent, before.seen, load.late_s(to, start, now), view)
-        if evidence.summary and before.busy and not self._passes_best_baseline(recent, before, view):
+        baseline = self._baseline(load, recipients, view)
+        if isinstance(baseline, Gap):
+            return Evidence(gaps=(baseline,))
+        evidence = self._compared(load, recent, baseline.seen, load.late_s(recipients, start, now), view)
+        if evidence.summary and baseline.busy and not self._passes_best_baseline(recent, baseline, view):
             text = "but the host was short of CPU before the faults, so the baseline is unreliable"
             return _gap(f"{evidence.summary}; {text}", MORE_CPU)
-        busy = load.busy_share(start, now)
-        if evidence.counterexample and busy > BUSY and self._timeouts_explain(recent, before.seen):
-            text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(busy)})"
+        cpu_pressure = load.busy_share(start, now)
+        if evidence.counterexample and cpu_pressure > BUSY and self._timeouts_explain(recent, baseline.seen):
+            text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(cpu_pressure)})"
             return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
         requests = Coverage("requests per sample", recent.due - recent.missed)
         return replace(evidence, coverage=(requests,))
 
-    def _baseline(self, load: WorkloadHistory, to: list[str], view: View) -> Baseline | Gap:
+    def _baseline(self, load: WorkloadHistory, recipients: list[str], view: View) -> Baseline | Gap:
         """Return the requests to the same nodes in the steady state, without the warm-up."""
         if view.phase == "before":
             return Baseline()
-        begun, disturbed = view.memory.loads.calm
-        end = min(disturbed, load.stopped if load.whole else view.now.t)
+        calm_from, first_fault = view.memory.loads.calm
+        end = min(first_fault, load.stopped if load.whole else view.now.t)
         # A node that is started later has no baseline of its own.
-        to = _running_at(view, to, end) or _running_at(view, load.streams, end) or to
-        key = (*to, end)
+        recipients = _running_at(view, recipients, end) or _running_at(view, load.streams, end) or recipients
+        key = (*recipients, end)
         if key not in load.calm:
-            if load.ready is not None and begun <= view.zero:
-                begun = max(load.ready, begun - view.lately_s)
-            load.calm[key] = _measure_baseline(load, to, max(load.at, begun, end - MAX_BASELINE_S), end)
+            if load.ready is not None and calm_from <= view.zero:
+                calm_from = max(load.ready, calm_from - view.lately_s)
+            load.calm[key] = _measure_baseline(
+                load, recipients, max(load.at, calm_from, end - MAX_BASELINE_S), end
+            )
         measured = load.calm[key].seen
         if measured.due >= MIN_REQUESTS and measured.acknowledged:
             return load.calm[key]
         if measured.due >= MIN_REQUESTS:
-            return Gap(f"nothing was acknowledged by {names(to)} before the first fault", CHECK_SEND)
+            return Gap(f"nothing was acknowledged by {names(recipients)} before the first fault", CHECK_SEND)
         text = f"only {measured.due} requests were due before the first fault, {MIN_REQUESTS} are needed"
         return Gap(text, "start the first fault later, or increase the workload's 'rate'")
 
     def _compared(
-        self, load: WorkloadHistory, recent: Tally, before: Tally, late_s: float, view: View
+        self, load: WorkloadHistory, recent: Tally, baseline: Tally, late_s: float, view: View
     ) -> Evidence:
-        """Compare the success rate and the median latency; ``before`` is empty before the faults."""
-        usual = _success_rate(before)
-        required = self.share * usual * recent.due - 1e-9
-        median, limit = recent.quantile_ms(0.5), self._limit_ms(before.quantile_ms(0.5), view)
-        slow = median is not None and median > limit
+        """Compare the success rate and the median latency; ``baseline`` is empty before the faults."""
+        usual_rate = _success_rate(baseline)
+        required = self.share * usual_rate * recent.due - 1e-9
+        median, limit = recent.quantile_ms(0.5), self._limit_ms(baseline.quantile_ms(0.5), view)
+        is_slow = median is not None and median > limit
         text = f"{in_percent(recent.acknowledged / recent.due)} of {recent.due} requests were acknowledged"
         if median is not None:
             text += f", p50 latency {_ms(median)}"
-        if before.due:
-            text += f" (before the faults: {in_percent(usual)}, {_ms(before.quantile_ms(0.5) or 0.0)})"
-        if recent.acknowledged >= required and not slow:
+        if baseline.due:
+            text += f" (before the faults: {in_percent(usual_rate)}, {_ms(baseline.quantile_ms(0.5) or 0.0)})"
+        if recent.acknowledged >= required and not is_slow:
             return Evidence(summary=text, distance=0.0, unit="%")
         if recent.acknowledged + recent.missed >= required and recent.missed:
             remedy = sending_remedy(load) if load.client_failure else CHECK_AGENT
             return _gap(f"{text}; {recent.missed} were not sent or have no recorded response", remedy)
-        few = recent.acknowledged < required
-        late = late_s > LATE_S and self._timeouts_explain(recent, before)
-        if late or (not few and median is not None and median - 1000 * late_s <= limit):
+        too_few_acked = recent.acknowledged < required
+        lateness_explains = late_s > LATE_S and self._timeouts_explain(recent, baseline)
+        if lateness_explains or (
+            not too_few_acked and median is not None and median - 1000 * late_s <= limit
+        ):
             return _gap(f"{text}; but the load generator was up to {late_s:.2f} s late", MORE_CPU)
-        if few:
-            text += f"; {in_percent(self.share * usual)} wanted"
+        if too_few_acked:
+            text += f"; {in_percent(self.share * usual_rate)} wanted"
             shortfall = 100 * (required - recent.acknowledged) / recent.due
             return Evidence(counterexample=text, distance=shortfall, unit="%")
         text += f"; {_ms(limit)} allowed"
@@ -193,14 +198,15 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         before = baseline.seen
         unloaded_ms = (before.quantile_ms(0.5) or 0.0) - CPU_WAIT_MS - 1000 * baseline.late_s
         best_ms = max(before.quantile_ms(FASTEST) or 0.0, unloaded_ms)
-        usual = 1 - before.rejected / before.due
+        best_rate = 1 - before.rejected / before.due
         median, limit = recent.quantile_ms(0.5), self._limit_ms(best_ms, view)
-        return recent.acknowledged >= self.share * usual * recent.due - 1e-9 and (median or 0.0) <= limit
+        return recent.acknowledged >= self.share * best_rate * recent.due - 1e-9 and (median or 0.0) <= limit
 
-    def _limit_ms(self, usual: float | None, view: View) -> float:
+    def _limit_ms(self, usual_ms: float | None, view: View) -> float:
+        """Return the allowed median latency: the duration, or a multiple of the pre-fault median."""
         if isinstance(self.latency, Duration):
             return 1000 * self.latency.seconds(view.units)
-        return inf if usual is None else max(self.latency * usual, usual + NOISE_MS)
+        return inf if usual_ms is None else max(self.latency * usual_ms, usual_ms + NOISE_MS)
 
 
 def _gap(text: str, remedy: str) -> Evidence:
@@ -208,26 +214,35 @@ def _gap(text: str, remedy: str) -> Evidence:
 
 
 def _success_rate(before: Tally) -> float:
+    """Return the fraction of the sent requests that were acknowledged; 1 if none was sent."""
     sent = before.due - before.missed
     return before.acknowledged / sent if sent else 1.0
 
 
-def _measure_baseline(load: WorkloadHistory, to: list[str], start: float, end: float) -> Baseline:
+def _measure_baseline(load: WorkloadHistory, recipients: list[str], start: float, end: float) -> Baseline:
     """Return the requests of an interval, without those of late or busy periods if enough others remain."""
     # The last requests were still in flight when the first fault began.
-    median_ms = tally((load.streams[n], start, end) for n in to).quantile_ms(0.5) or 0.0
-    end = min(end, max(end - 2 * median_ms / 1000, start + recent_s(load, len(to))))
-    quiet = tally(part for n in to for part in load.streams[n].on_time(start, end, BASELINE_LATE_S))
-    if quiet.due >= MIN_REQUESTS and quiet.acknowledged:
-        return Baseline(quiet)
-    every = tally((load.streams[n], start, end) for n in to)
-    return Baseline(every, busy=every.due > quiet.due, late_s=load.late_s(to, start, end))
+    median_ms = tally((load.streams[node], start, end) for node in recipients).quantile_ms(0.5) or 0.0
+    end = min(end, max(end - 2 * median_ms / 1000, start + recent_s(load, len(recipients))))
+    on_time = tally(
+        part for node in recipients for part in load.streams[node].on_time(start, end, BASELINE_LATE_S)
+    )
+    if on_time.due >= MIN_REQUESTS and on_time.acknowledged:
+        return Baseline(on_time)
+    all_requests = tally((load.streams[node], start, end) for node in recipients)
+    return Baseline(
+        all_requests, busy=all_requests.due > on_time.due, late_s=load.late_s(recipients, start, end)
+    )
 
 
 def _running_at(view: View, nodes: Iterable[str], t: float) -> list[str]:
     """Return the nodes that were not down just before ``t``."""
     down, before = view.memory.down, t - RECENT_S
-    return [n for n in nodes if not any(a <= before and (b is None or b >= t) for a, b in down.get(n, ()))]
+    return [
+        node
+        for node in nodes
+        if not any(start <= before and (end is None or end >= t) for start, end in down.get(node, ()))
+    ]
 
 
 def _resumed_at(view: View, node: str) -> float:

@@ -36,7 +36,10 @@ class Share:
         return required.get(self.kind, int(self.value))
 
     def latest(self, times: Mapping[str, float]) -> float | None:
-        """Return the latest time that enough of the nodes reach; None if none, or too many, are needed."""
+        """Return the greatest time that the required number of nodes reach or exceed.
+
+        Return None if the share requires no node, or more nodes than there are.
+        """
         needed = self.least(len(times))
         return sorted(times.values())[-needed] if 0 < needed <= len(times) else None
 
@@ -131,7 +134,10 @@ def grouped(reasons: Mapping[str, str], most: int = 4) -> str:
     for node, reason in reasons.items():
         by_reason.setdefault(reason, []).append(node)
     # The reason's wording is the same for one node and for several, so that it can be searched for.
-    parts = [f"{names(m)}{':' if len(m) > 1 else ''} {r}" for r, m in list(by_reason.items())[:most]]
+    parts = [
+        f"{names(nodes)}{':' if len(nodes) > 1 else ''} {reason}"
+        for reason, nodes in list(by_reason.items())[:most]
+    ]
     if len(by_reason) > most:
         parts.append(f"and {sum(map(len, list(by_reason.values())[most:]))} more")
     return "; ".join(parts)

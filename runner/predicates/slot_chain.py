@@ -78,35 +78,50 @@ class SlotChains:
         last = tip.slot + floor((now - tip.seen) / slot_s) - 1 - back
         first, last = (first, max(last, tip.slot)) if limit is None else (max(first, last - limit + 1), last)
         links = list(self.walk(node, first))
+        # Missed slots are those after the head, and the empty slots below each block, within the period.
         missed = max(0, last - max(tip.slot, first - 1))
-        missed += sum(max(0, min(one.slot, last + 1) - max(one.slot - empty, first)) for one, empty in links)
+        missed += sum(
+            max(0, min(block.slot, last + 1) - max(block.slot - empty, first)) for block, empty in links
+        )
         return Period(
-            max(0, last - first + 1), missed, [one.block for one in links if one.block.slot <= last]
+            max(0, last - first + 1), missed, [link.block for link in links if link.block.slot <= last]
         )
 
     def walk(self, node: str, lowest: int) -> Iterator[Link]:
         """Yield the known blocks of a node's chain, from its head down to the slot ``lowest``."""
         block = self.tip(node)
         while block is not None and block.slot >= lowest:
-            below = self._parent(block)
-            if below is not None:
-                yield Link(block, block.slot - below.slot - 1)
+            previous = self._parent(block)
+            if previous is not None:
+                yield Link(block, block.slot - previous.slot - 1)
             else:
                 yield Link(block, 0)
+                # The parent is unknown, so continue with the node's next lower block.
                 chain = self._ledger.chain.get(node, {})
-                slot = max((s for s, root in chain.items() if s < block.slot and root != EMPTY), default=None)
-                below = None if slot is None else self._block(slot, chain[slot])
-            block = below
+                slot = max(
+                    (
+                        block_slot
+                        for block_slot, root in chain.items()
+                        if block_slot < block.slot and root != EMPTY
+                    ),
+                    default=None,
+                )
+                previous = None if slot is None else self._block(slot, chain[slot])
+            block = previous
 
     def _parent(self, block: Block) -> Block | None:
+        """Find a block's parent among the reported blocks, trying the previous slot first."""
         by_slot = self._ledger.reports
         if block.parent is None:
             return None
         candidates = chain((block.slot - 1,), reversed(by_slot))
-        slot = next((s for s in candidates if s < block.slot and block.parent in by_slot.get(s, ())), None)
+        slot = next(
+            (slot for slot in candidates if slot < block.slot and block.parent in by_slot.get(slot, ())), None
+        )
         return None if slot is None else self._block(slot, block.parent)
 
     def _block(self, slot: int, root: str) -> Block:
+        """Return a block, with the parent and proposer that a node reported while the block was its head."""
         if (slot, root) not in self._blocks:
             reporters = self._ledger.reports[slot][root]
             parent = proposer = None
@@ -114,7 +129,7 @@ class SlotChains:
                 if parent is None and node in self._heads and self._heads[node].at(t) == slot:
                     parent = self._parents[node].at(t) if node in self._parents else None
                     proposer = self._proposers[node].at(t) if node in self._proposers else None
-            seen = min(reporters.values(), default=inf)
-            index = None if proposer is None else int(proposer)
-            self._blocks[slot, root] = Block(slot, root, seen, parent, index)
+            first_seen = min(reporters.values(), default=inf)
+            proposer_index = None if proposer is None else int(proposer)
+            self._blocks[slot, root] = Block(slot, root, first_seen, parent, proposer_index)
         return self._blocks[slot, root]

@@ -34,9 +34,10 @@ def longest_gap(view: View, targets: Sequence[str]) -> int:
     cuts = graph_algorithms.as_reach(view.now.model.get("cuts"), tuple(view.now.nodes))
     sides = graph_algorithms.reach_components(cuts, tuple(filter(view.is_running, stakes)))
     clients = {client for node in targets for client in (node, *layers.partners(node))}
-    active = (
+    active_stakes = (
         sum(stakes[node] for node in side if all(map(view.is_running, layers.partners(node))))
         for side in [side for side in sides if side & clients] or sides
     )
-    filled = min((stake / sum(stakes.values()) for stake in active if stake), default=1.0)
-    return 1 + ceil(log(RARE) / log(1 - filled)) if filled < 1 - 1e-9 else 0
+    filled_fraction = min((stake / sum(stakes.values()) for stake in active_stakes if stake), default=1.0)
+    # The shortest run of missed slots whose probability is at most ``RARE``, plus one.
+    return 1 + ceil(log(RARE) / log(1 - filled_fraction)) if filled_fraction < 1 - 1e-9 else 0

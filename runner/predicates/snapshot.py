@@ -101,19 +101,19 @@ class Snapshot:
     @cached_property
     def away(self) -> bool:
         """Whether any node is paused, down or starting."""
-        return any(seen.status != "running" for seen in self.nodes.values())
+        return any(node.status != "running" for node in self.nodes.values())
 
     @cached_property
     def in_grace(self) -> tuple[NodeView, ...]:
         """The running nodes that still have time to become ready."""
-        return tuple(seen for seen in self.nodes.values() if seen.grace != "none")
+        return tuple(node for node in self.nodes.values() if node.grace != "none")
 
     @cached_property
     def unresponsive(self) -> tuple[NodeView, ...]:
         """The nodes that did not respond or were not observed."""
-        return tuple(seen for seen in self.nodes.values() if not seen.answers)
+        return tuple(node for node in self.nodes.values() if not node.answers)
 
     @property
     def is_blind(self) -> bool:
         """Whether nothing at all was observed."""
-        return self.overlay is None and all(seen.answers is None for seen in self.nodes.values())
+        return self.overlay is None and all(node.answers is None for node in self.nodes.values())

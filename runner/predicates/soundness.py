@@ -69,35 +69,39 @@ def coverage_gap(evidence: Evidence) -> Gap | None:
         minimum = max(1, coverage.required or 0) if coverage.minimum is None else coverage.minimum
         if coverage.examined < minimum:
             return coverage.gap or replace(NOTHING_EXAMINED, text=f"only {coverage}")
-    return None if evidence.nodes or any(c.examined for c in evidence.coverage) else NOTHING_EXAMINED
+    return None if evidence.nodes or any(count.examined for count in evidence.coverage) else NOTHING_EXAMINED
 
 
 def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> Mapping[str, NodeEvidence]:
     """Replace node results for which the predicate's required observations are missing."""
     if not needs.facts and needs.kind != "response":
         return nodes
-    unobserved = {n: why for n, why in observations.unobserved(view, needs.facts).items() if n in nodes}
+    unobserved = {
+        node: gap for node, gap in observations.unobserved(view, needs.facts).items() if node in nodes
+    }
     if needs.kind == "history":
         return {
-            n: seen if seen[0] is Observed.MISMATCH else _uncovered(view, n, needs, unobserved.get(n)) or seen
-            for n, seen in nodes.items()
+            node: outcome
+            if outcome[0] is Observed.MISMATCH
+            else _uncovered(view, node, needs, unobserved.get(node)) or outcome
+            for node, outcome in nodes.items()
         }
     if needs.kind != "current":
-        certain = Observed.MATCH if needs.kind == "witness" else Observed.MISMATCH
-        unobserved = {n: why for n, why in unobserved.items() if nodes[n][0] is not certain}
+        conclusive = Observed.MATCH if needs.kind == "witness" else Observed.MISMATCH
+        unobserved = {node: gap for node, gap in unobserved.items() if nodes[node][0] is not conclusive}
     return _allowing_for_grace({**nodes, **unobserved} if unobserved else nodes, view)
 
 
 def _allowing_for_grace(nodes: Mapping[str, NodeEvidence], view: View) -> Mapping[str, NodeEvidence]:
-    """Excuse what a node cannot report yet while it has time to become ready. What it does report counts."""
+    """Excuse the facts that a node cannot report yet during its start-up grace. Reported values count."""
     if view.has_deadline or not view.memory.down or not view.now.in_grace:
         return nodes
     by_node = dict(nodes)
     for node in (node for node in view.now.in_grace if node.name in nodes):
-        seen, text = nodes[node.name]
-        if node.grace == "unconfirmed" and seen in (Observed.SILENT, Observed.GAP):
+        outcome, text = nodes[node.name]
+        if node.grace == "unconfirmed" and outcome in (Observed.SILENT, Observed.GAP):
             by_node[node.name] = Observed.GAP, f"{text}, and did not become ready before the run ended"
-        elif seen is Observed.GAP and node.answers:
+        elif outcome is Observed.GAP and node.answers:
             del by_node[node.name]
     return by_node
 
@@ -112,7 +116,7 @@ def _uncovered(view: View, node: str, needs: Needs, unobserved: NodeEvidence | N
 
 def possible_results(share: Share, matching: int, unknown: int, total: int) -> set[bool]:
     """Return the possible results of a ``share`` requirement, with unknown nodes passing or failing."""
-    return {share.accepts(matching + more, total) for more in range(unknown + 1)}
+    return {share.accepts(matching + passing, total) for passing in range(unknown + 1)}
 
 
 def is_overdue(view: View, silent_since: float) -> bool:
@@ -124,17 +128,21 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     """Derive the result from the outcomes of single nodes."""
     if not nodes:
         return NO_TARGETS
-    since = view.memory.visibility.silent
-    silent = {n: t for n, t in since.items() if n in nodes and nodes[n][0] is Observed.SILENT}
-    overdue = {n: t for n, t in silent.items() if is_overdue(view, t)} if needs.kind == "response" else {}
+    silent_since = view.memory.visibility.silent
+    silent = {
+        node: t for node, t in silent_since.items() if node in nodes and nodes[node][0] is Observed.SILENT
+    }
+    overdue = (
+        {node: t for node, t in silent.items() if is_overdue(view, t)} if needs.kind == "response" else {}
+    )
     if overdue:
-        nodes = {**nodes, **{n: (Observed.MISMATCH, nodes[n][1]) for n in overdue}}
+        nodes = {**nodes, **{node: (Observed.MISMATCH, nodes[node][1]) for node in overdue}}
     share, total = parse_share(evidence.share), len(nodes)
     if share.is_capped and needs.kind == "current" and needs.facts:
-        matching = sum(seen is Observed.MATCH for seen, _ in nodes.values())
+        matching = sum(outcome is Observed.MATCH for outcome, _ in nodes.values())
         if not share.accepts(matching, total):
             nodes = {**nodes, **time_alignment.superseded(view, needs.facts[0], nodes.keys() - silent.keys())}
-    counts = Counter(seen for seen, _ in nodes.values())
+    counts = Counter(outcome for outcome, _ in nodes.values())
     matching, examined = counts[Observed.MATCH], counts[Observed.MATCH] + counts[Observed.MISMATCH]
     results = possible_results(share, matching, total - examined, total)
     if len(results) == 2 or not examined:
@@ -145,9 +153,11 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     else:
         finding = _decided(evidence, nodes, share, matching, holds=True in results)
         finding = finding._replace(silent_since=max(overdue.values(), default=None))
-    deciding = (n for n, (seen, _) in nodes.items() if share.is_capped or _ANSWERS[seen] is finding.answer)
+    deciding = (
+        node for node, (outcome, _) in nodes.items() if share.is_capped or _ANSWERS[outcome] is finding.answer
+    )
     return finding._replace(
-        nodes={n: (_ANSWERS[seen], text) for n, (seen, text) in nodes.items()},
+        nodes={node: (_ANSWERS[outcome], text) for node, (outcome, text) in nodes.items()},
         coverage=(Coverage("nodes", examined, total),),
         per_node=share.kind in ("all", "most", "percent"),
         polled=observations.last_polled(view, needs.facts, deciding) if needs.kind != "history" else None,
@@ -157,19 +167,21 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
 def _decided(
     evidence: Evidence, nodes: Mapping[str, NodeEvidence], share: Share, matching: int, *, holds: bool
 ) -> Finding:
+    """Return the held or violated result, with a reason that names the nodes responsible for a violation."""
     if holds:
         counted = "" if share.kind in ("all", "any") else f" at {matching} of {len(nodes)}"
         return Finding(Answer.HELD, evidence.summary + counted)
     blamed = Observed.MATCH if share.is_capped and matching > share.value else Observed.MISMATCH
-    reason = grouped({n: text for n, (seen, text) in nodes.items() if seen is blamed})
+    reason = grouped({node: text for node, (outcome, text) in nodes.items() if outcome is blamed})
     if share.kind != "all":
         reason = f"{matching} of {len(nodes)} comply, {share} wanted" + (f": {reason}" if reason else "")
     return Finding(Answer.VIOLATED, evidence.mismatch or reason)
 
 
 def _undecided(evidence: Evidence, nodes: Mapping[str, NodeEvidence], counts: Counter[Observed]) -> Finding:
+    """Return an unknown result, explained by silent nodes first, then by gaps, then by pending nodes."""
     cause = next(kind for kind in _REMEDIES if counts[kind])
-    reason = grouped({n: text for n, (seen, text) in nodes.items() if seen is cause})
+    reason = grouped({node: text for node, (outcome, text) in nodes.items() if outcome is cause})
     remedy = evidence.remedy if evidence.remedy and cause is Observed.GAP else _REMEDIES[cause]
     early = cause is Observed.PENDING
     return Finding(Answer.UNKNOWN, reason, neutral=early, early=early, remedy=remedy)
@@ -182,28 +194,28 @@ def _blocking_silence(
     total, matching = counts.total(), counts[Observed.MATCH]
     unknown = total - matching - counts[Observed.MISMATCH]
     # The expression can hold despite k silent nodes if k + 1 consecutive counts all give the wanted result.
-    longest = run = 0
-    for more in range(unknown + 1):
-        run = run + 1 if share.accepts(matching + more, total) is not negated else 0
-        longest = max(longest, run)
-    starts = sorted(silent.values())
-    return starts[longest - 1] if 0 < longest <= len(starts) else None
+    longest_streak = streak = 0
+    for passing in range(unknown + 1):
+        streak = streak + 1 if share.accepts(matching + passing, total) is not negated else 0
+        longest_streak = max(longest_streak, streak)
+    silence_starts = sorted(silent.values())
+    return silence_starts[longest_streak - 1] if 0 < longest_streak <= len(silence_starts) else None
 
 
 def _slow_polls(view: View, facts: Sequence[str]) -> tuple[str, ...]:
     """Return a caveat for each fact whose polling interval is longer than the resolution."""
     visibility = view.memory.visibility
     return tuple(
-        f"{fact} was polled every {every:.0f} s, so shorter defects can be missed"
+        f"{fact} was polled every {interval_s:.0f} s, so shorter defects can be missed"
         for fact in (facts if visibility.polls else ())
-        if exceeds_resolution(every := visibility.poll_interval_s(fact), view.sample_s)
+        if exceeds_resolution(interval_s := visibility.poll_interval_s(fact), view.sample_s)
     )
 
 
 def _despite_lost_host(finding: Finding, view: View, needs: Needs) -> Finding:
     """Make a result unknown if a lost host or failed command would produce it even on a correct network."""
-    idle = {"fails": Answer.VIOLATED, "holds": Answer.HELD}.get(needs.when_idle)
-    if finding.answer is not idle and finding.silent_since is None:
+    idle_answer = {"fails": Answer.VIOLATED, "holds": Answer.HELD}.get(needs.when_idle)
+    if finding.answer is not idle_answer and finding.silent_since is None:
         return finding
     return finding._replace(
         answer=Answer.UNKNOWN,

@@ -19,15 +19,15 @@ def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float)
     """
     memory, declared = view.memory, view.memory.layers.of(node)
     checkpoint = fact.rpartition("_")[0]
-    restarts = [at for at in memory.restarts.get(node, ()) if since <= at <= t]
+    restarts = [restart for restart in memory.restarts.get(node, ()) if since <= restart <= t]
     if not restarts or not checkpoint or declared.in_head_units(checkpoint) != fact:
         return False
     blocks, checkpoints = memory.ledgers.get(fact), memory.ledgers.get(checkpoint)
     if blocks is None or checkpoints is None:
         return False
     reports = (report for hashes in checkpoints.reports.values() for report in hashes.items())
-    roots = {root for root, by in reports if by.get(node, t) < restarts[-1]}
-    stored = max(
+    roots = {root for root, reporters in reports if reporters.get(node, t) < restarts[-1]}
+    stored_height = max(
         (height for height, hashes in blocks.reports.items() if not roots.isdisjoint(hashes)), default=None
     )
-    return stored is not None and (memory.number(fact, node, t) or 0.0) >= stored
+    return stored_height is not None and (memory.number(fact, node, t) or 0.0) >= stored_height

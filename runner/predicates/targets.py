@@ -67,7 +67,7 @@ class Roster:
                 (targets.zone is not None and info.zone not in targets.zone)
                 or (targets.host is not None and info.host not in targets.host)
                 or (targets.participant is not None and info.participant not in targets.participant)
-                or any(info.labels.get(k) != v for k, v in (targets.label or {}).items())
+                or any(info.labels.get(label) != value for label, value in (targets.label or {}).items())
                 or (targets.where is not None and not (complies and complies(info.name, targets.where)))
             )
             if is_excluded:

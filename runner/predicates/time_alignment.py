@@ -24,11 +24,11 @@ def _older(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]
 def earlier_tops(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
     """Return, for each node with an older response, the greatest value among ``nodes`` at that time."""
     older = {node: round(t, 1) for node, t in _older(view, fact, nodes).items()}  # few distinct times
-    tops = {
+    top_by_time = {
         t: max((view.memory.number(fact, node, t + view.sample_s / 2) or 0.0) for node in nodes)
         for t in set(older.values())
     }
-    return {node: tops[t] for node, t in older.items()}
+    return {node: top_by_time[t] for node, t in older.items()}
 
 
 def superseded(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, NodeEvidence]:
@@ -37,9 +37,12 @@ def superseded(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, No
     if not older:
         return {}
     columns = view.memory.series(fact), view.memory.texts.get(fact, {})
-    changes = (
-        of[node].unchanged_since() for of in columns for node in nodes if node in of and node not in older
+    change_times = (
+        series_by_node[node].unchanged_since()
+        for series_by_node in columns
+        for node in nodes
+        if node in series_by_node and node not in older
     )
-    changed = max(changes, default=0.0) - view.sample_s / 2
+    last_change = max(change_times, default=0.0) - view.sample_s / 2
     text = f"has not reported {fact} since it changed at another node"
-    return {node: (Observed.GAP, text) for node, t in older.items() if t < changed}
+    return {node: (Observed.GAP, text) for node, t in older.items() if t < last_change}

@@ -64,7 +64,7 @@ class Column:
     """
 
     def __init__(self) -> None:
-        self._of: dict[str, Series[float]] = {}
+        self._series_by_node: dict[str, Series[float]] = {}
         self._sharers: dict[int, int] = {}
         """The number of nodes that share each series, by its ``id``."""
         self._now: dict[str, float | None] = {}
@@ -75,47 +75,48 @@ class Column:
         for t, value, nodes in self._fresh:
             self._add(t, value, nodes)
         self._fresh.clear()
-        return self._of
+        return self._series_by_node
 
     def _add(self, t: float, value: float | None, nodes: Sequence[str]) -> None:
-        had = {id(series): series for series in map(self._of.get, nodes)}
-        if len(had) == 1:
-            groups = [(next(iter(had.values())), nodes)]
+        """Append a value to the nodes' series, first copying any series that other nodes share too."""
+        series_by_id = {id(series): series for series in map(self._series_by_node.get, nodes)}
+        if len(series_by_id) == 1:
+            groups = [(next(iter(series_by_id.values())), nodes)]
         else:
-            apart: dict[int, list[str]] = {key: [] for key in had}
+            nodes_by_series: dict[int, list[str]] = {key: [] for key in series_by_id}
             for node in nodes:
-                apart[id(self._of.get(node))].append(node)
-            groups = [(had[key], members) for key, members in apart.items()]
+                nodes_by_series[id(self._series_by_node.get(node))].append(node)
+            groups = [(series_by_id[key], members) for key, members in nodes_by_series.items()]
         for series, members in groups:
             if series is None or self._sharers[id(series)] != len(members):
-                series = self._part(series, members)
+                series = self._unshare(series, members)
             series.add(t, value)
 
-    def _part(self, series: Series[float] | None, nodes: Sequence[str]) -> Series[float]:
+    def _unshare(self, series: Series[float] | None, nodes: Sequence[str]) -> Series[float]:
         """Give these nodes their own copy of a shared series."""
-        part = Series[float]() if series is None else Series(list(series.times), list(series.values))
+        copy = Series[float]() if series is None else Series(list(series.times), list(series.values))
         if series is not None:
             self._sharers[id(series)] -= len(nodes)
-        self._sharers[id(part)] = len(nodes)
-        self._of.update(dict.fromkeys(nodes, part))
-        return part
+        self._sharers[id(copy)] = len(nodes)
+        self._series_by_node.update(dict.fromkeys(nodes, copy))
+        return copy
 
     def record(self, t: float, value: float, nodes: Sequence[str]) -> list[tuple[str, float]]:
         """Record a value for several nodes. Return (node, previous value) for each decrease."""
-        before = set(map(self._now.get, nodes))
-        if before == {value}:
+        previous_values = set(map(self._now.get, nodes))
+        if previous_values == {value}:
             return []
-        fell = []
-        if any(last is None or last > value for last in before):
+        decreases = []
+        if any(last is None or last > value for last in previous_values):
             for node in nodes:
                 last = self._now.get(node)
                 if last is None and node in self._now:
                     last = self.series()[node].last()
                 if last is not None and last > value:
-                    fell.append((node, last))
+                    decreases.append((node, last))
         self._now.update(dict.fromkeys(nodes, value))
         self._fresh.append((t, value, nodes))
-        return fell
+        return decreases
 
     def gone(self, t: float, node: str) -> None:
         """Record that a node stopped reporting the fact."""

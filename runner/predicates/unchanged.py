@@ -40,12 +40,15 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
             recent = max(view.begun - view.sample_s, since - resolution_s(view.sample_s))
             if restarts := [t for t in memory.restarts.get(node, ()) if recent <= t <= since]:
                 return restarts[0]
-        stopped = any(a <= since and (b is None or b > since) for a, b in memory.down.get(node, ()))
+        stopped = any(
+            start <= since and (end is None or end > since) for start, end in memory.down.get(node, ())
+        )
         if view.phase == "always" or stopped:
             return since
         return min(view.now.t, memory.visibility.first_current(node, self.fact, since))
 
     def _first_change(self, view: View, node: str) -> NodeEvidence:
+        """Find the first change of the fact at a node, counting a replaced block as a change."""
         start = self._baseline_time(view, node)
         values = view.memory.values(self.fact, node, start)
         if not values:
@@ -54,9 +57,9 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         for t, value in values:
             if value != baseline:
                 return Observed.MISMATCH, f"{self.fact} changed from {baseline} to {value} at {view.at(t)}"
-        for fall in view.memory.falls.get(self.fact, ()):
-            if fall.node == node and fall.t > start:
-                return Observed.MISMATCH, f"{self.fact} {fall.text} at {view.at(fall.t)}"
+        for decrease in view.memory.falls.get(self.fact, ()):
+            if decrease.node == node and decrease.t > start:
+                return Observed.MISMATCH, f"{self.fact} {decrease.text} at {view.at(decrease.t)}"
         if (
             start > view.since
             and (earlier := view.memory.values(self.fact, node, view.since)[0][1]) != baseline

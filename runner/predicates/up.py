@@ -28,18 +28,19 @@ class Up(NodePredicate, name="up"):
     def examine(self, view: View) -> Evidence:
         """Check each target's state and readiness."""
 
-        def one(name: str) -> NodeEvidence:
+        def examine_node(name: str) -> NodeEvidence:
             node = view.node(name)
             if not view.is_running(name):
                 return Observed.MISMATCH, f"is {node.status}"
             if node.unready is not None and node.answers:
-                has_time = node.grace != "none" and not (view.has_deadline or has_selector(self))
-                seen = Observed.GAP if has_time else Observed.MISMATCH
-                return seen, "is not ready" + (f" ({node.unready})" if node.unready else "")
+                in_grace = node.grace != "none" and not (view.has_deadline or has_selector(self))
+                outcome = Observed.GAP if in_grace else Observed.MISMATCH
+                return outcome, "is not ready" + (f" ({node.unready})" if node.unready else "")
             return Observed.MATCH, "answers"
 
-        nodes = {n: one(n) for n in view.chosen(self)}
-        down = sum(
-            seen is Observed.MISMATCH or view.node(n).answers is False for n, (seen, _) in nodes.items()
+        nodes = {name: examine_node(name) for name in view.chosen(self)}
+        down_count = sum(
+            outcome is Observed.MISMATCH or view.node(name).answers is False
+            for name, (outcome, _) in nodes.items()
         )
-        return Evidence(summary="up", nodes=nodes, share=self.share, distance=float(down), unit="nodes")
+        return Evidence(summary="up", nodes=nodes, share=self.share, distance=float(down_count), unit="nodes")

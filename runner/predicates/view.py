@@ -34,8 +34,10 @@ class View(Instant):
             return self
         if (layer, without) not in self._layers:
             members = self.memory.layers.members.get(layer, self.roster.names)
-            kept = frozenset(members) - without
-            roster = Roster(tuple(node for node in self.roster.nodes if node.name in kept), self.roster.hits)
+            included = frozenset(members) - without
+            roster = Roster(
+                tuple(node for node in self.roster.nodes if node.name in included), self.roster.hits
+            )
             self._layers[layer, without] = replace(self, roster=roster, memory=memory or self.memory)
         return self._layers[layer, without]
 
@@ -61,9 +63,15 @@ class View(Instant):
     def top_height(self) -> tuple[float | None, bool]:
         """The greatest observed height of a running node, and whether an unobserved node may be higher."""
         unobserved, reporting = observations.unobserved(self, ("height",)), self.memory.series("height")
-        missing = {node for node, (seen, _) in unobserved.items() if seen is not Observed.PENDING}
-        heights = [None if n in missing else self.fact(n, "height") for n in self._running if n in reporting]
-        return max((h for h in heights if isinstance(h, int | float)), default=None), None in heights
+        missing = {node for node, (outcome, _) in unobserved.items() if outcome is not Observed.PENDING}
+        heights = [
+            None if node in missing else self.fact(node, "height")
+            for node in self._running
+            if node in reporting
+        ]
+        return max(
+            (height for height in heights if isinstance(height, int | float)), default=None
+        ), None in heights
 
     @cached_property
     def earlier_top_heights(self) -> Mapping[str, float]:
@@ -111,14 +119,14 @@ class View(Instant):
 
     def lacks(self, name: str, fact: str) -> NodeEvidence:
         """Describe a node that does not report a fact, with the cause if it is known."""
-        why = self.node(name).why
-        needed = observations.DERIVED_FROM.get(fact, fact).split(" ")[0]
+        reason = self.node(name).why
+        source_fact = observations.DERIVED_FROM.get(fact, fact).split(" ")[0]
         if self.node(name).answers and (errors := self.memory.fact_errors.get(name)) is not None:
-            sources = (fact, needed, "head" if needed == "height" else needed)
-            why = next((errors[source] for source in sources if source in errors), "")
-        if not why and needed not in self.memory.known:
-            why = f"no node ever did: map {needed} in 'observe'"
-        return Observed.GAP, f"does not report {fact}" + (f" ({why})" if why else "")
+            sources = (fact, source_fact, "head" if source_fact == "height" else source_fact)
+            reason = next((errors[source] for source in sources if source in errors), "")
+        if not reason and source_fact not in self.memory.known:
+            reason = f"no node ever did: map {source_fact} in 'observe'"
+        return Observed.GAP, f"does not report {fact}" + (f" ({reason})" if reason else "")
 
     def names(self, fact: str) -> Mapping[str, bool]:
         """Return whether a fact such as ``leader`` names each node; empty if the fact names no node."""

@@ -50,28 +50,28 @@ class Visibility:
         spans = self._spans.get((node, fact))
         if spans and spans[-1][1] == inf:
             spans[-1] = spans[-1][0], t
-        for polled, poll in () if fact else self._lone_polls.get(node, {}).items():
-            self.polls[polled][node] = [poll]
+        for polled_fact, poll in () if fact else self._lone_polls.get(node, {}).items():
+            self.polls[polled_fact][node] = [poll]
 
     def polled(self, t: float, node: str, requested: Mapping[str, float | None]) -> None:
         """Record when the facts that arrived at ``t`` were polled; None means with every sample."""
-        for fact, at in requested.items():
-            of = self.polls.setdefault(fact, {})
+        for fact, requested_at in requested.items():
+            polls_by_node = self.polls.setdefault(fact, {})
             if self._lone_polls.get(node, {}).pop(fact, None):
-                of.pop(node, None)
+                polls_by_node.pop(node, None)
             if (due := self.due(node, fact)) < t:
                 self._spans.setdefault((node, fact), []).insert(0, (due, t))
-            if at is None:
-                of.pop(node, None)
+            if requested_at is None:
+                polls_by_node.pop(node, None)
             else:
-                of.setdefault(node, []).append((float(at), t))
+                polls_by_node.setdefault(node, []).append((float(requested_at), t))
 
     def fall_silent(self, node: str, since: float) -> None:
         """Record that a node stopped responding. A lone poll before that says nothing about its interval."""
         self.silent[node] = since
-        for fact, of in self.polls.items():
-            if len(of.get(node, ())) == 1:
-                self._lone_polls.setdefault(node, {})[fact] = of.pop(node)[0]
+        for fact, polls_by_node in self.polls.items():
+            if len(polls_by_node.get(node, ())) == 1:
+                self._lone_polls.setdefault(node, {})[fact] = polls_by_node.pop(node)[0]
 
     def due(self, node: str, fact: str) -> float:
         """Return when the next response of a slow poll is late, so that the last value no longer counts."""
@@ -80,7 +80,9 @@ class Visibility:
 
     def poll_interval_s(self, fact: str) -> float:
         """Return the recent time between two polls of a fact; 0 if it comes with every sample."""
-        return max((_interval_s(of) for of in self.polls.get(fact, {}).values() if len(of) > 1), default=0.0)
+        return max(
+            (_interval_s(polls) for polls in self.polls.get(fact, {}).values() if len(polls) > 1), default=0.0
+        )
 
     def interruptions(self, node: str, fact: str) -> list[Span]:
         """Return the times in which a node's fact was unobserved for any reason, merged and in order."""
@@ -106,7 +108,7 @@ class Visibility:
 
 def _interval_s(polls: Sequence[Span]) -> float:
     """Return the upper median of the last five intervals."""
-    intervals = sorted([b[1] - a[1] for a, b in pairwise(polls[-6:])])
+    intervals = sorted([later[1] - earlier[1] for earlier, later in pairwise(polls[-6:])])
     return intervals[len(intervals) // 2]
 
 

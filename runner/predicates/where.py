@@ -32,11 +32,13 @@ def over_selections(
         return _empty_selection(filtered[0], view, finding) if is_empty and not cumulative else finding
 
     outcomes = dict(pair for targets in filtered for pair in _outcomes(targets, view, cumulative=cumulative))
-    certain = frozenset(key for key, seen in outcomes.items() if seen is Observed.MATCH)
-    uncertain = [key for key, seen in outcomes.items() if seen not in (Observed.MATCH, Observed.MISMATCH)]
+    certain = frozenset(key for key, outcome in outcomes.items() if outcome is Observed.MATCH)
+    uncertain = [
+        key for key, outcome in outcomes.items() if outcome not in (Observed.MATCH, Observed.MISMATCH)
+    ]
     finding = judge_with(certain)
-    subsets = (more for size in range(len(uncertain), 0, -1) for more in combinations(uncertain, size))
-    results = (judge_with(certain.union(more)) for more in subsets)
+    subsets = (subset for size in range(len(uncertain), 0, -1) for subset in combinations(uncertain, size))
+    results = (judge_with(certain.union(subset)) for subset in subsets)
     if len(uncertain) <= MAX_UNCERTAIN and all(
         (other.answer, other.neutral) == (finding.answer, finding.neutral) for other in results
     ):
@@ -57,6 +59,7 @@ def _empty_selection(targets: Targets, view: View, vacuous: Finding) -> Finding:
     """Return the result of a sample at which nodes are running, but none meets ``where``."""
     share = vars(targets).get("share")
     reason = f"no node meets 'where: {targets.where}'"
+    # ``least(0)`` is positive if the share requires a node even in an empty selection.
     if isinstance(share, str) and parse_share(share).kind != "most" and parse_share(share).least(0):
         return Finding(Answer.VIOLATED, f"{reason}, {share} wanted")
     # "At most N" is met by an empty selection, but a recovery needs evidence up to the end of its window.
@@ -75,22 +78,23 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
     for node in view.roster.select(targets, lambda _node, _bound: True):
         # A node that a fault has stopped is selected by its last report.
         running = view.is_running(node)
-        seen = (
+        outcome = (
             unobserved[node][0] if running and node in unobserved else examine_fact(view, node, where)[0][0]
         )
         if cumulative:
-            seen = _ever(view, node, where, seen)
-        may_be_selected = seen is not Observed.MISMATCH and bool(view.node(node).facts)
-        if running or seen is Observed.MATCH or may_be_selected or cumulative:
-            yield (where, node), seen
+            outcome = _ever(view, node, where, outcome)
+        may_be_selected = outcome is not Observed.MISMATCH and bool(view.node(node).facts)
+        if running or outcome is Observed.MATCH or may_be_selected or cumulative:
+            yield (where, node), outcome
 
 
-def _ever(view: View, node: str, where: Bound, now: Observed) -> Observed:
-    known = view.memory.selections.setdefault((where, view.since), {})
-    if now in (Observed.MATCH, Observed.MISMATCH) and known.get(node) is not Observed.MATCH:
-        known[node] = now
-    seen = known.get(node, now)
+def _ever(view: View, node: str, where: Bound, current: Observed) -> Observed:
+    """Return whether a node has met ``where`` at any time in the window, given its current outcome."""
+    outcomes = view.memory.selections.setdefault((where, view.since), {})
+    if current in (Observed.MATCH, Observed.MISMATCH) and outcomes.get(node) is not Observed.MATCH:
+        outcomes[node] = current
+    outcome = outcomes.get(node, current)
     fact = observations.source_of(view, where.fact)
-    if seen is Observed.MISMATCH and observations.incomplete_history(view, node, fact):
+    if outcome is Observed.MISMATCH and observations.incomplete_history(view, node, fact):
         return Observed.GAP
-    return seen
+    return outcome

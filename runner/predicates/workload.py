@@ -52,16 +52,19 @@ class WorkloadPredicate(Predicate):
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
         """Collect the evidence for each selected workload."""
         loads = view.memory.loads.values()
-        chosen = [load for load in loads if self.selects(load.name, is_register=bool(load.register))]
-        if not chosen:
+        selected = [load for load in loads if self.selects(load.name, is_register=bool(load.register))]
+        if not selected:
             text = f"nothing{f' of {self.load}' if self.load else ''} was sent"
             return Evidence(gaps=(Gap(text, "the workload starts once all nodes respond: check their logs"),))
         return [
-            replace(_labelled(self._checked(load, view), load.name, len(chosen) > 1), overall=self.whole_run)
-            for load in chosen
+            replace(
+                _labelled(self._checked(load, view), load.name, len(selected) > 1), overall=self.whole_run
+            )
+            for load in selected
         ]
 
     def _checked(self, load: WorkloadHistory, view: View) -> Evidence:
+        """Examine one workload, then require its read-back, its requests during faults and its self-tests."""
         if self.lookup == "find" and load.read_back is None:
             text = "the final read-back did not run" if load.whole else "writes are read back at the end"
             return Evidence(gaps=(Gap(text, "let the run reach the end of its timeline"),))
@@ -129,20 +132,20 @@ class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the writes that were found more than once."""
         duplicated = duplicates(load)
-        many = count(duplicated)
+        total = count(duplicated)
         text = (
-            f"{describe_first_write(load, duplicated, view, 'is stored twice at')}; duplicated: {many}"
-            if many
+            f"{describe_first_write(load, duplicated, view, 'is stored twice at')}; duplicated: {total}"
+            if total
             else ""
         )
         remedy = "read blocks by $height, or use a 'program' with 'counts: true'"
         return Evidence(
             summary="no acknowledged write is duplicated",
             counterexample=text,
-            causes=_first_write(load, duplicated) if many else (),
+            causes=_first_write(load, duplicated) if total else (),
             coverage=_read_back(load, view),
             gaps=() if load.counts else (Gap("this 'find' cannot detect duplicates", remedy),),
-            distance=float(many),
+            distance=float(total),
             unit="requests",
         )
 
@@ -171,21 +174,21 @@ class Included(ReadBackPredicate, name="included", short="load"):
         start = since
         if view.phase not in ("during", "always"):
             start = max(since, now - ceil(recent_s(load, len(load.streams))))
-        total, surely, maybe, unrecorded = included.between(start, now)
+        total, in_time, maybe_in_time, unrecorded = included.between(start, now)
         if not total:
             gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
             return Evidence(gaps=(gap,), pending=gap if _has_just_opened(load, view) else None)
-        text = f"{in_percent(surely / total)} of {total} writes were included within {self.latency}"
-        timed = Coverage("writes timed", total - (maybe - surely), total + unrecorded, minimum=0)
+        text = f"{in_percent(in_time / total)} of {total} writes were included within {self.latency}"
+        timed = Coverage("writes timed", total - (maybe_in_time - in_time), total + unrecorded, minimum=0)
         evidence = Evidence(summary=text, coverage=(timed,), distance=0.0, unit="%")
         required = self.share * (total + unrecorded) - 1e-9
-        if surely >= required:
+        if in_time >= required:
             return evidence
         text += f", {in_percent(self.share)} wanted"
-        if maybe + unrecorded < required:
-            return replace(evidence, counterexample=text, distance=100 * (self.share - surely / total))
+        if maybe_in_time + unrecorded < required:
+            return replace(evidence, counterexample=text, distance=100 * (self.share - in_time / total))
         remedy = "blocks are polled once a second: allow that much in 'latency', or increase 'find.within'"
-        gap = Gap(f"{text}; the inclusion time of {maybe - surely} more is uncertain", remedy)
+        gap = Gap(f"{text}; the inclusion time of {maybe_in_time - in_time} more is uncertain", remedy)
         if unrecorded:
             gap = Gap(f"{text}; the responses to {unrecorded} more were not recorded", rules.CHECK_AGENT)
         return replace(evidence, gaps=(gap,), distance=None)
@@ -215,15 +218,15 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
         evidence = rules.extended(read_coverage(load, view), caveats=rules.value_caveats(load, "read"))
         total = load.reads.count(view.since, view.now.t)
         if stale := [read for read in load.reads.stale if view.since <= read.t <= view.now.t]:
-            first, many = stale[0], sum(read.count for read in stale)
+            first, stale_count = stale[0], sum(read.count for read in stale)
             text = (
                 f"{first.reader} {'returned another value for' if first.wrong_value else 'did not have'} "
                 f"{load.key(first.stream, first.number)}, which {load.nodes[first.stream]} had acknowledged "
-                f"at {view.at(first.t)}; {many} of {max(total, many)} reads were stale"
+                f"at {view.at(first.t)}; {stale_count} of {max(total, stale_count)} reads were stale"
             )
             causes = (Cause(workload=load.name, key=load.key(first.stream, first.number)),)
             return replace(
-                evidence, counterexample=text, distance=float(many), unit="readings", causes=causes
+                evidence, counterexample=text, distance=float(stale_count), unit="readings", causes=causes
             )
         if not total and _has_just_opened(load, view):
             return Evidence(pending=Gap("no write has been read yet", rules.sending_remedy(load)))
@@ -243,13 +246,13 @@ def in_percent(share: float) -> str:
 def describe_first_write(
     load: WorkloadHistory, of: Mapping[str, WritesByStream], view: View, what: str
 ) -> str:
-    """Describe the first of some writes: its key, its acknowledgement and the nodes concerned."""
-    one = next(affected_writes(load, of))
-    return f"{one.key}, acknowledged by {one.node} at {view.at(one.at)}, {what} {names(one.readers)}"
+    """Describe the first write in ``of``: its key, its acknowledgement, and its problem (``what``)."""
+    write = next(affected_writes(load, of))
+    return f"{write.key}, acknowledged by {write.node} at {view.at(write.at)}, {what} {names(write.readers)}"
 
 
-def _first_write(load: WorkloadHistory, of: Mapping[str, WritesByStream]) -> tuple[Cause]:
-    return (Cause(workload=load.name, key=next(affected_writes(load, of)).key),)
+def _first_write(load: WorkloadHistory, writes: Mapping[str, WritesByStream]) -> tuple[Cause]:
+    return (Cause(workload=load.name, key=next(affected_writes(load, writes)).key),)
 
 
 def _has_just_opened(load: WorkloadHistory, view: View) -> bool:
@@ -258,16 +261,20 @@ def _has_just_opened(load: WorkloadHistory, view: View) -> bool:
 
 def _read_back(load: WorkloadHistory, view: View) -> tuple[Coverage, ...]:
     """Return the coverage of the final read-back, in which writes that may still reach a block are a gap."""
-    coming, gap = missing(load).coming, Gap("nothing was acknowledged", rules.CHECK_SEND)
-    if coming:
+    not_yet_included, gap = missing(load).coming, Gap("nothing was acknowledged", rules.CHECK_SEND)
+    if not_yet_included:
         text = (
-            f"{describe_first_write(load, coming, view, 'may still be included at')}: "
+            f"{describe_first_write(load, not_yet_included, view, 'may still be included at')}: "
             f"the chain did not advance far enough"
         )
         gap = Gap(text, "increase 'find.within', and check that the chain makes progress")
-    during = {fault: load.during[fault].acknowledged for fault in rules.faults_within(view, (-inf, inf))}
-    writes = Coverage("writes read back", load.acknowledged - count(coming), load.acknowledged, gap=gap)
-    return writes, *rules.per_fault("writes", during)
+    writes_by_fault = {
+        fault: load.during[fault].acknowledged for fault in rules.faults_within(view, (-inf, inf))
+    }
+    writes = Coverage(
+        "writes read back", load.acknowledged - count(not_yet_included), load.acknowledged, gap=gap
+    )
+    return writes, *rules.per_fault("writes", writes_by_fault)
 
 
 def _labelled(evidence: Evidence, name: str, several: bool) -> Evidence:
@@ -278,12 +285,14 @@ def _labelled(evidence: Evidence, name: str, several: bool) -> Evidence:
 
     suffix = f" ({name})" if several else ""
     # Totals before the counts by fault: "412 of 412 writes read back; 3 of 3 nodes; 96 writes during split".
-    coverage = sorted(evidence.coverage, key=lambda c: c.required is None and c.minimum == 0)
+    coverage = sorted(evidence.coverage, key=lambda item: item.required is None and item.minimum == 0)
     return replace(
         evidence,
         summary=evidence.summary and f"{name}: {evidence.summary}",
         counterexample=evidence.counterexample and f"{name}: {evidence.counterexample}",
-        coverage=tuple(replace(c, unit=c.unit + suffix, gap=c.gap and label(c.gap)) for c in coverage),
+        coverage=tuple(
+            replace(item, unit=item.unit + suffix, gap=item.gap and label(item.gap)) for item in coverage
+        ),
         gaps=tuple(map(label, evidence.gaps)),
         pending=evidence.pending and label(evidence.pending),
     )

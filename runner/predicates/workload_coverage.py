@@ -64,12 +64,12 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
     if not load.audits:
         return extended(evidence, caveats=[OLD_JOURNAL])
     # Blocks need no negative control: the key itself must appear in the response.
-    used = load.reads.answered if lookup == "read" else () if load.walks else load.read
+    queried_nodes = load.reads.answered if lookup == "read" else () if load.walks else load.read
     gaps = []
-    if failed := [node for node in used if controls.rejects_unsent.get(node) is False]:
+    if failed := [node for node in queried_nodes if controls.rejects_unsent.get(node) is False]:
         text = f"'{lookup}' found a key that was never sent at {names(failed)}"
         gaps.append(Gap(text, f"add 'ok' or 'value' to '{lookup}' so that it recognizes a missing key"))
-    elif used and not any(controls.rejects_unsent.values()):
+    elif queried_nodes and not any(controls.rejects_unsent.values()):
         text = f"the control of '{lookup}' with a key that was never sent did not finish"
         gaps.append(Gap(text, f"make '{lookup}' respond within 'timeout', or start the first fault later"))
     return extended(evidence, gaps=gaps)
@@ -88,9 +88,9 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
     required = len(load.running_readers)
     gap = Gap("no node of 'find.at' was running at the end", "end the faults before the run ends")
     if unread:
-        reader, why = next(iter(unread.items()))
+        reader, reason = next(iter(unread.items()))
         remedy = f"increase 'find.within', or leave {reader} out of 'find.at' if it cannot serve 'find'"
-        gap = Gap(f"the final read-back from {reader} is incomplete: {why}", remedy)
+        gap = Gap(f"the final read-back from {reader} is incomplete: {reason}", remedy)
     nodes = Coverage("nodes", required - len(unread), required, None if every_node else 1, gap)
     if not every_node:
         return extended(evidence, coverage=[nodes])
@@ -111,14 +111,14 @@ def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span
     gaps, caveats = [], []
     required_until = min(span[1], max(load.stopped, view.memory.loads.needed))
     for stream in load.streams.values():
-        last = stream.due(stream.sent - 1)
-        if last + stream.every + STOPPED_S < required_until:
-            gaps.append(Gap(f"nothing was sent to {stream.node} from {view.at(last)} on", CHECK_AGENT))
+        last_sent = stream.due(stream.sent - 1)
+        if last_sent + stream.every + STOPPED_S < required_until:
+            gaps.append(Gap(f"nothing was sent to {stream.node} from {view.at(last_sent)} on", CHECK_AGENT))
     for fault in faults_within(view, span):
-        during = load.during[fault]
-        if during.due == during.missed:
+        requests = load.during[fault]
+        if requests.due == requests.missed:
             gaps.append(Gap(f"no request was sent during {fault}", sending_remedy(load)))
-        elif not during.acknowledged and evidence.overall:
+        elif not requests.acknowledged and evidence.overall:
             caveats.append(f"no write was acknowledged during {fault}")
     return extended(evidence, gaps=gaps, caveats=caveats)
 
@@ -132,8 +132,13 @@ def sending_remedy(load: WorkloadHistory) -> str:
 
 def faults_within(view: View, span: Span) -> dict[str, Span]:
     """Return the part of each fault that lies in ``span``, unless it is shorter than the resolution."""
-    parts = {name: (max(a, span[0]), min(b, span[1])) for name, (a, b) in view.memory.loads.faults.items()}
-    return {name: (a, b) for name, (a, b) in parts.items() if b - a >= SHORTEST_FAULT_S - 1e-6}
+    parts = {
+        name: (max(start, span[0]), min(end, span[1]))
+        for name, (start, end) in view.memory.loads.faults.items()
+    }
+    return {
+        name: (start, end) for name, (start, end) in parts.items() if end - start >= SHORTEST_FAULT_S - 1e-6
+    }
 
 
 def per_fault(unit: str, counts: dict[str, int]) -> list[Coverage]:
@@ -148,9 +153,9 @@ def _outdated_blocks(load: WorkloadHistory, view: View) -> Iterator[str]:
     for reader, t in load.wiped.items():
         if reader not in load.away and not _has_resynced(load, reader, t, view):
             yield f"the disk of {reader} was wiped at {view.at(t)}, after it had been read"
-    for fall in view.memory.falls.get("finalized", ()):
-        if fall.node in load.readers and fall.t >= load.at:
-            yield f"the final chain of {fall.node} changed at {view.at(fall.t)}, after it had been read"
+    for drop in view.memory.falls.get("finalized", ()):
+        if drop.node in load.readers and drop.t >= load.at:
+            yield f"the final chain of {drop.node} changed at {view.at(drop.t)}, after it had been read"
 
 
 def _has_resynced(load: WorkloadHistory, reader: str, t: float, view: View) -> bool:
@@ -159,7 +164,9 @@ def _has_resynced(load: WorkloadHistory, reader: str, t: float, view: View) -> b
     if ledger is None or reading is None or not reading.heights:
         return False
     ledger.flush()
-    others = [ledger.latest[r] for r in load.readers if r not in load.wiped and r in ledger.latest]
+    others = [
+        ledger.latest[other] for other in load.readers if other not in load.wiped and other in ledger.latest
+    ]
     return any(
         height >= reading.height(t) and any(points.get(height) == digest for points in others)
         for height, digest in ledger.latest.get(reader, {}).items()
